@@ -15,9 +15,9 @@ class Exit(IntEnum):
     """Exit codes, as in sysexits.h where it has one."""
 
     DRAINED = 0
-    """All items were finished."""
+    """All items were finished, or dropped as the graph says: late ones, and those that supervision drops."""
     DROPPED = 3
-    """The run was stopped, or its drain ran out of time, and items were dropped."""
+    """The end of the run dropped items: it was stopped, its drain ran out of time, or a pipe had more."""
     FAILED = 70
     """The run failed, or its end is not in a checkpoint."""
     TRY_AGAIN = 75

@@ -20,6 +20,11 @@ from streamweave_lab.cli.shards import framed_shards
 from streamweave_lab.showing import printable, printable_line
 from streamweave_lab.status.document import shards_text, slow_barrier
 from streamweave_lab.status.explain import explain as explain_status
+from streamweave_lab.status.losses import (
+    Loss,
+    advice_of,
+    with_advice,
+)
 from streamweave_lab.status.shards import shard_troubles
 
 if TYPE_CHECKING:
@@ -141,6 +146,8 @@ def _headlines(status: Status) -> Iterator[str]:
     reasons = "; ".join(status.reasons)
     yield f"{status.graph}: {status.state}, {'ready' if status.ready else f'not ready: {reasons}'}"
     yield facts(status)
+    if losses := status.losses:
+        yield with_advice(losses)
     if status.bottleneck:
         yield status.bottleneck
     if status.shards:
@@ -186,7 +193,7 @@ def drain(
 ) -> None:  # fmt: skip
     """Finish all items in a run, close its windows and flush its sinks, then end it. It reads nothing new meanwhile.
 
-    Exit codes: 0 everything was finished, 3 the time was up and items were dropped.
+    Exit codes: 0 everything was finished, 3 the drain dropped items: its time was up, or a pipe had more.
     """
     request(remote_run(url, token_file, ca), "drain", as_json, _drain_result, why=why, timeout=timeout)
 
@@ -201,7 +208,7 @@ def suspend(
 ) -> None:  # fmt: skip
     """Save a run's state in a checkpoint, with open windows, and end it. `run --checkpoint` continues from there.
 
-    Exit codes: 0 the checkpoint is saved, 70 it is not.
+    Exit codes: 0 the checkpoint is saved, 3 it is saved but the rest of a pipe is lost, 70 it is not saved.
     """
     request(remote_run(url, token_file, ca), "suspend", as_json, _suspend_result, why=why, timeout=timeout)
 
@@ -213,7 +220,7 @@ def suspend(
 def stop(url: str | None, token_file: Path | None, ca: Path | None, why: str, as_json: bool) -> None:
     """End a run now. Items in flight are lost and counted; `drain` finishes them instead.
 
-    Exit codes: 0 nothing was dropped, 3 items were dropped.
+    Exit codes: 0 the stop dropped nothing, 3 it dropped items.
     """
     request(remote_run(url, token_file, ca), "stop", as_json, _stop_result, why=why)
 
@@ -317,18 +324,23 @@ def _below(lines: Iterable[object]) -> str:
 
 
 def _drain_result(report: Drained) -> tuple[str, Exit]:
-    if report.complete and report.problem:
-        said = f"drained in {report.seconds:.1f} s; nothing was dropped, but the last checkpoint was not saved"
-        return f"{said}: {report.problem}", Exit.FAILED
-    if report.complete:
-        return f"drained in {report.seconds:.1f} s; nothing was dropped", Exit.DRAINED
+    if report.complete or _lost_only_pipes(report):
+        said = f"drained in {report.seconds:.1f} s{_dropped(report.losses)}"
+        if report.problem:
+            return f"{said}, but the last checkpoint was not saved: {report.problem}", Exit.FAILED
+        return said, Exit.DRAINED if report.complete else Exit.DROPPED
     holders = f"; held by {', '.join(report.held_by)}" if report.held_by else ""
-    return f"not drained within {report.seconds:.1f} s, so stopped{_dropped(report.dropped)}{holders}", Exit.DROPPED
+    return f"not drained within {report.seconds:.1f} s, so stopped{_dropped(report.losses)}{holders}", Exit.DROPPED
+
+
+def _lost_only_pipes(report: Drained) -> bool:
+    causes = {loss.cause for loss in report.losses}
+    return "pipe" in causes and "end" not in causes and not report.held_by
 
 
 def _stop_result(report: Stopped) -> tuple[str, Exit]:
     code = Exit.DROPPED if any(report.dropped.values()) else Exit.DRAINED
-    return f"stopped{_dropped(report.dropped)}", code
+    return f"stopped{_dropped(report.losses)}", code
 
 
 def _checkpoint_result(report: Checkpointed) -> tuple[str, Exit]:
@@ -339,13 +351,15 @@ def _checkpoint_result(report: Checkpointed) -> tuple[str, Exit]:
 
 def _suspend_result(report: Checkpointed) -> tuple[str, Exit]:
     if report.committed:
-        return f"suspended; checkpoint {report.id} holds its state", Exit.DRAINED
-    return f"ended, but its state was not saved: {report.problem}{_dropped(report.dropped)}", Exit.FAILED
+        said = f"suspended; checkpoint {report.id} holds its state{_dropped(report.losses) if report.losses else ''}"
+        return said, Exit.DROPPED if report.dropped else Exit.DRAINED
+    return f"ended, but its state was not saved: {report.problem}{_dropped(report.losses)}", Exit.FAILED
 
 
-def _dropped(dropped: dict[str, int]) -> str:
-    lost = ", ".join(f"{items:,} in {place}" for place, items in dropped.items() if items)
-    return f"; dropped: {lost}" if lost else "; nothing was dropped"
+def _dropped(losses: tuple[Loss, ...]) -> str:
+    if advice_of(losses):
+        return f"; {with_advice(losses)}"
+    return f"; dropped: {', '.join(map(str, losses))}" if losses else "; nothing was dropped"
 
 
 __all__ = [

@@ -232,8 +232,8 @@ def load_and_validate(
 
 # --- The command ---
 
-EPILOG = """Exit codes: 0 finished, drained or suspended; 3 items were dropped; 70 failed; 75 could not start now, try
-again (with --to-end also: ended before its sources); 78 bad configuration."""
+EPILOG = """Exit codes: 0 finished, drained or suspended; 3 the end dropped items; 70 failed; 75 could not start now,
+try again (with --to-end also: ended before its sources); 78 bad configuration."""
 
 
 @click.command(epilog=EPILOG, help=f"""Run a graph until its sources end or a signal ends it.

@@ -28,6 +28,9 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.ops.systemd import notifying, starting
 from streamweave_lab.showing import printable
 from streamweave_lab.status.document import EventStatus
+from streamweave_lab.status.losses import (
+    LOSS_WARNINGS,
+)
 
 if TYPE_CHECKING:
     from streamweave_lab.cluster.run import ClusterRun
@@ -172,7 +175,7 @@ def _say(console: Console, sentence: str) -> None:
 
 def _is_printed(event: EventStatus) -> bool:
     """Return whether to print an event. The signal handlers already print what a signal has done."""
-    if event.event.startswith("source.") and event.level == "warning":  # such as input that is lost
+    if event.event in LOSS_WARNINGS or (event.event.startswith("source.") and event.level == "warning"):
         return True
     by_signal = (event.by or "").startswith("signal ")
     return event.event == "checkpoint.failed" or (event.event.startswith(_PRINTED_EVENTS) and not by_signal)

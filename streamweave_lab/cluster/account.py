@@ -8,11 +8,12 @@ from streamweave_lab.cluster.roster import Roster
 from streamweave_lab.cluster.shard_log import Wanted
 from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.reports import Checkpointed, Drained
-from streamweave_lab.showing import how_many
-from streamweave_lab.status.causes import name_of
-from streamweave_lab.status.combined import sum_counts
 from streamweave_lab.status.document import DrainStatus, Status
 from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of, how_ended
+from streamweave_lab.status.losses import (
+    by_the_end,
+    losses_text,
+)
 
 _CLEAN = ("finished", "drained", "suspended")
 
@@ -24,22 +25,19 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
     failed = next((each for each in shards if each.state == "failed"), None)
     is_clean = error is None and not silent and all(how_ended(each) in _CLEAN for each in shards)
     changes: dict[str, Any] = {"state": "stopped", "reasons": ("stopped",), "causes": ("state",)}
-    dropped: dict[str, int] = {}
     if not is_clean:
         # Queued items include those in the store, between two shards.
         edges = [each.model_copy(update={"queued": 0, "dropped": each.dropped + each.queued}) for each in status.edges]
-        in_nodes = sum_counts(map(dropped_at_end, shards))
-        dropped = {node.name: in_nodes[node.name] for node in status.nodes if node.name in in_nodes}
-        dropped |= {name_of(edge): edge.dropped for edge in edges if edge.dropped}
-        changes["edges"] = tuple(edges)
-    lost = f"{how_many(sum(dropped.values()), 'item')} dropped"
+        status = status.model_copy(update={"edges": tuple(edges)})
+    losses = status.losses
+    dropped, lost = by_the_end(losses), losses_text(losses, "0 items dropped")
     if silent:
         lost += f", as far as is known: {', '.join(silent)} did not report an end"
     held_by = (*silent, *(status.drain.held_by if status.drain else ()))
     if status.state == "draining":
         seconds = status.drain.seconds if status.drain else 0.0
         changes["drain"] = DrainStatus(
-            phase="over", complete=is_clean, seconds=seconds, dropped=dropped, held_by=held_by
+            phase="over", complete=is_clean and not dropped, seconds=seconds, dropped=dropped, held_by=held_by
         )
     if failed is not None or error is not None:
         why = str(error) if failed is None else error_of(failed)
@@ -48,12 +46,12 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
         events.add("run.failed", f"{why}; {lost}", level="error", dropped=dropped, quotes=why)
         changes |= {"state": "failed", "reasons": (f"failed: {why}",), "causes": ("failed",)}
     elif wanted == "drain" and is_clean:
-        events.add("run.drained", "drained, nothing dropped")
+        events.drained(losses)
     elif wanted == "drain":
         said = f"the drain ran out of time: {lost}; held by {', '.join(held_by) or 'commits to the store'}"
         events.add("run.drain_timed_out", said, level="warning", dropped=dropped)
     elif wanted == "suspend" and is_clean:
-        events.add("run.stopped", "suspended; the last commit of each shard holds its state", cause="suspended")
+        events.ended_in_order("suspended; the last commit of each shard holds its state", "suspended", losses)
     elif wanted == "suspend":
         said = f"stopped, because not all shards were suspended in time; {lost}; a resumed run repeats their work"
         events.add("run.stopped", said, level="warning", dropped=dropped, cause="not_suspended")
@@ -61,7 +59,7 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
         level = "warning" if dropped or silent else "info"
         events.add("run.stopped", f"stopped; {lost}", level=level, dropped=dropped, cause="stopped")
     else:
-        events.add("run.stopped", "all sources have ended, and everything is finished", cause="finished")
+        events.ended_in_order("all sources have ended, and everything is finished", "finished", losses)
     return status.model_copy(update=changes | {"ready": False, "ended_at": status.taken_at, "events": events.newest})
 
 
@@ -73,12 +71,15 @@ def drained(last: Status, roster: Roster, seconds: float) -> Drained:
     is_empty = not dropped and not any(edge.queued for edge in last.edges) and not any(n.held for n in last.nodes)
     complete = last.drain.complete if last.drain else is_empty and last.state != "failed"
     problem = last.checkpoint.problem if last.checkpoint else None
-    return Drained(complete, seconds, phases, dropped, last.drain.held_by if last.drain else (), problem)
+    held_by = last.drain.held_by if last.drain else ()
+    return Drained(complete, seconds, phases, dropped, held_by, problem, losses=last.losses)
 
 
 def suspended(last: Status, roster: Roster, seconds: float) -> Checkpointed:
     """Return the report of a suspend from the last Status."""
+    dropped, losses = dropped_at_end(last), last.losses
     if how_ended(last) != "suspended":
-        return Checkpointed(False, seconds=seconds, problem=last.events[0].message, dropped=dropped_at_end(last))
+        return Checkpointed(False, seconds=seconds, problem=last.events[0].message, dropped=dropped, losses=losses)
     size = sum(shard.answer.last_commit.bytes for shard in roster.shards.values() if shard.answer.last_commit)
-    return Checkpointed(True, last.checkpoint.last_id if last.checkpoint else None, last.epoch, seconds, size)
+    newest = last.checkpoint.last_id if last.checkpoint else None
+    return Checkpointed(True, newest, last.epoch, seconds, size, dropped=dropped, losses=losses)

@@ -21,6 +21,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine.config_changes import ConfigRequest, request_change, request_rollback
 from streamweave_lab.engine.events import Observing
 from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.losses import is_unwatched, warn_of_losses
 from streamweave_lab.engine.protocol import Verb, check_verb
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.run import on_own_loop
@@ -50,6 +51,8 @@ class ClusterRun:
 
     detached = False
     """Always False: this run belongs to this process."""
+
+    _has_warned = False
 
     def __init__(self, cluster: Coordinator, loop: asyncio.AbstractEventLoop, *, has_store: bool) -> None:
         self.name, self.graph, self.spread = cluster.name, cluster.plan.graph, cluster.plan
@@ -246,7 +249,7 @@ class ClusterRun:
         began = SYSTEM_CLOCK.now()
         self._cluster.want("stop", 0.0)
         await self.over()
-        return Stopped(SYSTEM_CLOCK.now() - began, self.dropped)
+        return Stopped(SYSTEM_CLOCK.now() - began, self.dropped, losses=self.status().losses)
 
     @on_own_loop
     async def checkpoint(self) -> Checkpointed:
@@ -322,7 +325,11 @@ class ClusterRun:
         await self.over()
         if (failure := self.failure) is not None:
             raise failure
-        return self.status()
+        status = self.status()
+        if is_unwatched() and not self._has_warned:
+            self._has_warned = True
+            warn_of_losses(self.name, status.losses)
+        return status
 
     # Inside
 

@@ -30,9 +30,11 @@ from streamweave_lab.errors import AbandonedError, GraphError, IllegalMoveError,
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.http.attached import background_loop, register
-from streamweave_lab.showing import how_many
 from streamweave_lab.state.sqlite_store import SqliteStore
 from streamweave_lab.state.transactional_store import TransactionalStore
+from streamweave_lab.status.losses import (
+    losses_text,
+)
 
 COMMIT_SECONDS = 0.5
 """Items for other shards leave with a commit, so this is also about how long they take."""
@@ -67,8 +69,8 @@ def start_on_workers(
             if (other := earlier.pop()).name == graph.name:
                 with suppress(StateError, IllegalMoveError):  # it has no store, or is ending already
                     await other.suspend(_REPLACE_SECONDS)
-                lost = how_many(sum((await other.drain(_REPLACE_SECONDS)).dropped.values()), "item")
-                coordinator.events.add("run.replaced", f"replaced an earlier run of this name; {lost} dropped")
+                lost = losses_text((await other.drain(_REPLACE_SECONDS)).losses, "0 items dropped")
+                coordinator.events.add("run.replaced", f"replaced an earlier run of this name; {lost}")
 
     register(run)
     _WORKING.add(run)

@@ -26,6 +26,8 @@ _LONGEST_WAIT = 0.05
 """After how many seconds to look again at a pipe that has been silent for long."""
 _LAST_BYTES = 8 * 2**20
 """How many unpacked bytes of a pipe are parsed at once when the run ends. Only compressed input comes near this."""
+_COUNTED_BYTES = 6 * text_file.PIECE
+"""How many more bytes of a pipe are parsed to count what is lost: those read ahead, and the system's buffer."""
 _LAST_WAIT = 2.0
 """How many seconds the end of a run waits for the thread that reads a pipe. On Windows, a read cannot be stopped."""
 
@@ -205,11 +207,18 @@ class PipeReader(Reader):
         return len(text.ready)
 
     def close(self) -> None:
-        """Close the pipe, and warn if lines were written to it and not sent."""
+        """Close the pipe, and count the lines that were written to it and not sent."""
         file, self._file = self._file, None
         if file is None or self.current is None:
             return
+        text, has_more = self.current, self._left_bytes
         with closing(file), suppress(OSError, ValueError):  # an error of the pipe does not matter any more
-            if self._left_bytes or self.current.ready or self.current.has_rest or file.read(1):
-                text = f"the run has ended, and some lines that were written to {self._content.name} were not sent"
-                self._node.tell("source.lines_lost", f"{text}; to avoid this, end the writer first", "warning")
+            last_offset = file.offset + _COUNTED_BYTES
+            while file.offset < last_offset and (piece := file.read(text_file.PIECE)):
+                has_more = True
+                text.feed(piece, file)
+            text.parse_whole_lines()
+        if items := max(len(text.ready) + text.has_rest, int(has_more)):
+            self._node._outbox_for("tell").left_in_pipe(items)
+            said = f"the run has ended, and some lines that were written to {self._content.name} were not sent"
+            self._node.tell("source.lines_lost", f"{said}; to avoid this, end the writer first", "warning")

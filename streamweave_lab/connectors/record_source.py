@@ -6,10 +6,11 @@ import os
 import re
 import zlib
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from copy import copy
 from datetime import datetime
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from threading import Event
 from typing import IO, Any, NamedTuple, Self
@@ -25,6 +26,7 @@ from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.source import END, Poll, Source, Wait
 
+_STEPS_AHEAD = 4
 _LOOK_AGAIN = 1.0
 """After how many seconds a followed folder is listed again."""
 _NOT_DATA = re.compile(r"(?:^|/)(?:_(?:SUCCESS|metadata|common_metadata|temporary)(?:/|$)|_started_|_committed_|~\$)")
@@ -129,10 +131,21 @@ class RecordSource(Source[Any]):
         """End the thread, which closes the file."""
         if self._reader is not None:
             if self._is_pipe and (self._ready.items or not self._reader.ended):
+                if items := self._count_read_ahead(self._reader):
+                    self._outbox_for("tell").left_in_pipe(items)
                 text = f"the run has ended before the pipe {self.path}, so records that were read ahead are lost"
                 self.tell("source.lines_lost", f"{text}; to lose nothing, end its writer first", "warning")
             self._reader.close()
             self._reader = None
+
+    def _count_read_ahead(self, reader: ReadAhead[_Step]) -> int:
+        """Return how many records the thread has read that were not sent, and forget them."""
+        items = len(self._take(len(self._ready.items)))
+        with suppress(OSError, ValueError):  # an error of the pipe does not matter any more
+            for step in islice(iter(reader.take, None), _STEPS_AHEAD):
+                step()
+                items += len(self._take(len(self._ready.items)))
+        return items
 
     def seek(self, position: int) -> None:
         """Continue after the first `position` records of the files as they are now."""
@@ -158,7 +171,7 @@ class RecordSource(Source[Any]):
     def poll(self, limit: int) -> Poll[Any]:
         """Return at most `limit` of the records that the thread has read."""
         if self._reader is None:
-            self._reader = ReadAhead(partial(self._read_all, dict(self._progress)), most=4)
+            self._reader = ReadAhead(partial(self._read_all, dict(self._progress)), most=_STEPS_AHEAD)
         # In virtual time, results must not depend on the speed of the thread.
         waits = isinstance(self.clock, VirtualClock) and not self._is_pipe
         while not self._ready.items:

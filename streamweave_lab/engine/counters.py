@@ -14,6 +14,9 @@ from streamweave_lab.status.document import (
     RunState,
 )  # fmt: skip
 from streamweave_lab.status.document import NodeState as Doing
+from streamweave_lab.status.losses import (
+    Loss,
+)
 
 
 class NodeCounts(NamedTuple):
@@ -74,5 +77,6 @@ class Counters(NamedTuple):
     loop: LoopStatus
     drain: DrainStatus | None
     checkpoint: CheckpointStatus | None
+    losses: tuple[Loss, ...]
     stale_seconds: None = None
     """Always None, because the run is in this process."""

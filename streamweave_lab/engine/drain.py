@@ -13,7 +13,9 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State, busy_nodes
 from streamweave_lab.engine.reports import Checkpointed, Drained
 from streamweave_lab.graph.node import Sink
-from streamweave_lab.showing import how_many
+from streamweave_lab.status.losses import (
+    losses_text,
+)
 
 R = TypeVar("R")
 
@@ -85,20 +87,16 @@ class Drain(_Ending[Drained]):
         dropped, held_by = run.dropped, self._held_by or ()
         complete = not dropped and not held_by and run.failure is None
         problem = None if run.last_checkpoint is None else run.last_checkpoint.problem
-        replaced_by = run.events.replaced_by
-        self._finish(Drained(complete, now - self.began, self._phases(now), dropped, held_by, problem, replaced_by))
+        replaced_by, phases = run.events.replaced_by, self._phases(now)
+        self._finish(Drained(complete, now - self.began, phases, dropped, held_by, problem, replaced_by, run.losses))
         token = ACTING.set(self._asked_by)  # the run ends in a turn of the loop, which has no author
         if self._held_by is not None:
             held = ", ".join(held_by) or "its last checkpoint, which is still being written"
-            lost = how_many(sum(dropped.values()), "item")
-            said = f"the drain took more than {self.timeout:.4g} s: {lost} dropped, held by {held}"
+            lost = losses_text(run.losses, "0 items dropped")
+            said = f"the drain took more than {self.timeout:.4g} s: {lost}, held by {held}"
             run.events.add("run.drain_timed_out", said, level="warning", dropped=dropped)
-        elif complete and all(state.ended for state in run.core.states):  # else it was stopped, which is an event too
-            if problem is None:
-                run.events.add("run.drained", "drained, nothing dropped")
-            else:
-                said = f"drained, nothing dropped; its last checkpoint is not written: {problem}"
-                run.events.add("run.drained", said, level="warning")
+        elif run.failure is None and all(state.ended for state in run.core.states):  # a stop has its own event
+            run.events.drained(run.losses, problem)
         ACTING.reset(token)
 
     def _end_by_force(self) -> None:
@@ -150,10 +148,10 @@ class Suspend(_Ending[Checkpointed]):
         run = self._run
         seconds = run.core.clock.now() - self.began
         if run.last_checkpoint is not None:
-            self._finish(replace(run.last_checkpoint, seconds=seconds, dropped=run.dropped))
+            self._finish(replace(run.last_checkpoint, seconds=seconds, dropped=run.dropped, losses=run.losses))
             return
         problem = self._problem or (self._stopped_early() if run.failure is None else str(run.failure))
-        self._finish(Checkpointed(False, seconds=seconds, problem=problem, dropped=run.dropped))
+        self._finish(Checkpointed(False, seconds=seconds, problem=problem, dropped=run.dropped, losses=run.losses))
 
     async def drained_within(self, timeout: float) -> Drained:
         """Wait until the run has stopped, and stop it by force after `timeout` seconds."""
@@ -165,7 +163,7 @@ class Suspend(_Ending[Checkpointed]):
             self._end_by_force()
         complete = not run.dropped and not any(state.node.holds for state in run.core.states)
         seconds = run.core.clock.now() - began
-        return Drained(complete, seconds, {}, run.dropped, replaced_by=run.events.replaced_by)
+        return Drained(complete, seconds, {}, run.dropped, replaced_by=run.events.replaced_by, losses=run.losses)
 
     def _stopped_early(self) -> str:
         if missing := busy_nodes([state for state in self._run.core.states if not state.finished]):

@@ -20,6 +20,12 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.redaction import Redact, redact_error, redact_item
 from streamweave_lab.showing import printable, show, show_text, show_traceback
 from streamweave_lab.status.document import EndCause, EventStatus
+from streamweave_lab.status.losses import (
+    LOSS_WARNINGS,
+    Loss,
+    by_the_end,
+    losses_text,
+)
 
 Observer = Callable[[str, EventStatus, float], None]
 Blame = Callable[[str, BaseException], None]
@@ -75,6 +81,11 @@ def observe_all(observer: Observer) -> Callable[[], None]:
     return lambda: _EVERYONE.remove(observing) if observing in _EVERYONE else None
 
 
+def is_process_observed() -> bool:
+    """Return whether something, such as a log, is told of the events of all runs."""
+    return bool(_EVERYONE)
+
+
 def announce(run: str, event: EventStatus, at: float | None = None) -> None:
     """Call every observer of the process. `at` is needed only if it differs from the time of the event."""
     when = event.at if at is None else at
@@ -109,6 +120,7 @@ class Events:
         """Why the run ends, if another replaces it: "replaced by a newer run of …". The last event begins with this."""
         self._observers: list[Observing] = []
         self._refusals: dict[str, tuple[float, int]] = {}
+        self._warned_of: set[str] = set()
         self._held: list[EventStatus] | None = None
         """Events of which the observers have not been told yet."""
 
@@ -174,9 +186,25 @@ class Events:
         self.adopt(happened)
         return happened
 
+    def ended_in_order(self, said: str, cause: EndCause, losses: tuple[Loss, ...]) -> None:
+        """Add the last event of a run that has finished or was suspended, with its losses if it has any."""
+        dropped, said = by_the_end(losses), f"{said}; {losses_text(losses)}" if losses else said
+        self.add("run.stopped", said, level="warning" if dropped else "info", cause=cause, dropped=dropped)
+
+    def drained(self, losses: tuple[Loss, ...], problem: str | None = None) -> None:
+        """Add the last event of a run that was drained in time. `problem` is that of its last checkpoint."""
+        dropped, said = by_the_end(losses), f"drained, {losses_text(losses)}"
+        if problem is not None:
+            said += f"; its last checkpoint is not written: {problem}"
+        self.add("run.drained", said, level="warning" if dropped or problem else "info", dropped=dropped)
+
     def adopt(self, happened: EventStatus) -> None:
         """Add an event that is already redacted, such as one from a worker."""
         before, event, node = self.newest, happened.event, happened.node
+        if event in LOSS_WARNINGS:
+            if happened.message in self._warned_of:  # by another shard
+                return
+            self._warned_of.add(happened.message)
         if event in _FEW:
             same = [earlier for earlier in before if (earlier.event, earlier.node) == (event, node)]
             forgotten = same[_FEW[event] - 1 :]

@@ -31,6 +31,7 @@ from streamweave_lab.engine.core.opening import open_nodes, take_apart
 from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.lifecycle import Lifecycle, PendingBarrier, Purpose, State, busy_nodes
 from streamweave_lab.engine.loop import LoopMonitor
+from streamweave_lab.engine.losses import read_losses
 from streamweave_lab.engine.parts import Draining, Ending, Pausing, Reloads, Resume, Saving, Stored
 from streamweave_lab.engine.peek import Peeks
 from streamweave_lab.engine.queue import QueueRunner
@@ -48,6 +49,12 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.redaction import show_item
 from streamweave_lab.showing import how_many, show, show_text
 from streamweave_lab.status.document import EndCause
+from streamweave_lab.status.losses import (
+    Loss,
+    advice_of,
+    by_the_end,
+    losses_text,
+)
 
 
 class Execution:
@@ -82,6 +89,8 @@ class Execution:
         self.ended_now: float | None = None
         self.failure: RunFailedError | None = None
         self.dropped: dict[str, int] = {}
+        self.losses: tuple[Loss, ...] = ()
+        """Once the run has ended: all that it has lost. `dropped` is the part that its end has caused."""
         self.last_checkpoint: Checkpointed | None = None
         """The result of the checkpoint that the run ended with."""
         self.ending: tuple[Purpose, float] | None = None
@@ -195,8 +204,7 @@ class Execution:
         self, event: str, said: str, level: str, cause: EndCause | None = None, quotes: str | None = None
     ) -> None:
         """Add the event that says how the run ended, with what it dropped."""
-        lost = sum(self.dropped.values())
-        message = f"{said}; {how_many(lost, 'item')} dropped"
+        message = f"{said}; {losses_text(self.losses, '0 items dropped')}"
         self.events.add(event, message, level=level, dropped=self.dropped, cause=cause, quotes=quotes)
 
     def error_shown(self, error: BaseException) -> str:
@@ -252,7 +260,10 @@ class Execution:
         unfinished = [state for state in self.core.sources if not state.finished]
         self.failed("", NO_ITEM, AbandonedError(why, progress(unfinished)))
         if self.events.newest:
-            say(self.name, f"{self.events.newest[0].message}{told_where(self.dropped)}")
+            say(
+                self.name,
+                f"{self.events.newest[0].message}{'' if advice_of(self.losses) else told_where(self.dropped)}",
+            )
 
     def end(self, state: State, describe: Callable[[], None]) -> None:
         """Stop every node, count what is dropped, and have `describe` report the end. Calling this again does nothing.
@@ -267,7 +278,9 @@ class Execution:
         is_kept = last is not None and last.committed
         for queue in self.queues:
             queue.leave(could_not_start=state is State.FAILED and self.lifecycle.state is State.STARTING)
-        self.dropped = core.halt(unkept=(self.suspending is not None or core.keeps_open) and not is_kept)
+        core.halt(unkept=(self.suspending is not None or core.keeps_open) and not is_kept)
+        self.losses = read_losses(core)
+        self.dropped = by_the_end(self.losses)
         self.ended_at, self.ended_now = core.clock.wall(), core.clock.now()
         if self._barrier_met is not None and not self._barrier_met.done():
             self._barrier_met.set_result(None)
@@ -319,17 +332,17 @@ class Execution:
         )  # fmt: skip
 
     def _say_stopped(self) -> None:
-        self.emit_end("run.stopped", "stopped", "warning" if any(self.dropped.values()) else "info", "stopped")
+        self.emit_end("run.stopped", "stopped", "warning" if self.losses else "info", "stopped")
 
     def _say_finished(self) -> None:
         last = self.last_checkpoint
         if self.suspending is not None and last is not None:
-            self.events.add("run.stopped", f"suspended; checkpoint {last.id} holds its state", cause="suspended")
+            self.events.ended_in_order(f"suspended; checkpoint {last.id} holds its state", "suspended", self.losses)
         elif self.is_suspending and last is not None:
             said = f"all sources have ended; checkpoint {last.id} keeps what is still open"
-            self.events.add("run.stopped", said, cause="finished")
+            self.events.ended_in_order(said, "finished", self.losses)
         elif self.draining is None:
-            self.events.add("run.stopped", "all sources have ended, and everything is finished", cause="finished")
+            self.events.ended_in_order("all sources have ended, and everything is finished", "finished", self.losses)
 
     def _say_failed(self, node: str, item: Any, error: BaseException) -> None:
         assert self.failure is not None  # noqa: S101 - it is why the run has ended

@@ -81,21 +81,23 @@ class EndedRun:
     async def drain(self, timeout: float = 0.0) -> Drained:
         """Return how it ended."""
         complete = not self.dropped and self.failure is None
-        return Drained(complete, 0.0, {}, self.dropped, replaced_by=self.replaced_by)
+        return Drained(complete, 0.0, {}, self.dropped, replaced_by=self.replaced_by, losses=self.last_status.losses)
 
     async def stop(self) -> Stopped:
         """Return how it ended."""
-        return Stopped(0.0, self.dropped, self.replaced_by)
+        return Stopped(0.0, self.dropped, self.replaced_by, self.last_status.losses)
 
     def ask(self, verb: Verb, /, **_: Any) -> Future[Any]:
         """Answer at once. Raises: ValueError for a word that is not a verb."""
         check_verb(verb)
         answer: Future[Any] = Future()
         if verb == "stop":
-            answer.set_result(Stopped(0.0, self.dropped, self.replaced_by))
+            answer.set_result(Stopped(0.0, self.dropped, self.replaced_by, self.last_status.losses))
         elif verb == "drain":
             complete = not self.dropped and self.failure is None
-            answer.set_result(Drained(complete, 0.0, {}, self.dropped, replaced_by=self.replaced_by))
+            answer.set_result(
+                Drained(complete, 0.0, {}, self.dropped, replaced_by=self.replaced_by, losses=self.last_status.losses)
+            )
         else:
             answer.set_exception(IllegalMoveError(self.name, verb, self.last_status.state))
         return answer

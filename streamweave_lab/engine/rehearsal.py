@@ -341,6 +341,9 @@ class _Nowhere:
     def tell(self, event: str, message: str, level: str) -> None:
         """Ignore the event."""
 
+    def left_in_pipe(self, items: int) -> None:
+        """Count nothing, because only a run keeps an account of losses."""
+
     def wake_at(self, when: float) -> None:
         """Do not wake the node."""
 

@@ -5,6 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from streamweave_lab.config.diff import Change
+from streamweave_lab.status.losses import (
+    Loss,
+)
 
 
 @dataclass(frozen=True)
@@ -12,18 +15,20 @@ class Drained:
     """The report of a drain."""
 
     complete: bool
-    """Whether the drain dropped no item. Items that supervision or a node dropped are counted in the node's Status."""
+    """Whether the drain dropped no item. Late items and those that supervision dropped are only in `losses`."""
     seconds: float
     phases: dict[str, float]
     """How many seconds each phase took, in order: readiness off, sources, in flight, windows, sinks, close."""
     dropped: dict[str, int] = field(default_factory=dict)
-    """Items that were dropped, by edge ("parse.out -> delays.in") and by the node that held them."""
+    """Items that the drain dropped: by edge ("parse.out -> delays.in"), and by the node or source that had them."""
     held_by: tuple[str, ...] = ()
     """The nodes that still had work when the time was up, without those that only waited for them."""
     problem: str | None = None
     """Why the last checkpoint was not written. A run that resumes repeats what came after the checkpoint before."""
     replaced_by: str = ""
     """"replaced by a newer run of …" if that is why the run ended; "" otherwise."""
+    losses: tuple[Loss, ...] = field(default=(), compare=False)
+    """Everything that the run has dropped, as in `Status.losses`. It includes `dropped`."""
 
 
 @dataclass(frozen=True)
@@ -33,6 +38,8 @@ class Stopped:
     seconds: float
     dropped: dict[str, int] = field(default_factory=dict)
     replaced_by: str = ""
+    """As in `Drained`."""
+    losses: tuple[Loss, ...] = field(default=(), compare=False)
     """As in `Drained`."""
 
 
@@ -50,11 +57,13 @@ class Checkpointed:
     problem: str | None = None
     """Why the checkpoint was not written, and what to do."""
     dropped: dict[str, int] = field(default_factory=dict)
-    """If a suspend saved nothing: the items that were left, by edge and node.
+    """Of a suspend: the rest of a pipe and, if nothing was saved, the items that were left, by edge and node.
 
     A run that resumes from an earlier checkpoint has the items from before it, and those that sources can bring in
     again.
     """
+    losses: tuple[Loss, ...] = field(default=(), compare=False)
+    """Of a suspend: as in `Drained`."""
 
 
 @dataclass(frozen=True)

@@ -19,6 +19,7 @@ from streamweave_lab.engine.drain import Drain, Suspend
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.former_names import former_attribute
 from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.losses import is_unwatched, warn_of_losses
 from streamweave_lab.engine.protocol import OwnRun, Verb, check_verb
 from streamweave_lab.engine.record import EndedRun, without_frames
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
@@ -46,6 +47,8 @@ V = TypeVar("V", bound=Callable[..., Any])
 
 class Awaiting:
     """The coroutine of a verb. Its repr says what to write if `await` was forgotten."""
+
+    _has_warned = False
 
     def __init__(self, run: str, verb: str, coroutine: Coroutine[Any, Any, Any]) -> None:
         self._run, self._verb, self._coroutine = run, verb, coroutine
@@ -95,6 +98,8 @@ class LocalRun:
     `run["name"]` is the node as it is in this run: a Collect has its `.items` there. `run.status()` describes the run
     in one document. Methods that act are coroutines, and return a frozen report.
     """
+
+    _has_warned = False
 
     def __init__(self, execution: Execution, checkpoints: CheckpointWriter | None) -> None:
         self.execution = execution
@@ -312,7 +317,14 @@ class LocalRun:
                 execution.end(State.STOPPED, lambda: None)
             if self.lifecycle.over:
                 complete = not execution.dropped and execution.failure is None
-                return Drained(complete, 0.0, {}, execution.dropped, replaced_by=execution.events.replaced_by)
+                return Drained(
+                    complete,
+                    0.0,
+                    {},
+                    execution.dropped,
+                    replaced_by=execution.events.replaced_by,
+                    losses=execution.losses,
+                )
             self._drain = Drain(execution, timeout)
         return self._drain.report or await asyncio.shield(self._drain.reported)
 
@@ -357,7 +369,9 @@ class LocalRun:
             self.execution.stop()
             if self.checkpointer is not None:
                 await self.checkpointer.written_within(5.0)
-        return Stopped(self.core.clock.now() - began, self.dropped, self.execution.events.replaced_by)
+        return Stopped(
+            self.core.clock.now() - began, self.dropped, self.execution.events.replaced_by, self.execution.losses
+        )
 
     @on_own_loop
     async def configure(
@@ -456,7 +470,11 @@ class LocalRun:
         """
         await self.execution.over()
         self.raise_failure()
-        return self.status()
+        status = self.status()
+        if is_unwatched() and not self._has_warned:
+            self._has_warned = True
+            warn_of_losses(self.name, status.losses)
+        return status
 
     def raise_failure(self) -> None:
         """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""

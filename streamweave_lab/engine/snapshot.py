@@ -23,10 +23,12 @@ from streamweave_lab.engine.counters import Counters, EdgeCounts, NodeCounts
 from streamweave_lab.engine.events import reading
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.losses import read_losses
 from streamweave_lab.engine.parts import Draining, Pausing, Reloads
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.supervision import guarantee_under
 from streamweave_lab.operators.map import Map
 from streamweave_lab.operators.windows.window import Window
 from streamweave_lab.showing import how_many
@@ -43,6 +45,9 @@ from streamweave_lab.status.document import (
     Status,
 )  # fmt: skip
 from streamweave_lab.status.document import NodeState as Doing
+from streamweave_lab.status.losses import (
+    losses_text,
+)
 
 D = TypeVar("D", bound=BaseModel)
 _set = object.__setattr__  # the documents are frozen
@@ -152,7 +157,7 @@ def why_not_ready(run: Execution, loop: LoopStatus, state: State) -> Iterable[Re
     elif state is not State.RUNNING:
         yield Reason("state", state.value)
         if run.events.replaced_by and run.lifecycle.over:
-            yield Reason("replaced", f"{run.events.replaced_by}; {how_many(sum(run.dropped.values()), 'item')} dropped")
+            yield Reason("replaced", f"{run.events.replaced_by}; {losses_text(run.losses, '0 items dropped')}")
         if state is State.PAUSED and run.pausing is not None:
             yield from cost_of_pause(run.pausing)
     if loop.stalled_seconds:
@@ -277,6 +282,7 @@ def read_counters(run: Execution, *, each: bool = True) -> Counters:
         loop=loop,
         drain=_drain_status(drain, now),
         checkpoint=_checkpoint_status(run),
+        losses=read_losses(core),
     )
 
 
@@ -381,7 +387,7 @@ def _node_status(state: NodeRunner, counts: NodeCounts, run: Execution, now: flo
         kind=state.kind,
         role="source" if source else "sink" if isinstance(node, Sink) else "step",
         **counts._asdict(),
-        guarantee=node.guarantee if isinstance(node, Sink) else None,
+        guarantee=_guarantee(state, run),
         quiet_seconds=max(0.0, now - state.quiet_since)
         if isinstance(state, SourceRunner) and timed and not state.ended
         else None,
@@ -392,7 +398,15 @@ def _node_status(state: NodeRunner, counts: NodeCounts, run: Execution, now: flo
         advice=None,
         refusals=run.events.examples.status(node.name, state.error_kinds) if state.error_kinds else (),
         detected_format=node.detected_format,
+        dropped_by=state.dropped_by.copy(),
     )
+
+
+def _guarantee(state: NodeRunner, run: Execution) -> str | None:
+    if not isinstance(sink := state.node, Sink):
+        return None
+    supervision = run.graph.supervise.get(sink.name)
+    return guarantee_under(supervision, sink.guarantee, keeps_refused=bool(state.outs.get("error")))
 
 
 def _edge_status(channel: Channel, counts: EdgeCounts) -> EdgeStatus:

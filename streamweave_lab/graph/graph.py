@@ -246,9 +246,12 @@ class Graph:
 
         `shards=4` runs the graph in four parts, as on a cluster, but in this process and in virtual time.
 
+        If items were dropped, such as late ones, one RuntimeWarning says how many and how to keep them.
+
         Raises: RunFailedError if a node failed; StateError if the run cannot resume from the checkpoint; and what
         `start` raises.
         """
+        from streamweave_lab.engine.losses import warn_of_losses
         from streamweave_lab.engine.start import run_to_end
 
         check_start(self.name, self, config)
@@ -258,14 +261,18 @@ class Graph:
             if not deterministic or store is not None or resume or allow_changed or at_end != "close":
                 raise ValueError(f"graph {self.name!r}: shards= cannot be used with the other options of run_to_end")
             try:
-                return run_shards_to_end(self, config, shards)
+                sharded = run_shards_to_end(self, config, shards)
             except StreamweaveError as error:
                 raise _without_own_frames(error) from error.__cause__
+            warn_of_losses(self.name, sharded.status().losses)
+            return sharded
         keeping = {"store": store, "resume": resume, "allow_changed": allow_changed, "at_end": at_end}
         try:
-            return run_to_end(self, config, deterministic=deterministic, keeping=keeping)
+            run = run_to_end(self, config, deterministic=deterministic, keeping=keeping)
         except StreamweaveError as error:
             raise _without_own_frames(error) from error.__cause__
+        warn_of_losses(self.name, run.execution.losses)
+        return run
 
     def plan(self, *, workers: int | None = None, shards: int | None = None) -> SpreadPlan:
         """Return where each node would run on several workers, which edges lead from one shard to another, and why.

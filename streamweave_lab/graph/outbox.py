@@ -24,6 +24,9 @@ class Outbox(Protocol):
     def tell(self, event: str, message: str, level: str) -> None:
         """Report an event of the node."""
 
+    def left_in_pipe(self, items: int) -> None:
+        """Count items that a source which is being closed has not sent, and cannot read again."""
+
     def wake_at(self, when: float) -> None:
         """Call the node's `woken` at `when`, in seconds of its clock."""
 

@@ -31,6 +31,9 @@ class Supervision:
     processed. The run fails after more than `max_restarts` restarts. Their count begins anew after `quiet` seconds
     without a failure.
 
+    Dropped items are in `Status.losses`, and do not come again after a resume. The Status of a sink whose policy may
+    drop items therefore has the guarantee "at most once" or "best effort".
+
     An exception in `advanced`, `finished`, `configure` or `snapshot` always fails the run, whatever the policy.
 
     Raises: GraphError for a policy that does not exist, for numbers below 0, and if only one of "restart_group" and
@@ -53,6 +56,14 @@ class Supervision:
 
 
 ESCALATE = Supervision()
+
+
+def guarantee_under(supervision: Supervision | None, promised: str, *, keeps_refused: bool) -> str:
+    """Return what is left of a sink's guarantee. `keeps_refused` says whether its port `error` is connected."""
+    policy = (supervision or ESCALATE).policy
+    if policy == "escalate" or (policy == "skip" and keeps_refused):
+        return promised
+    return "at most once" if promised in ("effectively once", "exactly once", "at most once") else "best effort"
 
 
 def as_supervisions(

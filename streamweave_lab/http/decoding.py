@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import cache
 from typing import Any
 
@@ -17,6 +18,9 @@ from streamweave_lab.errors import ConfigError, IllegalMoveError, RemoteError, S
 from streamweave_lab.http.client import RefusedRequest
 from streamweave_lab.http.older import with_causes
 from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.losses import (
+    Loss,
+)
 
 REPORTS: dict[str, type] = {
     "drain": Drained,
@@ -39,11 +43,14 @@ def report(verb: str, result: Any) -> Any:
     if kind is None:
         return None
     try:
-        return _adapter(kind).validate_python(result)
+        read = _adapter(kind).validate_python(result)
     except ValidationError as error:
         raise RemoteError(
             f"the report of {verb} cannot be read: {_first(error)}; do both processes have the same version?"
         ) from None
+    if isinstance(read, Drained | Stopped | Checkpointed) and not read.losses:  # an older release has only `dropped`
+        return replace(read, losses=tuple(Loss(place, "end", items) for place, items in read.dropped.items() if items))
+    return read
 
 
 def history(document: Any) -> History:

@@ -111,7 +111,7 @@ async def _end(run: Any, end: str, timeout: float) -> None:
     """End the run. A loss is raised, so that it appears in the log of the server."""
     if end == "suspend" and run.status().state in ("running", "paused"):
         report = await run.suspend(timeout)
-        is_clean = report.committed
+        is_clean = report.committed and not report.dropped
     else:
         report = await run.drain(timeout)
         is_clean = report.complete

@@ -25,6 +25,9 @@ from streamweave_lab.jupyter.settings import Settings
 from streamweave_lab.jupyter.static_view import WIDGET, static_view
 from streamweave_lab.showing import LONGEST_ERROR, show_error, show_text
 from streamweave_lab.status.ending import ENDED
+from streamweave_lab.status.losses import (
+    losses_text,
+)
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -319,6 +322,8 @@ def to_jsonable(report: Any) -> Any:
     if not is_dataclass(report) or isinstance(report, type):
         return None
     shown = asdict(report)
+    if losses := getattr(report, "losses", ()):
+        shown["lost"] = losses_text(losses)
     if "changes" in shown:
         shown["changes"] = [_change(change) for change in report.changes]  # type: ignore[attr-defined]
     return shown

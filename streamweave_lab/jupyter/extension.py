@@ -10,13 +10,15 @@ import asyncio
 import inspect
 from typing import Any, Literal
 
-from streamweave_lab.engine.abandoned import progress, say, told_where
+from streamweave_lab.engine.abandoned import progress, say
 from streamweave_lab.engine.registry import runs, working
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import AbandonedError, IllegalMoveError
 from streamweave_lab.jupyter.lab.kernel import leave_pictures, listen
 from streamweave_lab.jupyter.magics import WeaveMagics, make_matcher
-from streamweave_lab.showing import how_many
+from streamweave_lab.status.losses import (
+    losses_text,
+)
 
 _MATCHER = "_streamweave_matcher"
 
@@ -101,9 +103,9 @@ async def end_runs(budget: float = BUDGET) -> None:
     if asked:
         await asyncio.wait(asked, timeout=budget + _GRACE)
     for run, sources in interrupted:
-        dropped = how_many(sum(run.dropped.values()), "item")
+        dropped = losses_text(run.execution.losses, "0 items dropped", places=True)
         error = AbandonedError("the kernel shut down", progress(sources))
-        say(run.name, f"{error}, in the last cell; {dropped} dropped{told_where(run.dropped)}")
+        say(run.name, f"{error}, in the last cell; {dropped}")
 
 
 def _ask(run: LocalRun, budget: float) -> asyncio.Future[Any] | None:

@@ -101,6 +101,7 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "kept": kept and {"last": kept.last_id, "from": kept.resumed_from, "problem": kept.problem},
         "ending": ended and asdict(ended),
         "shards": shards,
+        "losses": [{"cause": loss.cause, "place": loss.place, "advice": loss.advice} for loss in status.losses],
         "drain": drain and {"phase": drain.phase, "complete": drain.complete, "dropped": drain.dropped},
     }
 

@@ -12,6 +12,9 @@ from streamweave_lab.showing import duration, how_many, instant, raised_where
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import dropped_at_end, ending
 from streamweave_lab.status.explain import QUESTIONS, explain
+from streamweave_lab.status.losses import (
+    total_of,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -52,8 +55,7 @@ def _figures(status: Status) -> Iterator[tuple[str, str]]:
     yield "Into sinks", f"{sum(sum(node.items_in.values()) for node in nodes if node.role == 'sink'):,}"
     yield "Refused", f"{sum(node.errors for node in nodes):,}"
     yield "Late", f"{sum(node.late for node in nodes):,}"
-    if ending(status):
-        yield "Dropped at the end", f"{sum(dropped_at_end(status).values()):,}"
+    yield "Dropped", f"{total_of(status.losses):,}"
     if status.frontier is not None:
         yield "Frontier", instant(status.frontier)
     if kept := status.checkpoint:

@@ -8,8 +8,11 @@ from typing import TYPE_CHECKING
 from streamweave_lab.graph.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.svg import GraphLook, NodeLook, Tone, draw_html_image
 from streamweave_lab.showing import duration, how_many, instant
-from streamweave_lab.status.document import dropped_items, shards_text
+from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ENDED, ending
+from streamweave_lab.status.losses import (
+    with_advice,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -47,6 +50,8 @@ def picture(status: Status) -> str:
     said = f"was {status.state} at {instant(status.taken_at)}, up {duration(status.uptime)}"
     if status.state == "running" and not status.ready:
         said += f", and not ready: {'; '.join(status.reasons)}"
+    if losses := status.losses:
+        said += f"; {with_advice(losses)}"
     return _view(status, f"<strong>{escape(status.graph)}</strong> {escape(said)}", calm_drawing(status), numbers=True)
 
 
@@ -100,7 +105,7 @@ def _title(status: Status, end: Ending | None) -> str:
         if status.stale_seconds is not None:
             said = f"was {status.state} when it was last heard of, {status.stale_seconds:,.0f} s before this was shown"
         return f'{name} <span style="{_QUIET}">{said}; this is its graph.</span>'
-    nothing = "" if dropped_items(status) else ", nothing dropped"
+    nothing = "" if status.losses else ", nothing dropped"
     said = f"{end.word}{nothing}" + (f". {end.sentence}" if end.sentence else "")
     return f"{name} {_SIGNS[end.tone]} {escape(said)}"
 
@@ -112,9 +117,9 @@ def _ports(status: Status) -> str:
         ports += [(port, "out", n) for port, n in node.items_out.items() if n or f"{node.name}.{port}" in wired]
         for i, (port, way, items) in enumerate(ports):
             once = [node.name, node.kind] if i == 0 else ["", ""]
-            counts = [f"{node.errors:,}", f"{node.late:,}"] if i == 0 else ["", ""]
+            counts = [f"{node.errors:,}", f"{node.late:,}", f"{node.dropped:,}"] if i == 0 else ["", "", ""]
             rows.append([*once, f"→ {port}" if way == "in" else f"{port} →", f"{items:,}", *counts])
-    return _table(["node", "kind", "port", "items", "errors", "late"], rows, numbers_from=3)
+    return _table(["node", "kind", "port", "items", "errors", "late", "dropped"], rows, numbers_from=3)
 
 
 def _edges(status: Status) -> str:

@@ -19,6 +19,9 @@ from streamweave_lab.engine.protocol import OwnRun
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.showing import how_many, instant, printable_line
 from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.losses import (
+    losses_text,
+)
 
 SOCKET, WATCHDOG_USEC, WATCHDOG_PID = "NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"
 
@@ -228,7 +231,7 @@ def _state(status: Status) -> str:
     if status.state == "draining" and drain is not None:
         return f"draining for {drain.seconds:.0f} s, now {drain.phase}"
     if status.state == "stopped" and drain is not None:
-        return f"drained, {how_many(sum(drain.dropped.values()), 'item')} dropped"
+        return f"drained, {losses_text(status.losses, '0 items dropped')}"
     return status.state
 
 

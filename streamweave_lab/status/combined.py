@@ -24,6 +24,9 @@ from streamweave_lab.status.document import (
     Status,
 )  # fmt: skip
 from streamweave_lab.status.ending import how_ended
+from streamweave_lab.status.losses import (
+    LOSS_WARNINGS,
+)
 from streamweave_lab.status.refusals import continued_refusals, merged
 
 SEND, RECEIVE = ".send", ".receive"
@@ -127,7 +130,8 @@ def _events_of_graph(events: Iterable[EventStatus]) -> list[EventStatus]:
     for event in sorted(events, key=lambda event: -event.at):
         if event.event in _ABOUT_SHARDS or (event.node or "").endswith((SEND, RECEIVE)):
             continue
-        found.setdefault((event.event, event.message) if event.event.startswith("run.") else id(event), event)
+        is_shared = event.event.startswith("run.") or event.event in LOSS_WARNINGS
+        found.setdefault((event.event, event.message) if is_shared else id(event), event)
     return list(found.values())
 
 
@@ -166,7 +170,8 @@ def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | No
         items_out=sum_counts([dict.fromkeys(node.outputs, 0), *(each.items_out for each in found)]),
         frontier=_least(each.frontier for each in found),
         newest=_most(each.newest for each in found),
-        guarantee=node.guarantee if isinstance(node, Sink) else None,
+        guarantee=next((each.guarantee for each in found), None),
+        dropped_by=sum_counts(each.dropped_by for each in found),
         quiet_seconds=_least(each.quiet_seconds for each in found),
         held=sum(each.held for each in found),
         run_seconds=sum(each.run_seconds for each in found),
@@ -227,6 +232,7 @@ def continued(earlier: Status, status: Status) -> Status:
         highest = {field: max(getattr(then, field), getattr(now, field)) for field in _COUNTS}
         for field in ("items_in", "items_out"):
             highest[field] = {port: max(n, getattr(then, field)[port]) for port, n in getattr(now, field).items()}
+        highest["dropped_by"] = (then if then.dropped > now.dropped else now).dropped_by
         if then.refusals:
             now = now.model_copy(update={"refusals": continued_refusals(then.refusals, now.refusals, exact=is_over)})
         return add(then, now if is_over else now.model_copy(update=highest), *_TIMES, "run_seconds")

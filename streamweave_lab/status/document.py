@@ -6,9 +6,13 @@ from collections import Counter
 from itertools import zip_longest
 from typing import Any, Literal, Self, TypeVar
 
-from pydantic import BaseModel, ConfigDict
+from pydantic import BaseModel, ConfigDict, computed_field
 
 from streamweave_lab.showing import how_many, printable, raised_where
+from streamweave_lab.status.losses import (
+    Loss,
+    losses_of_node,
+)
 
 STATUS_VERSION = 1
 
@@ -79,7 +83,7 @@ class NodeStatus(_Document):
     late: int = 0
     """Items that arrived behind the frontier, whether or not the port `late` is connected."""
     dropped: int = 0
-    """Late items that were dropped because the port `late` is not connected."""
+    """Items that were dropped in this node, for all causes."""
     held: int = 0
     """Items that the node has received and not yet passed on: open windows, work in flight, output waiting for room."""
     restarts: int = 0
@@ -100,7 +104,8 @@ class NodeStatus(_Document):
     total: int | None = None
     """Of a source: how many items there are in total."""
     guarantee: str | None = None
-    """Of a sink: how often an item takes effect if a run resumes from a checkpoint, such as "effectively once"."""
+    """Of a sink: how often an item takes effect if a run resumes from a checkpoint, such as "effectively once".
+    It is "at most once" or "best effort" if the sink's supervision may drop items."""
     quiet_seconds: float | None = None
     """Of a running source: seconds since its last item, or since the start of the run."""
     resting_seconds: float | None = None
@@ -117,6 +122,8 @@ class NodeStatus(_Document):
     """Its `errors` by kind, the most frequent first. Empty in the nodes of `Status.shards`."""
     detected_format: dict[str, str] | None = None
     """Of a source of files: how it reads the current one, such as its encoding and delimiter."""
+    dropped_by: dict[str, int] = {}
+    """Its `dropped` by the causes that `Loss` lists."""
 
     @property
     def sent(self) -> int:
@@ -361,6 +368,13 @@ class Status(_Document):
 
     __repr__ = __str__
 
+    @computed_field  # type: ignore[prop-decorator]
+    @property
+    def losses(self) -> tuple[Loss, ...]:
+        """Everything that the run has dropped, by place and cause; empty if nothing is lost."""
+        in_nodes = (loss for node in self.nodes for loss in losses_of_node(node.name, node.dropped, node.dropped_by))
+        return (*in_nodes, *(Loss(f"{e.source} -> {e.target}", "end", e.dropped) for e in self.edges if e.dropped))
+
     def node(self, name: str) -> NodeStatus:
         """Return the node named `name`. Raises: KeyError."""
         return _found(name, {node.name: node for node in self.nodes})
@@ -410,13 +424,6 @@ def shards_text(status: Status, *, states: bool = True) -> str:
     size = how_many(len(status.shards), "shard") + (f" on {how_many(workers, 'worker')}" if workers else "")
     counts = Counter(shard.state for shard in status.shards)
     return size + (": " + ", ".join(f"{count} {state}" for state, count in counts.most_common()) if states else "")
-
-
-def dropped_items(status: Status) -> int:
-    """Return how many items an ended run dropped, on edges and in nodes."""
-    if status.drain is not None and status.drain.phase == "over":
-        return sum(status.drain.dropped.values())
-    return sum(edge.dropped for edge in status.edges) + sum(node.dropped for node in status.nodes)
 
 
 def why_not_ready(status: Status) -> list[str]:

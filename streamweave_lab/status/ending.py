@@ -6,8 +6,12 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
-from streamweave_lab.showing import duration, how_many
-from streamweave_lab.status.document import dropped_items
+from streamweave_lab.showing import duration
+from streamweave_lab.status.losses import (
+    advice_of,
+    by_the_end,
+    losses_text,
+)
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import EventStatus, Status
@@ -36,16 +40,19 @@ def how_ended(status: Status) -> End | None:
         return "drained"
     if stopped is not None and stopped.cause in ("finished", "suspended", "not_suspended"):
         return stopped.cause
+    was_cut = any(loss.cause == "end" for loss in status.losses)
     if "run.suspending" in newest:  # it was stopped meanwhile, perhaps after its checkpoint was written
-        return "suspended" if _was_saved(status) and not dropped_items(status) else "not_suspended"
+        return "suspended" if _was_saved(status) and not was_cut else "not_suspended"
     if status.drain is not None and stopped is None:  # the report of the drain follows in a moment
-        return "timed_out" if dropped_items(status) else "drained"
+        return "timed_out" if was_cut else "drained"
     return "stopped"
 
 
 def dropped_at_end(status: Status) -> dict[str, int]:
-    """Return how many items were in flight when the run ended and were dropped, by edge or node."""
-    return next((event.dropped for event in status.events if event.event in _END_EVENTS and event.dropped), {})
+    """Return how many items were dropped because the run ended, by edge or node."""
+    # An older release tells what nodes held only in its last event.
+    told = next((event.dropped for event in status.events if event.event in _END_EVENTS and event.dropped), None)
+    return told or by_the_end(status.losses)
 
 
 def error_of(status: Status) -> str:
@@ -79,22 +86,23 @@ def _was_saved(status: Status) -> bool:
 
 def ended_text(status: Status) -> str:
     """Return how a run ended, in words that follow its name, such as "was drained; nothing was dropped"."""
-    how, dropped = how_ended(status), dropped_at_end(status)
+    how, losses = how_ended(status), status.losses
+    lost = f"; {losses_text(losses, places=True)}" if losses else ""
     if how == "failed":
-        return f"has failed: {error_of(status)}{_raised_at(status)}"
+        return f"has failed: {error_of(status)}{_raised_at(status)}{lost if advice_of(losses) else ''}"
     problem = status.checkpoint and status.checkpoint.problem
     unsaved = f"its end is not in a checkpoint: {problem}" if problem else ""
-    if dropped:
-        where = ", ".join(f"{items:,} in {place}" for place, items in dropped.items())
-        return f"ended before all items were finished; dropped: {where}{unsaved and '; '}{unsaved}"
+    if dropped_at_end(status) and how not in ("suspended", "drained"):
+        return (
+            f"ended before all items were finished; dropped: {', '.join(map(str, losses))}{unsaved and '; '}{unsaved}"
+        )
     if how == "suspended" and status.checkpoint is not None:
-        return f"was suspended; its state is in checkpoint {status.checkpoint.last_id}"
+        return f"was suspended; its state is in checkpoint {status.checkpoint.last_id}{lost}"
     if how == "not_suspended":
-        return f"was suspended, but its state is not in a checkpoint: {problem or 'the time was up'}"
+        return f"was suspended, but its state is not in a checkpoint: {problem or 'the time was up'}{lost}"
     said = {"drained": "was drained", "timed_out": "was drained", "stopped": "was stopped"}.get(how or "")
-    is_input_lost = any(event.event == "source.lines_lost" for event in status.events)
-    account = "a source has warned of lost lines" if is_input_lost else "nothing was dropped"
-    return f"{f'{said}; {account}' if said else 'has finished'}{unsaved and ', but '}{unsaved}"
+    said = said + (lost or "; nothing was dropped") if said else f"has finished{lost}"
+    return f"{said}{unsaved and ', but '}{unsaved}"
 
 
 def _raised_at(status: Status) -> str:
@@ -130,13 +138,14 @@ def ending(status: Status) -> Ending | None:
     if how is None:
         return None
     word, tone, more = _console_words(status, how)
-    items = dropped_items(status)
-    sentence = ", ".join(filter(None, (f"{how_many(items, 'item')} dropped" if items else "", more)))
+    losses = status.losses
+    sentence = ", ".join(filter(None, (losses_text(losses, ""), more)))
     if replaced := _replaced(status):
         sentence = replaced
+    sentence = ". ".join([sentence, *advice_of(losses)])
     cut = tone in ("short", "failed", "ended")
     finished = tuple(e.node for e in status.events if e.event == "source.ended" and e.node) if cut else ()
-    return Ending(word, "short" if items and tone == "ended" else tone, sentence, cut, finished)
+    return Ending(word, "short" if losses and tone in ("ok", "ended") else tone, sentence, cut, finished)
 
 
 def _console_words(status: Status, how: End) -> tuple[str, Tone, str]:

@@ -21,6 +21,10 @@ from streamweave_lab.status.causes import (
 )
 from streamweave_lab.status.document import NodeStatus, ReasonCause, Status, slow_barrier
 from streamweave_lab.status.ending import error_of
+from streamweave_lab.status.losses import (
+    total_of,
+    with_advice,
+)
 from streamweave_lab.status.shards import shard_troubles
 
 QUESTIONS = {
@@ -29,6 +33,7 @@ QUESTIONS = {
     "bottleneck": "What is the bottleneck?",
     "ready": "Is it ready?",
     "pause": "What does the pause cost?",
+    "losses": "What was dropped?",
     "trouble": "What is in trouble?",
     "checkpoint": "What is wrong with checkpoints?",
     "spread": "What cannot use all workers?",
@@ -46,7 +51,7 @@ class Explained:
         """Return the answers to one question.
 
         There is always a "frontier", a "bottleneck" and a "ready"; there is a "pause" if the run is paused, and
-        "trouble" and "checkpoint" if something is wrong.
+        "losses", "trouble" and "checkpoint" if something is wrong.
         """
         return tuple(each for each in self.explanations if each.question == question)
 
@@ -75,8 +80,23 @@ def explain(status: Status) -> Explained:
     )
     always = (frontier(status), bottleneck(status), *_ready(status))
     return Explained(
-        status.graph, (*always, *_pause(status), *_trouble(status), *_checkpoint(status), *spread, *_formats(status))
+        status.graph,
+        (
+            *always,
+            *_pause(status),
+            *_losses(status),
+            *_trouble(status),
+            *_checkpoint(status),
+            *spread,
+            *_formats(status),
+        ),
     )
+
+
+def _losses(status: Status) -> Iterator[Explanation]:
+    """Return what was dropped and what to do about it, if anything was."""
+    if losses := status.losses:
+        yield Explanation("losses", with_advice(losses), {"cause": "dropped items", "items": total_of(losses)})
 
 
 def _formats(status: Status) -> Iterator[Explanation]:

@@ -127,6 +127,15 @@ def drain_seconds(status: Status) -> Rows:
     return [((status.graph,), status.drain.seconds if status.drain else None)]
 
 
+def dropped(status: Status) -> Rows:
+    """Return how many items were dropped in each node and on the edges that lead to it."""
+    items = {node.name: node.dropped for node in status.nodes}
+    for edge in status.edges:
+        if edge.dropped:
+            items[edge.target.rpartition(".")[0]] += edge.dropped
+    return [((status.graph, name), count) for name, count in items.items()]
+
+
 def drain_dropped(status: Status) -> Rows:
     """Return how many items a drain has dropped; 0 before a drain."""
     return [((status.graph,), sum(status.drain.dropped.values()) if status.drain else 0)]
@@ -212,6 +221,10 @@ FAMILIES = (
         NODE, of_nodes("errors"), "{error}",
     ),
     Family("late_items", "counter", "Items behind the frontier.", NODE, of_nodes("late"), "{item}"),
+    Family(
+        "dropped_items", "counter", "Items dropped in a node or on the edges to it, for all causes.",
+        NODE, dropped, "{item}",
+    ),
     Family("node_restarts", "counter", "Restarts of a node.", NODE, of_nodes("restarts"), "{restart}"),
     Family(
         "node_time_seconds", "counter",

@@ -144,6 +144,9 @@ class Drive:
         """Record a report of the node."""
         self.events.append((event, message, level))
 
+    def left_in_pipe(self, items: int) -> None:
+        """Count nothing, because only a run keeps an account of losses."""
+
     def wake_at(self, when: float) -> None:
         """Wake the node at `when`, if `sleep` gets there."""
         insort(self.alarms, when)

@@ -100,3 +100,19 @@ def test_beside_the_console_the_notebook_has_its_keys(lab: Lab) -> None:
     book.page.keyboard.press("b")
     book.cell(2).wait_for()
     book.shut_down()
+
+
+def test_the_key_for_saving_works_in_the_console_and_in_the_table_of_a_sink(lab: Lab) -> None:
+    table = (
+        "import streamweave_lab as sw\nsw.Graph('few', sw.Replay('n', range(5)) >> sw.Collect('all')).start()['all']"
+    )
+    book = lab.open([STEADY, table], height=1700)
+    book.run(0)
+    book.run(1)
+    for place in [live(book).locator(".sw-tabs [type=search]"), book.cell(1).locator("thead button")]:
+        place.first.click()
+        with book.page.expect_response(lambda answer: answer.request.method == "PUT" and "/contents/" in answer.url):
+            book.page.keyboard.press("ControlOrMeta+s")
+        expect(place.first).to_be_focused()
+        book.page.wait_for_timeout(1000)  # JupyterLab ignores the key while it is still saving
+    book.shut_down()

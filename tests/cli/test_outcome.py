@@ -133,8 +133,8 @@ def test_a_run_that_was_stopped_after_a_checkpoint_failed_says_so_beside_its_70(
     assert status.checkpoint is not None
     why = status.checkpoint.problem
     assert told(run) == (70, wording("quiet has no checkpoint of its end", why=why))
-    dropped = status.events[0].model_copy(update={"dropped": {"source.out -> counted.in": 2}})
-    also = sentence(status.model_copy(update={"events": (dropped, *status.events[1:])}))
+    dropped = status.edges[0].model_copy(update={"source": "source.out", "target": "counted.in", "dropped": 2})
+    also = sentence(status.model_copy(update={"edges": (dropped,)}))
     assert mentions(also, "dropped, and no checkpoint of the end", why=why)
 
 
@@ -153,7 +153,7 @@ def test_a_suspend_that_was_not_in_time_is_not_said_to_be_kept(tmp_path: Path) -
     run = suspended(held(begun), tmp_path, 0.01, begun)
     assert told(run)[0] == 3
     events = tuple(event.model_copy(update={"dropped": None}) for event in run.status().events)
-    status = run.status().model_copy(update={"events": events})
+    status = run.status().model_copy(update={"events": events, "nodes": (), "edges": ()})
     assert exit_code(status) == 70, "as if nothing had been dropped"
     assert sentence(status) == wording("held has no checkpoint of its end")
 

@@ -10,6 +10,7 @@ import streamweave_lab as sw
 from streamweave_lab import Wait
 from streamweave_lab.cli.top.command import Controls, result_of
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded
+from streamweave_lab.http import decoding
 from streamweave_lab.jupyter.magics import sentence
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import mentions, wording
@@ -105,7 +106,8 @@ def test_of_an_ended_run_it_is_told_what_it_came_to(run):
 
 def test_reports_come_to_a_sentence():
     assert result_of(Drained(True, 1.23, {})) == ("drained in 1.2 s, 0 items dropped", False)
-    assert result_of(Drained(False, 5.0, {}, {"a.out -> b.in": 7})) == ("drained in 5.0 s, 7 items dropped", True)
+    older = decoding.report("drain", {"complete": False, "seconds": 5.0, "phases": {}, "dropped": {"a.out -> b.in": 7}})
+    assert result_of(older) == ("drained in 5.0 s, 7 items dropped", True)
     assert result_of(Reloaded(False, 1, refused=("no",))) == ("refused: no", True)
     assert result_of(Reloaded(True, 2)) == (wording("configuration 2 is active"), False)
     assert result_of(Checkpointed(True, id=7)) == ("checkpoint 7 saved", False)

@@ -9,8 +9,10 @@ import sys
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.cli.outcome import exit_code
 from streamweave_lab.connectors import CSV, JSONLines, Lines
 from streamweave_lab.state.sqlite_store import SqliteStore
+from streamweave_lab.status.ending import how_ended
 
 LINES = [str(n) for n in range(2000)]
 DATA = "".join(f"{line}\n" for line in LINES).encode()
@@ -45,7 +47,10 @@ async def held_up(source, **options):
 
 async def drained(run, go_on):
     go_on.set()
-    assert (await run.drain(timeout=120)).complete
+    report = await run.drain(timeout=120)
+    assert (report.complete, list(report.dropped)) == ((False, ["lines"]) if warns(run) else (True, []))
+    assert exit_code(run.status()) == (3 if warns(run) else 0)
+    assert how_ended(run.status()) == "drained"
     return run["all"].items
 
 
@@ -98,6 +103,34 @@ def test_lines_that_miss_the_time_limit_are_counted(pipe, writer):
         assert sum((await run.drain(timeout=0.01)).dropped.values()) == len(LINES)
 
     asyncio.run(main())
+
+
+def test_a_stop_counts_every_line_that_was_written(pipe, writer):
+    async def main():
+        writer.write(DATA)
+        run, _ = await held_up(Lines("lines", pipe))
+        assert sum((await run.stop()).dropped.values()) == len(LINES)
+        assert "at least 2,000 items dropped" in run.events[0].message
+
+    asyncio.run(main())
+
+
+def test_a_suspend_that_loses_half_a_line_is_saved_and_says_so(pipe, writer, tmp_path):
+    async def main():
+        writer.write(b"1\n2\n3")
+        run, go_on = await held_up(Lines("lines", pipe), store=SqliteStore(tmp_path / "state.db"))
+        go_on.set()
+        report = await run.suspend(timeout=120)
+        assert (report.committed, report.dropped) == (True, {"lines": 1})
+        assert (how_ended(run.status()), exit_code(run.status())) == ("suspended", 3)
+
+    asyncio.run(main())
+
+
+def test_lines_that_no_node_wants_are_not_a_loss(pipe, writer):
+    writer.write(DATA + b"half")
+    run = sw.Graph("head", Lines("lines", pipe) >> sw.Take("few", 3) >> sw.Count("out")).run_to_end(deterministic=False)
+    assert (run.status().losses, exit_code(run.status())) == ((), 0)
 
 
 def test_an_endless_writer_does_not_hold_up_a_drain(pipe, writer):

@@ -94,7 +94,7 @@ def test_a_node_that_restarts_rests_and_goes_on_empty_where_nothing_was_kept() -
     node = run.status().node("sum")
     assert (node.restarts, node.dropped, node.errors) == (1, 1, 1)
     assert [name for name in events(run) if name.startswith("node.")] == [
-        "node.item_skipped", "node.restarting", "node.restarted",
+        "node.items_dropped", "node.item_skipped", "node.restarting", "node.restarted",
     ]  # fmt: skip
     assert 1.5 <= run.status().uptime <= 2.5
 

@@ -129,6 +129,7 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "errors": 0,
         "late": 0,
         "dropped": 0,
+        "dropped_by": {},
         "held": 0,
         "restarts": 0,
         "busy_seconds": 0.0,

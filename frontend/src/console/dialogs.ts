@@ -188,14 +188,17 @@ export class Dialogs {
     });
   }
 
-  private kept({ committed, id, seconds, problem, dropped = {} }: Checkpoint) {
+  private kept({ committed, id, seconds, problem, losses, lost }: Checkpoint) {
+    const { sentence, left } = accountOf({ complete: false, seconds, losses, lost });
+    const account = lost ? h("p", {}, sentence) : null;
     if (committed)
       return this.tell(
         "Suspended",
         `Checkpoint ${id} was written in ${duration(seconds)}. To continue from there, start the graph with resume=True.`,
+        account,
+        left,
       );
-    const { sentence, left } = accountOf({ complete: false, seconds, dropped });
-    this.tell("No checkpoint", `${problem}.`, Object.keys(dropped).length ? h("p", {}, sentence) : null, left);
+    this.tell("No checkpoint", `${problem}.`, account, left);
   }
 
   askToStop() {
@@ -222,7 +225,9 @@ export class Dialogs {
 
   private account(title: string, report: Account) {
     const { sentence, left } = accountOf(report);
-    if (title === "Drained" && report.complete === false)
+    const causes = new Set(report.losses?.map(({ cause }) => cause));
+    const lostOnlyPipes = causes.has("pipe") && !causes.has("end") && !report.held_by?.length;
+    if (title === "Drained" && report.complete === false && !lostOnlyPipes)
       title = report.held_by?.length ? "The drain ran out of time" : "The drain was cut short by Stop";
     this.tell(title, sentence, left);
   }

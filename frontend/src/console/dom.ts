@@ -48,13 +48,23 @@ function write(element: Element, name: string, value: Value): void {
   else element.setAttribute(name, value === true ? "" : String(value));
 }
 
-/** Keep all keys that are pressed in `root` from the notebook, where "d d" deletes the cell. */
+/** Keep the keys that are pressed in `root` from the notebook, where "d d" deletes the cell. Only saving passes. */
 export function keepKeys(root: Element): void {
   // JupyterLab may see a key before the element does, and then looks for this attribute on the focused element.
   const mark = (element: Element) => element.setAttribute("data-lm-suppress-shortcuts", "true");
   mark(root);
   root.addEventListener("focusin", (event) => mark(event.target as Element));
   for (const kind of ["keydown", "keypress", "keyup"]) root.addEventListener(kind, (event) => event.stopPropagation());
+  root.addEventListener("keydown", (event) => passSaveOn(event as KeyboardEvent, root));
+}
+
+/** Press Ctrl+S or Cmd+S again just outside `root`, where shortcuts work. The focus stays where it is. */
+function passSaveOn(event: KeyboardEvent, root: Element): void {
+  const { key, code, keyCode, ctrlKey, metaKey } = event;
+  // JupyterLab goes by keyCode, which is also that of S on keyboards without Latin letters.
+  if (keyCode !== 83 || !(ctrlKey || metaKey) || event.altKey || event.shiftKey) return;
+  const again = new KeyboardEvent("keydown", { key, code, keyCode, ctrlKey, metaKey, bubbles: true, cancelable: true });
+  if (root.parentElement?.dispatchEvent(again) === false) event.preventDefault();
 }
 
 // These functions change the page only if the value is new, because most of a frame is like the one before.

@@ -46,10 +46,10 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
     setAttribute(facts, "title", facts.textContent);
     setVisible(past, store.moment !== null);
     if (store.moment !== null && store.last) setText(past, `as at ${clock(store.last.clock)}`);
-    const { ending } = store.summary;
+    const { ending, kept, losses } = store.summary;
     const shown = store.over ? (ending?.sentence ?? "") : reasonsOf(store).join(" · ");
     setText(reasons, sentence(shown, store.topology.nodes));
-    setAttribute(reasons, "data-tone", !store.over && store.summary.kept?.problem ? "warning" : tone);
+    setAttribute(reasons, "data-tone", !store.over && (kept?.problem || losses?.length) ? "warning" : tone);
     setVisible(reasons, shown !== "" && !isUnknown(store)); // the notice says why there is no news
   };
   return { element, update };
@@ -60,9 +60,10 @@ const SHOWN_ABOVE = new Set(["state", "draining"]);
 
 // Why the run is not ready, and what else is wrong.
 function reasonsOf(store: Store) {
-  const { reasons, causes = [], kept } = store.summary;
+  const { reasons, causes = [], kept, losses = [] } = store.summary;
   const failed = kept?.problem ? [`the last checkpoint failed: ${kept.problem}`] : [];
-  return [...reasons.filter((_, index) => !SHOWN_ABOVE.has(causes[index])), ...failed];
+  const advice = losses.map((loss) => loss.advice).filter(Boolean);
+  return [...reasons.filter((_, index) => !SHOWN_ABOVE.has(causes[index])), ...failed, ...advice];
 }
 
 // The text with a capital letter, unless it begins with the name of a node.

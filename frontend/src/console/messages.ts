@@ -38,6 +38,8 @@ export interface Summary {
   kept?: { last: number | null; from: number | null; problem: string | null } | null;
   ending?: { tone: string; word: string; sentence: string; cut: boolean; finished: string[] } | null;
   shards?: { text: string; troubles: string[] } | null;
+  /** The account of losses. Its numbers are in the frames. */
+  losses?: { cause: string; place: string; advice: string }[];
   drain?: { phase: string } | null;
 }
 

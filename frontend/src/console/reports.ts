@@ -2,12 +2,13 @@
 
 import { h } from "./dom.js";
 import { counted, duration } from "./format.js";
-import { sum } from "./frames.js";
 
 export interface Account {
   complete?: boolean;
   seconds: number;
-  dropped?: Record<string, number>;
+  /** All that the run has dropped, and the same in words. */
+  losses?: { place: string; cause: string; items: number }[];
+  lost?: string;
   held_by?: string[];
   problem?: string | null;
 }
@@ -32,15 +33,17 @@ export interface Reload extends Plan {
   epoch: number;
 }
 
-export function accountOf({ complete, seconds, dropped = {}, held_by: holders = [], problem }: Account) {
-  const lost = sum(Object.values(dropped));
+export function accountOf({ complete, seconds, losses = [], lost, held_by: holders = [], problem }: Account) {
+  const unsaved = problem ? ` Its end is not in a checkpoint: ${problem}` : "";
   const by = holders.length ? `, held by ${holders.join(", ")}` : "";
   const sentence = lost
-    ? `After ${duration(seconds)}: ${counted(lost, "item")} dropped${by}.`
+    ? `After ${duration(seconds)}: ${lost}${by}.${unsaved}`
     : complete === false
       ? `After ${duration(seconds)}, not complete${by}.`
-      : `In ${duration(seconds)}, nothing dropped.${problem ? ` Its end is not in a checkpoint: ${problem}` : ""}`;
-  const rows = Object.entries(dropped).map(([where, items]) => [where.replace(" -> ", " → "), counted(items, "item")]);
+      : `In ${duration(seconds)}, nothing dropped.${unsaved}`;
+  const rows = losses
+    .filter(({ items }) => items)
+    .map(({ place, items }) => [place.replace(" -> ", " → "), counted(items, "item")]);
   return { sentence, left: rows.length ? list("sw-left", rows) : null };
 }
 

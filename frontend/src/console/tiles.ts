@@ -151,8 +151,11 @@ function refusedTile(store: Store, selection: Selection): Part {
     const [errors, late] = [sum(store.last?.errors), sum(store.last?.late)];
     const dropped = sum(store.last?.dropped) + sum(store.last?.lost); // on edges, and by nodes
     setVisible(why, errors > 0);
-    setAttribute(element, "data-trouble", dropped > 0);
-    if (dropped) set(count(dropped), "dropped", `${counted(errors, "error")} · ${count(late)} late`);
+    const mayBeMore = (store.summary.losses ?? []).some(({ cause }) => cause === "pipe" || cause === "input");
+    const refused = `${counted(errors, "error")} · ${count(late)} late`;
+    setAttribute(element, "data-trouble", dropped > 0 || mayBeMore);
+    if (dropped) set(count(dropped), mayBeMore ? "or more dropped" : "dropped", refused);
+    else if (mayBeMore) set("?", "input may be lost", refused);
     else set(count(errors), errors === 1 ? "error" : "errors", `${count(late)} late · 0 dropped`);
   };
   return { element, update };

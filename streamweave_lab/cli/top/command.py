@@ -20,8 +20,11 @@ from streamweave_lab.cli.top.rates import RatedStatus
 from streamweave_lab.cli.top.view import frame
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded
-from streamweave_lab.showing import how_many, printable_line
+from streamweave_lab.showing import printable_line
 from streamweave_lab.status.ending import ENDED, ending
+from streamweave_lab.status.losses import (
+    losses_text,
+)
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -203,8 +206,8 @@ def result_of(report: Drained | Reloaded | Checkpointed) -> tuple[str, bool]:
     """Return a report as a sentence, and whether it is bad news."""
     match report:
         case Drained():
-            dropped = sum(report.dropped.values())
-            return f"drained in {report.seconds:.1f} s, {how_many(dropped, 'item')} dropped", not report.complete
+            lost = losses_text(report.losses, "0 items dropped")
+            return f"drained in {report.seconds:.1f} s, {lost}", bool(report.losses) or not report.complete
         case Reloaded() if report.refused:
             return "refused: " + "; ".join(report.refused), True
         case Reloaded():
@@ -218,7 +221,7 @@ def _end(status: Status) -> tuple[str, str]:
     """Return how a run ended, and the style for it."""
     found = ending(status)
     assert found is not None  # noqa: S101 - it has ended
-    took = f" in {status.drain.seconds:.1f} s" if status.drain and found.tone == "ok" else ""
+    took = f" in {status.drain.seconds:.1f} s" if status.drain and not found.cut else ""
     said = printable_line(found.sentence) or "nothing was dropped"
     return f"{found.word}{took}: {said}", "bold red" if found.tone in ("short", "failed") else "bold"
 

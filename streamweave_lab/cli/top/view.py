@@ -26,6 +26,9 @@ from streamweave_lab.status.document import (
     why_not_ready,
 )
 from streamweave_lab.status.ending import ENDED
+from streamweave_lab.status.losses import (
+    with_advice,
+)
 from streamweave_lab.status.shards import has_old_configuration, shard_troubles
 
 T = TypeVar("T")
@@ -95,6 +98,8 @@ def header(status: Status, width: int, most: int = 1) -> list[Text]:
     lines = [_headline(status), *_reasons(status), _progress(status)]
     if status.bottleneck:
         lines.append(_labelled("bottleneck", printable_line(status.bottleneck)))
+    if losses := status.losses:
+        lines.append(_labelled("losses", printable_line(with_advice(losses)), "red"))
     lines += [*_checkpoint(status), *_shards(status)]
     return [*(part for line in lines for part in _wrapped(line, width, most)), Text()]
 

@@ -337,7 +337,7 @@ class Core:
                 continue
             if left := state.taken + _held_by(state):
                 dropped[state.node.name] = left
-                state.dropped += left
+                state.drop("end", left)
             state.close()
         for channel in self.channels:
             if channel.blocked_since is not None:

@@ -17,6 +17,7 @@ def counts_of(state: NodeRunner) -> dict[str, Any]:
         "in": state.items_in.copy(),
         "out": state.items_out.copy(),
         "edges": {channel.name: channel.received for channel in state.ins},
+        "dropped_by": state.dropped_by,
         "error_kinds": [[*kind, count] for kind, count in state.error_kinds.items()],
         **{name: getattr(state, name) for name in _NUMBERS},
     }
@@ -28,6 +29,7 @@ def continue_counts(state: NodeRunner, counts: Mapping[str, Any]) -> None:
     state.items_out.update(counts["out"])
     for name in _NUMBERS:
         setattr(state, name, counts[name])
+    state.dropped_by = {**counts.get("dropped_by", {}), **state.dropped_by}
     state.error_kinds = {(name, file, line): count for name, file, line, count in counts.get("error_kinds", ())}
     for channel in state.ins:
         channel.sent = channel.received = counts["edges"].get(channel.name, 0)

@@ -25,6 +25,9 @@ from streamweave_lab.engine.core.watermarks import Frontier
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Failure, Watermark
 from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.status.losses import (
+    Loss,
+)
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
@@ -86,6 +89,7 @@ class NodeRunner:
         self.items_in = dict.fromkeys(node.inputs, 0)
         self.items_out = dict.fromkeys(node.outputs, 0)
         self.errors = self.late_items = self.dropped = self.restarts = 0
+        self.dropped_by: dict[str, int] = {}
         self.error_kinds: dict[ErrorKind, int] = {}
         self.frontier = self.promised = self.newest = -inf
         self.idle = False
@@ -212,7 +216,8 @@ class NodeRunner:
         self.taken = n = len(batch.items)
         self.items_in[channel.port] += n
         if self.discard:
-            self.taken, self.dropped = 0, self.dropped + n
+            self.taken = 0
+            self.drop("stopped", n)
             return n
         self.process(channel.port, batch)
         if self.node._emitted:
@@ -331,7 +336,7 @@ class NodeRunner:
         if self.config is not None:
             node.configure(self.config)
         self.restarts += 1
-        self.dropped += max(0, held - node.holds)
+        self.drop("failure", max(0, held - node.holds))
         self.core.report("node.restarted", f"{node.name} was restarted", node=node.name)
 
     # Outbox
@@ -370,11 +375,22 @@ class NodeRunner:
         if self.outs.get("late"):
             self.send("late", items, times)
         else:
-            if not self.dropped:
-                name = self.node.name
-                said = f"{name} drops late items and counts them; connect {name}.late to a sink to keep them"
-                self.core.report("node.late_dropped", said, level="warning", node=name)
-            self.dropped += len(items)
+            self.drop("late", len(items))
+
+    def drop(self, cause: str, items: int) -> None:
+        """Count dropped items under one of the causes of `Loss`, and warn of the first ones."""
+        if not items:
+            return
+        if cause not in self.dropped_by and cause not in ("end", "pipe"):  # the run's last event tells of these
+            event = "node.late_dropped" if cause == "late" else "node.items_dropped"
+            self.tell(event, Loss(self.node.name, cause, items).advice, "warning")
+        # A new dictionary, because Statuses and other threads have the old one.
+        self.dropped_by = self.dropped_by | {cause: self.dropped_by.get(cause, 0) + items}
+        self.dropped += items
+
+    def left_in_pipe(self, items: int) -> None:
+        """Count what the node has not sent when it is closed: for a restart, or because the run ends."""
+        self.drop("failure" if self.open else "pipe", items)
 
     def tell(self, event: str, message: str, level: str) -> None:
         """Report that something happened at the node."""

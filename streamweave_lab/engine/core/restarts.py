@@ -99,7 +99,7 @@ class Restarts:
         if policy == "escalate" or (policy == "skip" and not items):
             return False
         lost, state.taken = items or state.taken, 0 if not items else state.taken
-        state.dropped += lost
+        state.drop("refused" if items else "failure", lost)
         failure = Failure(name, item, error)
         if policy != "skip" and not any(failing.state is state for failing in core.failing):
             core.failing.append(Failing(state, failure, items > 0, lost))
@@ -115,7 +115,8 @@ class Restarts:
             state, error, lost = each.state, each.failure.error, each.lost
             decision = self._supervisor.decide(state.node.name, core.clock.now())
             if decision.policy == "escalate":
-                state.dropped, state.taken = state.dropped - lost, lost  # the account of the run has them too
+                state.drop("refused" if each.on_item else "failure", -lost)
+                state.taken = lost  # the end of the run counts them instead
                 core.fail(state.node.name, error, each.failure.item if each.on_item else NO_ITEM, decision.why)
             elif decision.policy == "stop":
                 state.discard = True

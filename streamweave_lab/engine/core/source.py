@@ -191,6 +191,17 @@ class SourceRunner(NodeRunner):
         """Note that no downstream node needs more items. The last barrier follows."""
         self._is_needed = False
 
+    def left_in_pipe(self, items: int) -> None:
+        """Count the rest of a pipe, unless no node wants it."""
+        if self._is_needed:
+            super().left_in_pipe(items)
+
+    def tell(self, event: str, message: str, level: str) -> None:
+        """Report an event. Input that is gone cannot be counted, but belongs in the account of losses."""
+        if event in ("source.lines_lost", "source.file_removed") and self._is_needed and "pipe" not in self.dropped_by:
+            self.dropped_by = self.dropped_by | {"input": 0}
+        super().tell(event, message, level)
+
     def rest(self) -> None:
         """Stop until the source is restarted."""
 

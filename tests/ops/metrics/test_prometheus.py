@@ -39,6 +39,7 @@ LABELS = {
     "streamweave_config_last_reload_successful": {"graph_id"},
     "streamweave_config_last_reload_success_timestamp_seconds": {"graph_id"},
     "streamweave_event_loop_lag_seconds": set(),
+    "streamweave_dropped_items_total": {"graph_id", "node_id"},
     "streamweave_drain_dropped_items_total": {"graph_id"},
     "streamweave_run_started_timestamp_seconds": {"graph_id"},
     "streamweave_metrics_folded_nodes": {"graph_id"},

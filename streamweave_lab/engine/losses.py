@@ -1,0 +1,36 @@
+"""Read what a run has lost, and warn a program that would not learn of it otherwise."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Sequence
+from contextlib import suppress
+
+from streamweave_lab.engine.core.core import Core
+from streamweave_lab.engine.events import is_process_observed
+from streamweave_lab.engine.loop import in_kernel
+from streamweave_lab.showing import printable
+from streamweave_lab.status.losses import Loss, advice_of, losses_of_node, with_advice
+
+
+def read_losses(core: Core) -> tuple[Loss, ...]:
+    """Return `Status.losses` without making a Status. From any thread."""
+    losses: list[Loss] = []
+    for name in core.graph.nodes:
+        if (state := core.by_name[name]).dropped or state.dropped_by:
+            losses += losses_of_node(name, state.dropped, state.dropped_by)
+    if core.halted:
+        losses += [Loss(channel.name, "end", channel.dropped) for channel in core.channels if channel.dropped]
+    return tuple(losses)
+
+
+def is_unwatched() -> bool:
+    """Return whether this process has neither consoles nor a log that would show the events of its runs."""
+    return not in_kernel() and not is_process_observed()
+
+
+def warn_of_losses(run: str, losses: Sequence[Loss]) -> None:
+    """Show a warning at the line that called this function's caller, if a loss has a remedy."""
+    if advice_of(losses):
+        with suppress(RuntimeWarning):  # where warnings are errors, the program still gets its finished run
+            warnings.warn(printable(f"run {run!r}: {with_advice(losses)}"), RuntimeWarning, stacklevel=3)

@@ -1,0 +1,109 @@
+"""The one account of what a run has lost. Every view and report takes its numbers and words from here."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from streamweave_lab.showing import how_many
+
+LOSS_WARNINGS = frozenset({"node.late_dropped", "node.items_dropped"})
+"""The events that warn of a loss, once for each node and cause."""
+
+_WORDS = {
+    "late": ("late in {0}", "{0} drops late items and counts them; connect {0}.late to a sink to keep them"),
+    "refused": ("refused by {0}", "{0} drops the items that it refuses; connect {0}.error to a sink to keep them"),
+    "failure": (
+        "in failures of {0}",
+        (
+            "{0} drops the items that it has when it fails or restarts; to keep them, catch the error in the node, "
+            "or leave it out of supervise= and resume from a checkpoint"
+        ),
+    ),
+    "stopped": (
+        "after {0} was stopped",
+        (
+            "{0} was stopped by its supervision, and drops the items that still come; "
+            'use the policy "restart" to process them'
+        ),
+    ),
+    "pipe": ("from the pipe of {0}", "{0} has ended before its pipe; to lose nothing, end the writer first"),
+    "input": ("", "{0} could not read all of its input, or cannot tell; see its warnings among the events"),
+}
+"""By cause: the words after the number of items, and what to do."""
+_PLAIN = ("in {0}", "")
+
+
+@dataclass(frozen=True)
+class Loss:
+    """The items that a run has dropped in one place for one cause."""
+
+    place: str
+    """A node, or an edge such as "parse.out -> delays.in"."""
+    cause: str
+    """Why they were dropped:
+
+    - "late", "refused": the port `late` or `error` is not connected.
+    - "failure": a supervised node had them when it failed or restarted.
+    - "stopped": they came to a node that supervision had stopped.
+    - "end": they were in flight when the run ended.
+    - "pipe": they were written to a pipe and not sent. The writer may have had more than `items`.
+    - "input": a source may have missed input, as in a truncated file. Nobody can count it, so `items` is 0.
+    - "other": an older release has counted them without a cause.
+    """
+    items: int
+
+    @property
+    def advice(self) -> str:
+        """What happens and how to avoid it; empty for the causes "end" and "other"."""
+        return _WORDS.get(self.cause, _PLAIN)[1].format(self.place)
+
+    def __str__(self) -> str:
+        if self.cause == "input":
+            return f"{self.place} may have lost input"
+        return f"{self.items:,} {_WORDS.get(self.cause, _PLAIN)[0].format(self.place)}"
+
+
+def losses_of_node(name: str, dropped: int, by_cause: Mapping[str, int]) -> Iterator[Loss]:
+    """Yield the losses of a node, which add up to `dropped`."""
+    yield from (Loss(name, cause, items) for cause, items in by_cause.items() if items or cause == "input")
+    if (rest := dropped - sum(by_cause.values())) > 0:
+        yield Loss(name, "other", rest)
+
+
+def by_the_end(losses: Iterable[Loss]) -> dict[str, int]:
+    """Return by place the items that were dropped because the run ended. Only these decide about exit codes."""
+    dropped: dict[str, int] = {}
+    for loss in losses:
+        if loss.cause in ("end", "pipe"):
+            dropped[loss.place] = dropped.get(loss.place, 0) + loss.items
+    return dropped
+
+
+def total_of(losses: Iterable[Loss]) -> int:
+    """Return how many items were dropped in all."""
+    return sum(loss.items for loss in losses)
+
+
+def losses_text(losses: Sequence[Loss], nothing: str = "nothing dropped", *, places: bool = False) -> str:
+    """Return the account, such as "5 items dropped (3 late in tens, 2 in a.out -> b.in)", or else `nothing`.
+
+    If all items were in flight at the end, their places are named only with `places`.
+    """
+    counted = [loss for loss in losses if loss.items]
+    parts = [str(loss) for loss in losses if not loss.items]
+    if counted:
+        least = "at least " if any(loss.cause == "pipe" for loss in counted) else ""
+        where = f" ({', '.join(map(str, counted))})" if places or any(loss.advice for loss in counted) else ""
+        parts.insert(0, f"{least}{how_many(total_of(counted), 'item')} dropped{where}")
+    return ", ".join(parts) or nothing
+
+
+def advice_of(losses: Iterable[Loss]) -> list[str]:
+    """Return what to do about each loss that has a remedy."""
+    return [loss.advice for loss in losses if loss.advice]
+
+
+def with_advice(losses: Sequence[Loss]) -> str:
+    """Return the account with all places, and what to do."""
+    return ". ".join([losses_text(losses, places=True), *advice_of(losses)])
