@@ -12,6 +12,7 @@ from typing import Any
 from tests.benchmarks.workloads import (
     CONCURRENCY,
     DISORDER,
+    SHORT_LAG,
     add,
     affine,
     answer,
@@ -70,6 +71,31 @@ def window_sums(items: Any) -> int:
     return len(sent)
 
 
+def sums_and_late(items: Any) -> int:
+    """The same with a shorter lag. Items whose second was already sent are counted apart."""
+    sent: list[tuple[str, float, int]] = []
+    panes: dict[int, dict[str, int]] = {}
+    newest, next_end, late = 0.0, 1.0, 0
+    for item in items:
+        key, time = key_of(item), time_of(item)
+        if time > newest:
+            newest = time
+            while newest - SHORT_LAG >= next_end:
+                sent += [(name, next_end - 1, total) for name, total in panes.pop(int(next_end) - 1, {}).items()]
+                next_end += 1
+        second = int(time)
+        pane = panes.get(second)
+        if pane is None:
+            if time < next_end - 1:
+                late += 1
+                continue
+            pane = panes[second] = {}
+        pane[key] = add(pane.get(key, 0), item)
+    for second in sorted(panes):
+        sent += [(name, float(second), total) for name, total in panes[second].items()]
+    return len(sent) + late
+
+
 def parity(items: Any) -> int:
     count = 0
     for x in items:
@@ -99,4 +125,4 @@ def awaiting(items: Any) -> int:
     return count
 
 
-CAN = {"W1": numbers, "W2": word_count, "W3": window_sums, "W4": parity, "W5": awaiting}
+CAN = {"W1": numbers, "W2": word_count, "W3": window_sums, "W3_late": sums_and_late, "W4": parity, "W5": awaiting}

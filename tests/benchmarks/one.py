@@ -15,7 +15,7 @@ from tests.benchmarks.report import answer
 from tests.benchmarks.right import HOW_MANY, RIGHT
 from tests.benchmarks.workloads import count_inputs, given
 
-SMALL = {"W2": 20_000, "W3": 30_000, "W5": 500}
+SMALL = {"W2": 20_000, "W3": 30_000, "W3_late": 30_000, "W5": 500}
 
 Work = Callable[..., Any]
 

@@ -9,6 +9,7 @@ import streamweave_lab as sw
 from tests.benchmarks.workloads import (
     CONCURRENCY,
     DISORDER,
+    SHORT_LAG,
     add,
     affine,
     answer,
@@ -59,6 +60,15 @@ def window_sums(items: Any, keep: bool = False) -> Any:
     return [(result.key, result.start, result.value) for result in results] if keep else results
 
 
+def sums_and_late(items: Any, keep: bool = False) -> Any:
+    sums, end = sw.Window("sums", sw.fold(0, add), sw.Tumbling(seconds=1), key=key_of), sink(keep)
+    readings = sw.Replay("readings", items, time=time_of, lag=SHORT_LAG)
+    out = run_graph(sw.Graph("W3_late", readings >> sums >> end, sums.late >> end))
+    return (
+        [(row.key, row.start, row.value) if isinstance(row, sw.WindowResult) else row for row in out] if keep else out
+    )
+
+
 def parity(items: Any, keep: bool = False) -> Any:
     route, end = sw.Route("parity", even=is_even), sink(keep)
     even = route["even"] >> sw.Map("half", half) >> end
@@ -71,4 +81,4 @@ def awaiting(items: Any, keep: bool = False) -> Any:
     return run_graph(sw.Graph("W5", sw.Replay("numbers", items) >> ask >> sink(keep)))
 
 
-CAN = {"W1": numbers, "W2": word_count, "W3": window_sums, "W4": parity, "W5": awaiting}
+CAN = {"W1": numbers, "W2": word_count, "W3": window_sums, "W3_late": sums_and_late, "W4": parity, "W5": awaiting}

@@ -11,15 +11,17 @@ CONTENDERS = {
     "W1": ("hand", "ours", "bytewax", "reactivex", "aiostream", "streamz"),
     "W2": ("hand", "ours", "bytewax", "streamz", "reactivex", "aiostream"),
     "W3": ("hand", "ours", "builtin", "bytewax", "streamz"),
+    "W3_late": ("hand", "ours"),
     "W4": ("hand", "ours", "bytewax", "reactivex", "streamz"),
     "W5": ("hand", "ours", "streamz", "reactivex", "aiostream"),
 }
 
 BARS = {
-    "W1": {"hand": 0.80, "bytewax": 1.5, "streamz": 40.0},
-    "W2": {"hand": 0.75, "bytewax": 8.0},
-    "W3": {"hand": 0.55, "bytewax": 10.0},
-    "W4": {"hand": 0.75, "bytewax": 1.0},
+    "W1": {"hand": 0.85, "bytewax": 1.5, "streamz": 40.0},
+    "W2": {"hand": 0.78, "bytewax": 8.0},
+    "W3": {"hand": 0.85, "bytewax": 10.0},
+    "W3_late": {"hand": 0.70},
+    "W4": {"hand": 0.85, "bytewax": 1.0},
     "W5": {"hand": 0.85},
 }
 

@@ -1,4 +1,4 @@
-"""The five workloads: their input and the Python functions that every contender calls."""
+"""The workloads: their input and the Python functions that every contender calls."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-SIZES = {"W1": 1_000_000, "W2": 50_000_000, "W3": 1_000_000, "W4": 1_000_000, "W5": 50_000}
+SIZES = {"W1": 1_000_000, "W2": 50_000_000, "W3": 1_000_000, "W3_late": 1_000_000, "W4": 1_000_000, "W5": 50_000}
 """Items; of W2 bytes of text."""
 
 TITLES = {
     "W1": "numbers: x*3+1, even, length, count",
     "W2": "running word count over Zipf text",
     "W3": "sums of 100 keys in tumbling seconds, out of order",
+    "W3_late": "W3 with half the lag that it needs, so that 6 % of the rows are late",
     "W4": "split by parity, two maps, merge, count",
     "W5": "every item awaits 1 ms, 100 at a time",
 }
@@ -23,6 +24,8 @@ TITLES = {
 CONCURRENCY = 100
 DISORDER = 0.5
 """Seconds by which an item of W3 may come late."""
+SHORT_LAG = DISORDER / 2
+"""The lag of W3_late."""
 
 
 def affine(x: int) -> int:
@@ -82,7 +85,7 @@ def given(workload: str, size: int) -> Any:
     """The input of a workload, made before the clock starts."""
     if workload == "W2":
         return _lines(size)
-    return _readings(size) if workload == "W3" else range(size)
+    return _readings(size) if workload in ("W3", "W3_late") else range(size)
 
 
 def count_inputs(workload: str, items: Any) -> int:

@@ -85,16 +85,22 @@ class Program:
 
     def _write(self, follow: Link | int, item: str, depth: int) -> None:
         if isinstance(follow, int):
-            self._line(depth, f"out{follow}.append({item})")
-            if self._timed:
-                self._line(depth, f"times{follow}.append(time)")
+            self._leave(follow, item, depth)
         elif follow.decides:
             self._decide(follow, item, depth)
         else:
             self._given[follow.member] = item
-            made = f"item{follow.member}"
-            self._line(depth, f"{made} = f{follow.member}_0({item})", follow.member)
-            self._write(follow.follow[0], made, depth)
+            call, made, after = f"f{follow.member}_0({item})", f"item{follow.member}", follow.follow[0]
+            if isinstance(after, int):
+                self._leave(after, call, depth, follow.member)
+            else:
+                self._line(depth, f"{made} = {call}", follow.member)
+                self._write(after, made, depth)
+
+    def _leave(self, by: int, item: str, depth: int, member: int | None = None) -> None:
+        self._line(depth, f"out{by}.append({item})", member)
+        if self._timed:
+            self._line(depth, f"times{by}.append(time)")
 
     def _decide(self, link: Link, item: str, depth: int) -> None:
         self._given[link.member] = item

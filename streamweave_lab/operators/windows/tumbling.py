@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable
 from functools import partial
+from itertools import compress
 from math import inf
 from operator import itemgetter, length_hint
 from typing import Any
@@ -14,6 +15,8 @@ from streamweave_lab.graph.batch import Batch, BehindTime
 from streamweave_lab.operators.function import NOT_VALUES, Failed, check_key
 from streamweave_lab.operators.windows.folds import AtOnce
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow
+
+# The loops below write `a <= time and time < b`, which CPython runs faster than `a <= time < b`.
 
 _GROUP_FROM = 4
 """How many items of each key a batch must have, on average, for it to be faster to group them by key first."""
@@ -49,64 +52,65 @@ class TumblingState(EventTimeState):
 
     def _without_late(self, items: list[Any], times: list[float]) -> tuple[list[Any], list[float]]:
         """Send the late items by `late`: those whose window has ended, or had when they left their source."""
-        windows = self.windows
-        on_time = windows.on_time
-        late = {
-            index: None
-            for index, time in enumerate(times)
-            if time < on_time or (isinstance(time, BehindTime) and windows.had_ended(time))
-        }
+        on_time, had_ended = self.windows.on_time, self.windows.had_ended
+        rest, last = iter(times), len(times) - 1
+        late = [
+            last - length_hint(rest)
+            for time in rest
+            if time < on_time or (type(time) is BehindTime and had_ended(time))
+        ]
         if not late:
             return items, times
         self.send_late([(items[index], float(times[index])) for index in late])
-        return (
-            [item for index, item in enumerate(items) if index not in late],
-            [time for index, time in enumerate(times) if index not in late],
-        )
+        kept = [True] * len(items)
+        for index in late:
+            kept[index] = False
+        return list(compress(items, kept)), list(compress(times, kept))
 
     def _take_singly(self, items: list[Any], times: list[float]) -> list[tuple[Any, float]]:
         """Add each item to its pane, and return the items whose windows are already due.
 
         Two windows are at hand, because items go back and forth around the end of a window. An item of the first costs
-        two comparisons, one of the second four and a count. How many items the first got follows from how many the
-        iterator has left.
+        two comparisons, one of the second three or four and a count. How many items the first got follows from how many
+        the iterator has left.
         """
         key, step, windows, keeps_items = self.options.key, self.fold.step, self.windows, self.keeps_items
         never, on_time = -inf, windows.on_time
         first = second = OpenWindow.nowhere()
-        (start, end, of_first), (other_start, other_end, of_second) = first.bounds, second.bounds
-        panes = of_first
+        (start, end, ours), (other_start, other_end, others) = first.bounds, second.bounds
+        our_pane = other_pane = ours.__getitem__  # with a subclass of dict, `ours[k]` looks up this method each time
         behind: list[tuple[Any, float]] = []
         rest, since, in_second = iter(items), len(items), 0
         for item, time in zip(rest, times, strict=True):
             try:
-                if start <= time < end:
-                    panes = of_first
-                elif other_start <= time < other_end:
-                    panes = of_second
-                    in_second += 1
-                else:
-                    panes = of_first
-                    if never < time < on_time:
+                if not (start <= time and time < end):
+                    if other_start <= time and time < other_end:
+                        k = key(item)
+                        if keeps_items:
+                            other_pane(k).append(item)
+                        else:
+                            others[k] = step(other_pane(k), item)
+                        in_second += 1
+                        continue
+                    if never < time and time < on_time:
                         behind.append((item, time))
-                        first.held -= 1
+                        since -= 1
                         continue
                     found = windows.at(time)
                     left = length_hint(rest) + 1
                     first.held += since - left - in_second
                     second.held += in_second
                     first, second, since, in_second = found, first, left, 0
-                    (start, end, of_first), (other_start, other_end, of_second) = first.bounds, second.bounds
-                    panes = of_first
+                    other_start, other_end, others, other_pane = start, end, ours, our_pane
+                    start, end, ours = first.bounds
+                    our_pane = ours.__getitem__
                 k = key(item)
                 if keeps_items:
-                    panes[k].append(item)
+                    our_pane(k).append(item)
                 else:
-                    panes[k] = step(panes[k], item)
+                    ours[k] = step(our_pane(k), item)
             except user_failure() as error:
-                if time is not None:  # otherwise no window was looked up
-                    in_second -= panes is of_second
-                first.held -= 1
+                since -= 1
                 self.node.holds -= 1
                 self.reject(item, error, time)
         first.held += since - in_second
@@ -116,6 +120,9 @@ class TumblingState(EventTimeState):
 
     def _take_behind(self, behind: list[tuple[Any, float]]) -> None:
         """Take items whose windows are already due. If a window still accepts them, it is sent again with each."""
+        if not self.options.allowed_lateness:
+            self.send_late(behind)
+            return
         self.send_late([(item, time) for item, time in behind if self.windows.is_closed(time)])
         for item, time in behind:
             if not self.windows.is_closed(time):
@@ -160,10 +167,10 @@ class TumblingState(EventTimeState):
         rest = iter(items)
         for item, time in zip(rest, times, strict=True):
             try:
-                if start <= time < end:
+                if start <= time and time < end:
                     k, v = key(item), value(item)
                     ours[k].append(v)
-                elif other_start <= time < other_end:
+                elif other_start <= time and time < other_end:
                     k, v = key(item), value(item)
                     others[k].append(v)
                 elif never < time < on_time:
