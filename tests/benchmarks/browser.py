@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from tests.benchmarks.console import CELL, LARGE, SMALL
-from tests.benchmarks.report import Result, told
+from tests.benchmarks.report import Result, sized, told
 from tests.browser.cells import live, open_tab
 
 if TYPE_CHECKING:
@@ -17,7 +17,8 @@ if TYPE_CHECKING:
     from tests.browser.notebook import Notebook
 
 GROUP = "The console in Chromium, 4 frames a second"
-SECONDS = 20
+SECONDS = sized(20, quick=3)
+WITH_HEAP = sized(True, quick=False)
 HEAP_MINUTES = 5
 FRAMES = 4.0
 """A second; that so many come is measured by the group `console`."""
@@ -37,7 +38,7 @@ def measure(rounds: int) -> list[Result]:
         a_browser() as browser,
         Lab(Path(folder), Path(folder), browser) as lab,
     ):
-        return [*_watched(lab, "300 nodes", LARGE, 30.0), *_watched(lab, "8 nodes", SMALL, 20.0, heap=True)]
+        return [*_watched(lab, "300 nodes", LARGE, 30.0), *_watched(lab, "8 nodes", SMALL, 20.0, heap=WITH_HEAP)]
 
 
 def _watched(lab: Lab, name: str, graph: dict[str, object], most: float, *, heap: bool = False) -> list[Result]:
@@ -57,7 +58,7 @@ def _watched(lab: Lab, name: str, graph: dict[str, object], most: float, *, heap
     if heap:
         told(f"browser: the heap over {HEAP_MINUTES} minutes")
         growth = _heap_growth(book, session)
-        results.append(Result(group, f"heap growth over {HEAP_MINUTES} minutes", growth, "MB", 1.0))
+        results.append(Result(group, f"heap growth over {HEAP_MINUTES} minutes", growth, "MB", 1.0, noise=0.5))
     book.shut_down()
     return results
 

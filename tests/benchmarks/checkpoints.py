@@ -11,10 +11,10 @@ from pathlib import Path
 import streamweave_lab as sw
 from streamweave_lab import SqliteStore
 from streamweave_lab.engine.core.core import Core
-from tests.benchmarks.report import Result, alone, answer, median, told
+from tests.benchmarks.report import Result, alone, answer, median, sized, told
 
 KEYS = 100_000
-SECONDS = 5.0
+SECONDS = sized(5.0, quick=3.0)
 GROUP = f"Checkpoints of {KEYS:,} integer keys in SQLite"
 
 
@@ -58,14 +58,16 @@ async def _measured(every: float) -> dict[str, float]:
 
 def measure(rounds: int) -> list[Result]:
     """With one a second and without, in turn."""
-    shares, held = [], []
+    shares, held, rates = [], [], []
     for number in range(min(rounds, 3)):
         told(f"checkpoints: round {number + 1}")
         plain, kept = alone("checkpoints", 0), alone("checkpoints", 1)
         shares.append(kept["rate"] / plain["rate"])
+        rates.append(kept["rate"])
         held.append(kept["held"])
     return [
         Result(GROUP, "one holds the loop for, at most", median(held) * 1000, "ms", 10.0),
+        Result(GROUP, "throughput with one a second", median(rates) / 1000, "k items/s", at_least=True),
         Result(GROUP, "throughput with one a second / without", median(shares), "×", 0.9, at_least=True),
     ]
 

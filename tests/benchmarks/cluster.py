@@ -12,9 +12,9 @@ from typing import Any
 
 import streamweave_lab as sw
 from tests.benchmarks.kernels import Kernel
-from tests.benchmarks.report import Result, alone, answer, median, percentile, told
+from tests.benchmarks.report import Result, alone, answer, median, percentile, sized, told
 
-SECONDS = 6.0
+SECONDS = sized(6.0, quick=3.0)
 
 
 class Settings(sw.Config):
@@ -105,7 +105,8 @@ def measure(rounds: int) -> list[Result]:
     gain = median([two["rate"] / one["rate"] for one, two in zip(found["loop"], found["heavy"], strict=True)])
     cells = median([_cell_seconds("workers=2") / _cell_seconds("") for _ in found["loop"]])
     return [
-        Result(group, f"a keyed job of {cost:.0f} µs an item, compared with one loop", gain, "x", 1.7, True),
+        Result(group, "an item of a keyed job on one loop", cost, "µs"),
+        Result(group, "the keyed job on two workers, compared with one loop", gain, "x", 1.7, True),
         Result(group, "numbers exchanged through SQLite", of("exchange", "rate") / 1000, "k items/s", 150, True),
         Result(group, "from the start to the first item in the sink", of("heavy", "start"), "s", 6),
         Result(group, "a configuration is acknowledged, p95", of("heavy", "configure") * 1000, "ms", 300),

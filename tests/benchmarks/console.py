@@ -6,10 +6,10 @@ import json
 from typing import Any
 
 from tests.benchmarks.kernels import Kernel
-from tests.benchmarks.report import Result, percentile, told
+from tests.benchmarks.report import Result, percentile, sized, told
 
 GROUP = "Console at 4 Hz"
-SECONDS = 12.0
+SECONDS = sized(12.0, quick=5.0)
 
 CELL = """
 import itertools
@@ -80,7 +80,7 @@ def _watched(pace: str) -> list[Result]:
         Result(group, "of it processor time, p50", percentile(list(processor), 0.5) * 1000, "ms"),
         Result(group, "of it in ipywidgets and ipykernel, p50", percentile(list(sending), 0.5) * 1000, "ms"),
         Result(group, "a frame, p95", percentile(sizes, 0.95) / 1000, "kB", kilobytes),
-        Result(group, "frames a second", len(frames) / SECONDS, "Hz"),
+        Result(group, "frames a second", len(frames) / SECONDS, "Hz", at_least=True),
         Result(group, "messages beside the frames (widget state)", others, "", 0),
     ]
 

@@ -22,9 +22,9 @@ import pydantic
 
 import streamweave_lab as sw
 from streamweave_lab.connectors import CSV, JSONLines
-from tests.benchmarks.report import Result, alone, answer, median, told
+from tests.benchmarks.report import Result, alone, answer, median, sized, told
 
-ROWS = 300_000
+ROWS = sized(300_000, quick=100_000)
 GROUP = f"Files of {ROWS:,} rows and 8 columns: speed of a whole run / speed of a plain loop"
 
 

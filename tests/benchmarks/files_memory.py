@@ -10,10 +10,11 @@ import msgspec
 
 from streamweave_lab.connectors import CSV, JSONLines
 from tests.benchmarks.files import Flight, counted, flights, write_csv
-from tests.benchmarks.report import Result, alone, answer, told
+from tests.benchmarks.report import Result, alone, answer, sized, told
 
 GROUP = "Peak memory while a file is read as dataclasses"
-SMALL, LARGE = 10**7, 10**9
+SMALL = 10**7
+LARGE = sized(10**9, quick=5 * 10**7)
 ROWS = 20_000
 
 
@@ -40,7 +41,7 @@ def measure(rounds: int) -> list[Result]:
         with TemporaryDirectory() as folder:
             small, large = (_peak(Path(folder, file), size) for size in (SMALL, LARGE))
         results.append(Result(GROUP, f"{name}, {LARGE // 10**6:,} MB", large, "MiB"))
-        results.append(Result(GROUP, f"{name}, more than for {SMALL // 10**6} MB", large - small, "MiB", 10))
+        results.append(Result(GROUP, f"{name}, more than for {SMALL // 10**6} MB", large - small, "MiB", 10, noise=2.0))
     return results
 
 

@@ -8,11 +8,12 @@ from itertools import count
 
 import streamweave_lab as sw
 from tests.benchmarks.kernels import FLAT_OUT, Kernel
-from tests.benchmarks.report import Result, alone, answer, median, percentile, told
+from tests.benchmarks.report import Result, alone, answer, median, percentile, sized, told
 
-CELLS, CLICKS = 1000, 300
+CELLS = sized(1000, quick=300)
+CLICKS = sized(300, quick=150)
 GROUP = "A real kernel with a graph flat out"
-SECONDS = 4.0
+SECONDS = sized(4.0, quick=1.5)
 PAUSE = 0.003
 """A person does not type without one."""
 _RATE = f"""

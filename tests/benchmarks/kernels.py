@@ -5,17 +5,16 @@ from __future__ import annotations
 import ast
 import os
 import queue
-from pathlib import Path
 from subprocess import DEVNULL
 from time import perf_counter
 from typing import TYPE_CHECKING, Any
 
 from jupyter_client.manager import start_new_kernel
 
+from tests.benchmarks.report import REPOSITORY
+
 if TYPE_CHECKING:
     from types import TracebackType
-
-REPOSITORY = Path(__file__).parents[2]
 
 FLAT_OUT = """
 import asyncio, itertools

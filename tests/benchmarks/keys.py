@@ -10,12 +10,11 @@ from time import process_time
 import streamweave_lab as sw
 from streamweave_lab.state import codec
 from streamweave_lab.testing import Drive
-from tests.benchmarks.report import Result, alone, answer, median, told
+from tests.benchmarks.report import Result, alone, answer, median, sized, told
 
-FEW = 5_000
+FEW = sized(5_000, quick=1_000)
 TIMES_AS_MANY = 10
-GROUP = f"CPU time per item with {FEW * TIMES_AS_MANY:,} keys / with {FEW:,}"
-KEPT = f"CPU time per key to write and restore a checkpoint with {FEW * TIMES_AS_MANY:,} keys / with {FEW:,}"
+GROUPS = {"items": "CPU time per item", "checkpoints": "CPU time per key to write and restore a checkpoint"}
 BAR = 1.5
 BATCH = 10
 """Small, as from a live source: then what is done once a batch for all keys shows most."""
@@ -108,25 +107,27 @@ def _seconds_a_key(name: str, keys: int) -> float:
     return (process_time() - began) / keys
 
 
-def measured(cost: Callable[[str, int], float], rounds: int) -> dict[str, float]:
-    """How much more it costs with more keys: in turn, so that both meet the same noise."""
-    found: dict[str, float] = {}
+def measured(cost: Callable[[str, int], float], rounds: int) -> dict[str, tuple[float, float]]:
+    """The seconds with few keys, and how much more it costs with many: in turn, so that both meet the same noise."""
+    found: dict[str, tuple[float, float]] = {}
     for name in NODES:
-        ratios = []
+        few, ratios = [], []
         for _ in range(rounds):
-            few = min(cost(name, FEW) for _ in range(2))
-            ratios.append(cost(name, FEW * TIMES_AS_MANY) / few)
-        found[name] = median(ratios)
+            few.append(min(cost(name, FEW) for _ in range(2)))
+            ratios.append(cost(name, FEW * TIMES_AS_MANY) / few[-1])
+        found[name] = median(few), median(ratios)
     return found
 
 
 def measure(rounds: int) -> list[Result]:
     """All of them."""
     results = []
-    for group, what in ((GROUP, "items"), (KEPT, "checkpoints")):
+    for what, group in GROUPS.items():
         told(f"keys: {what}")
-        ratios = alone("keys", what, min(rounds, 3))
-        results += [Result(group, name, ratio, "×", BAR) for name, ratio in ratios.items()]
+        found = alone("keys", what, min(rounds, 3))
+        few, many = f"{group} with {FEW:,} keys", f"{group} with {FEW * TIMES_AS_MANY:,} keys / with {FEW:,}"
+        results += [Result(few, name, seconds * 1e6, "µs") for name, (seconds, _) in found.items()]
+        results += [Result(many, name, ratio, "×", BAR) for name, (_, ratio) in found.items()]
     return results
 
 

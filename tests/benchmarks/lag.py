@@ -8,9 +8,9 @@ from itertools import count
 from time import perf_counter
 
 import streamweave_lab as sw
-from tests.benchmarks.report import Result, alone, answer, median, percentile, told
+from tests.benchmarks.report import Result, alone, answer, median, percentile, sized, told
 
-SECONDS = 5.0
+SECONDS = sized(5.0, quick=2.0)
 
 
 def _fast(x: int) -> int:
@@ -71,8 +71,9 @@ def measure(rounds: int) -> list[Result]:
         told(f"loop lag with {title}")
         found = [alone("lag", kind) for _ in range(min(rounds, 3))]
         middle = {key: median([each[key] for each in found]) for key in found[0]}
-        group = f"Loop lag under full load, {title} ({middle['rate'] / 1000:,.0f} k items/s)"
+        group = f"Loop lag under full load, {title}"
         results += [
+            Result(group, "rate", middle["rate"] / 1000, "k items/s", at_least=True),
             Result(group, "a timer fires late by, p50", middle["p50"] * 1000, "ms"),
             Result(group, "a timer fires late by, p99", middle["p99"] * 1000, "ms", bar),
             Result(group, "four turns of the loop take, p99", middle["chain"] * 1000, "ms"),

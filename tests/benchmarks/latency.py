@@ -8,9 +8,9 @@ from collections.abc import AsyncIterator
 from time import perf_counter
 
 import streamweave_lab as sw
-from tests.benchmarks.report import Result, alone, answer, median, percentile, told
+from tests.benchmarks.report import Result, alone, answer, median, percentile, sized, told
 
-SECONDS = 4.0
+SECONDS = sized(4.0, quick=2.0)
 
 
 class Ticks(sw.AsyncSource[float]):

@@ -11,9 +11,9 @@ from typing import Any
 import streamweave_lab as sw
 from streamweave_lab.graph.port import DEFAULT_CAPACITY
 from tests.benchmarks.one import peak, start_peak
-from tests.benchmarks.report import Result, alone, answer, told
+from tests.benchmarks.report import Result, alone, answer, sized, told
 
-ITEMS = 10_000_000
+ITEMS = sized(10_000_000, quick=2_000_000)
 BYTES_AN_ITEM = 32 + 8
 """An int that is not small, and its place in a list."""
 CHANNELS = 3
@@ -72,9 +72,9 @@ def measure(rounds: int) -> list[Result]:
         found = alone("memory", items, kind)
         group = f"Memory, {items:,} items through two nodes into a slow sink that {kind}"
         results += [
-            Result(group, "growth (bar: three full channels and 2 MB)", found["megabytes"], "MB", bar),
-            Result(group, "the fullest channel held", found["peak"], "items", DEFAULT_CAPACITY),
-            Result(group, "senders waited for", found["waited"], "s"),
+            Result(group, "growth (bar: three full channels and 2 MB)", found["megabytes"], "MB", bar, noise=1.0),
+            Result(group, "the fullest channel held", found["peak"], "items", DEFAULT_CAPACITY, noise=None),
+            Result(group, "senders waited for", found["waited"], "s", noise=None),
         ]
     return results
 

@@ -11,13 +11,13 @@ from time import process_time
 from types import CodeType, ModuleType
 from typing import Any
 
-from tests.benchmarks.report import Result, alone, answer, median, told
+from tests.benchmarks.report import Result, alone, answer, median, sized, told
 from tests.benchmarks.workloads import affine, digits, is_even
 
 COUNTERS = {"items_in", "items_out", "run_seconds", "seconds", "since", "sent", "received", "peak", "newest"}
 """Attributes whose every change is there for the Status only, at least in W1, where nobody drops or drains."""
 ACCOUNTS = {"_account_blocked"}
-ITEMS = 1_000_000
+ITEMS = sized(1_000_000, quick=300_000)
 BATCH = 1024
 ENGINE = {f"streamweave_lab.engine.core.{name}" for name in ("channel", "node", "source", "core")}
 
@@ -112,7 +112,7 @@ def measure(rounds: int) -> list[Result]:
         kinds = ("with", "without") if number % 2 else ("without", "with")
         seconds = {kind: alone("metrics", kind)["seconds"] for kind in kinds}
         ratios.append(seconds["with"] / seconds["without"])
-    return [Result("Metrics", "cost at batches of 1024 (W1)", (median(ratios) - 1) * 100, "%", 3.0)]
+    return [Result("Metrics", "cost at batches of 1024 (W1)", (median(ratios) - 1) * 100, "%", 3.0, noise=3.0)]
 
 
 if __name__ == "__main__":

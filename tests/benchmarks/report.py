@@ -7,13 +7,29 @@ import os
 import statistics
 import subprocess
 import sys
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
-from typing import Any
+from pathlib import Path
+from typing import Any, Protocol, TypeVar
+
+T = TypeVar("T")
+
+REPOSITORY = Path(__file__).parents[2]
+QUICK = "BENCHMARKS_QUICK"
+"""The environment variable by which `--quick` reaches every process."""
+
+
+def sized(full: T, *, quick: T) -> T:
+    """Return the size or duration to use: `quick` with the option `--quick`, otherwise `full`."""
+    return quick if os.environ.get(QUICK) else full
 
 
 @dataclass(frozen=True)
 class Result:
-    """One number. `at_least` says which way its bar is met; without a bar it is told for information."""
+    """One number. `at_least` says that more is better, with or without a bar.
+
+    Commits are compared by `group` and `what`, so these must not contain anything that was measured.
+    """
 
     group: str
     what: str
@@ -21,6 +37,8 @@ class Result:
     unit: str = ""
     bar: float | None = None
     at_least: bool = False
+    noise: float | None = 0.0
+    """A difference between commits that means nothing, in `unit`. None if no difference is a loss."""
 
     @property
     def met(self) -> bool | None:
@@ -29,14 +47,27 @@ class Result:
             return None
         return self.value >= self.bar if self.at_least else self.value <= self.bar
 
+    def verdict(self) -> str:
+        """The bar and whether it is met; empty without one."""
+        if self.bar is None:
+            return ""
+        return f"{'≥' if self.at_least else '≤'} {self.bar:<8g}{'met' if self.met else 'NOT MET'}"
+
     def line(self) -> str:
         """The row of the table."""
-        bar = "" if self.bar is None else f"{'≥' if self.at_least else '≤'} {self.bar:g}"
-        verdict = {None: "", True: "met", False: "NOT MET"}[self.met]
-        return f"  {self.what:<66}{_number(self.value):>10} {self.unit:<10}{bar:<10}{verdict}".rstrip()
+        return f"  {self.what:<66}{number(self.value):>10} {self.unit:<10}{self.verdict()}".rstrip()
 
 
-def table(results: list[Result]) -> str:
+class Row(Protocol):
+    """A row of a table, under the heading `group`."""
+
+    @property
+    def group(self) -> str: ...
+
+    def line(self) -> str: ...
+
+
+def table(results: Sequence[Row]) -> str:
     """All results, by group."""
     lines: list[str] = []
     group = ""
@@ -76,6 +107,13 @@ def told(text: str) -> None:
     sys.stderr.flush()
 
 
+def show(text: str) -> None:
+    """Print at once, in place of what was told last."""
+    told("")
+    sys.stdout.write(text + "\n")
+    sys.stdout.flush()
+
+
 def percentile(numbers: list[float], share: float) -> float:
     """The smallest number that `share` of all are not above."""
     return sorted(numbers)[max(0, int(len(numbers) * share) - 1)]
@@ -86,7 +124,8 @@ def median(numbers: list[float]) -> float:
     return statistics.median(numbers)
 
 
-def _number(value: float) -> str:
+def number(value: float) -> str:
+    """Write a figure for a table."""
     if abs(value) >= 100:
         return f"{value:,.0f}"
     return f"{value:.3g}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from tests.benchmarks.report import Result, alone, median, told
+from tests.benchmarks.report import Result, alone, median, sized, told
 from tests.benchmarks.workloads import SIZES, TITLES
 
 CONTENDERS = {
@@ -30,26 +30,31 @@ _BUILT_IN_BAR = 0.70
 _SHARE = {"hand": 1.0, "ours": 1.0, "builtin": 1.0, "bytewax": 1.0}
 """How much of the input: a rate is compared, and the slow ones need not take minutes for theirs."""
 _SLOW_SHARE = {"W2": 0.04, "W5": 0.4}
+_QUICK_SHARE = {"W2": 0.2, "W5": 0.4}
 
 
-def measure(workload: str, rounds: int) -> list[Result]:
+def measure(workload: str, rounds: int, *, peers: bool = True) -> list[Result]:
     """One workload: everybody once a round, so that all share what else the machine is doing."""
+    names = [name for name in CONTENDERS[workload] if peers or name in _OWN]
+    size = SIZES[workload] * sized(1.0, quick=_QUICK_SHARE.get(workload, 1.0))
     rates: dict[str, list[float]] = defaultdict(list)
     megabytes: dict[str, list[float]] = defaultdict(list)
     for number in range(rounds):
-        for name in CONTENDERS[workload]:
+        for name in names:
             told(f"{workload} round {number + 1} of {rounds}: {name}")
             share = _SHARE.get(name, _SLOW_SHARE.get(workload, 0.1))
             module = name if name in _OWN else f"peer_{name}"
-            found = alone("one", module, workload, int(SIZES[workload] * share))
+            found = alone("one", module, workload, int(size * share))
             rates[name].append(found["rate"])
             megabytes[name].append(found["megabytes"])
     group = f"{workload}  {TITLES[workload]}"
-    results = [
-        Result(group, f"{name}, growing by {median(megabytes[name]):.0f} MB", median(rates[name]) / 1000, "k items/s")
-        for name in CONTENDERS[workload]
-    ]
-    for name in CONTENDERS[workload]:
+    results = []
+    for name in names:
+        is_ours = name in ("ours", "builtin")
+        rate, growth = median(rates[name]) / 1000, median(megabytes[name])
+        results.append(Result(group, name, rate, "k items/s", at_least=True, noise=0.0 if is_ours else None))
+        results.append(Result(group, f"{name}, memory grows by", growth, "MB", noise=2.0 if is_ours else None))
+    for name in names:
         if name == "builtin":
             ratio = median([built / hand for built, hand in zip(rates[name], rates["hand"], strict=True)])
             what = "ours with the built-in sum / the loop written by hand"

@@ -9,13 +9,14 @@ from typing import Any
 
 import streamweave_lab as sw
 from streamweave_lab.testing import Drive
-from tests.benchmarks.report import Result, alone, answer, median, told
+from tests.benchmarks.report import Result, alone, answer, median, sized, told
 
-FEW = 2_000
+FEW = sized(2_000, quick=500)
 BATCH = 100
 ROUNDS = 3
 """Windows that each key has an item in."""
 
+COST = f"CPU time per item of a Window with {FEW:,} keys or open sessions"
 GROUP = f"CPU time per item of a Window, compared with {FEW:,} keys"
 OPEN = f"CPU time per item of one key while the frontier stands still, compared with {FEW:,} open sessions"
 BAR = 1.5
@@ -70,28 +71,31 @@ def _seconds_a_session(sessions: int) -> float:
     return spent / sessions
 
 
-def measured(rounds: int) -> dict[str, float]:
-    """How much more an item costs: in turn, so that all meet the same noise; the middle one."""
-    found: dict[str, float] = {}
+def measured(rounds: int) -> dict[str, dict[str, float]]:
+    """What an item costs with few keys, and how much more with many: in turn, so that all meet the same noise."""
+    found: dict[str, dict[str, float]] = {"seconds": {}, "ratios": {}}
     for name in (*SIZES, SESSIONS):
+        few: list[float] = []
         ratios: dict[int, list[float]] = {10: [], 100: []}
         for _ in range(rounds):
-            few = min(seconds_an_item(name, FEW) for _ in range(3))
+            few.append(min(seconds_an_item(name, FEW) for _ in range(3)))
             for times, ratio in ratios.items():
-                ratio.append(seconds_an_item(name, times * FEW) / few)
-        found |= {f"{name}, {times} times": median(ratio) for times, ratio in ratios.items()}
+                ratio.append(seconds_an_item(name, times * FEW) / few[-1])
+        found["seconds"][name] = median(few)
+        found["ratios"] |= {f"{name}, {times} times": median(ratio) for times, ratio in ratios.items()}
     return found
 
 
 def measure(rounds: int) -> list[Result]:
     """All of them."""
     told("windows")
-    return [
+    found = alone("windows", min(rounds, 3))
+    return [Result(COST, name, seconds * 1e6, "µs") for name, seconds in found["seconds"].items()] + [
         Result(
             OPEN if name.startswith(SESSIONS) else GROUP, name, ratio, "×",
             BAR_OF_A_HUNDRED if "100 times" in name else BAR,
         )
-        for name, ratio in alone("windows", min(rounds, 3)).items()
+        for name, ratio in found["ratios"].items()
     ]  # fmt: skip
 
 

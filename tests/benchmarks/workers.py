@@ -10,9 +10,9 @@ from typing import Any
 
 import streamweave_lab as sw
 from tests.benchmarks.lag import timer_lags
-from tests.benchmarks.report import Result, alone, answer, median, percentile, told
+from tests.benchmarks.report import Result, alone, answer, median, percentile, sized, told
 
-SECONDS = 3.0
+SECONDS = sized(3.0, quick=1.5)
 KINDS: dict[str, dict[str, Any]] = {
     "here": {},
     "processes": {"workers": 2},
@@ -48,11 +48,11 @@ def measure(rounds: int) -> list[Result]:
             found[kind].append(alone("workers", kind))
     rate = {kind: median([each["rate"] for each in every]) for kind, every in found.items()}
     late = {kind: median([each["p99"] for each in every]) * 1000 for kind, every in found.items()}
-    group = f"A map of {1e6 / rate['here']:.0f} µs an item"
+    group = "A map that keeps a processor busy"
     return [
-        Result(group, "on the loop", rate["here"] / 1000, "k items/s"),
-        Result(group, "two processes", rate["processes"] / 1000, "k items/s"),
-        Result(group, "two threads", rate["threads"] / 1000, "k items/s"),
+        Result(group, "on the loop", rate["here"] / 1000, "k items/s", at_least=True),
+        Result(group, "two processes", rate["processes"] / 1000, "k items/s", at_least=True),
+        Result(group, "two threads", rate["threads"] / 1000, "k items/s", at_least=True),
         Result(group, "two processes, times as fast as on the loop", rate["processes"] / rate["here"], "x", 1.5, True),
         Result(group, "a timer fires late by, p99, two processes", late["processes"], "ms", 15.0),
         Result(group, "a timer fires late by, p99, on the loop", late["here"], "ms"),

@@ -1,0 +1,40 @@
+"""The benchmarks by name. Each of `MODULES` has a function `measure(rounds)` that returns a list of Results."""
+
+from __future__ import annotations
+
+from importlib import import_module
+
+from tests.benchmarks import throughput
+from tests.benchmarks.report import Result
+
+MODULES = (
+    "flights",
+    "slow_sink",
+    "aggregates",
+    "metrics",
+    "latency",
+    "lag",
+    "workers",
+    "cluster",
+    "memory",
+    "startup",
+    "console",
+    "kernel",
+    "browser",
+    "checkpoints",
+    "files",
+    "files_memory",
+    "keys",
+    "windows",
+)
+NAMES = (*throughput.CONTENDERS, *MODULES)
+ONCE = ("browser", "files_memory")
+"""These take minutes, and are measured once however many rounds are asked for."""
+
+
+def measure(name: str, rounds: int, *, peers: bool = True) -> list[Result]:
+    """Run one benchmark. Only its own module is imported, because an older package may lack what the others need."""
+    if name in throughput.CONTENDERS:
+        return throughput.measure(name, rounds, peers=peers)
+    results: list[Result] = import_module(f"tests.benchmarks.{name}").measure(rounds)
+    return results
