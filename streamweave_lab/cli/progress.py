@@ -13,17 +13,15 @@ from rich.progress import (
     Progress,
     ProgressColumn,
     Task,
-    TaskProgressColumn,
     TextColumn,
-    TimeRemainingColumn,
 )
 from rich.progress_bar import ProgressBar
 from rich.text import Text
 
 from streamweave_lab.engine.protocol import Run
-from streamweave_lab.showing import how_many, instant, printable_line
+from streamweave_lab.showing import instant, printable_line
 from streamweave_lab.status.document import Status
-from streamweave_lab.status.ending import ENDED
+from streamweave_lab.status.progress import percent_done, progress_of, progress_text
 
 SECONDS_BETWEEN_UPDATES = 0.25
 
@@ -65,18 +63,17 @@ class _KnownBar(BarColumn):
 
 
 class Bar:
-    """A progress bar for the items of all sources."""
+    """A progress bar for the work that is done."""
 
     def __init__(self, console: Console) -> None:
         columns: list[ProgressColumn] = [
             TextColumn("{task.description}", style="bold", markup=False),
             _KnownBar(),
-            TaskProgressColumn(),
+            TextColumn("{task.fields[share]}", style="progress.percentage"),
             TextColumn("{task.fields[facts]}", markup=False),
-            TimeRemainingColumn(),
         ]
         self._progress = Progress(*columns, console=console)
-        self._task = self._progress.add_task("", total=None, facts="")
+        self._task = self._progress.add_task("", total=None, facts="", share="")
 
     def __enter__(self) -> Bar:
         self._progress.start()
@@ -87,9 +84,15 @@ class Bar:
 
     def show(self, status: Status) -> None:
         """Move the bar."""
-        position, total = position_of(status)
-        description = printable_line(f"{status.graph} {status.state}")
-        self._progress.update(self._task, completed=position, total=total, description=description, facts=facts(status))
+        progress = progress_of(status)
+        self._progress.update(
+            self._task,
+            completed=progress.done,
+            total=progress.total,
+            description=printable_line(f"{status.graph} {status.state}"),
+            share="" if progress.total is None else f"{percent_done(progress):3}%",
+            facts=facts(status),
+        )
 
 
 class Lines:
@@ -107,38 +110,16 @@ class Lines:
 
     def show(self, status: Status) -> None:
         """Print a line if the state has changed or another 10 % are done."""
-        position, total = position_of(status)
-        now = (status.state, int(10 * position / total) if total else 0)
+        percent = percent_done(progress_of(status))
+        now = (status.state, (percent or 0) // 10)
         if now != self._printed:
             self._printed = now
-            share = f" ({position / total:.0%})" if total else ""
+            share = "" if percent is None else f" ({percent}%)"
             line = f"{status.graph} {status.state}: {facts(status)}{share}"
             self._console.print(printable_line(line), highlight=False, markup=False, soft_wrap=True)
 
 
-def position_of(status: Status) -> tuple[int, int | None]:
-    """Return how many items all sources have read, and the total if every source knows its own."""
-    sources = [node for node in status.nodes if node.role == "source"]
-    totals = [node.total for node in sources if node.total is not None]
-    known = len(totals) == len(sources)
-    return sum(node.position or 0 for node in sources), sum(totals) if known else None
-
-
 def facts(status: Status) -> str:
-    """Return the number of items read, their rate, the event time reached, and the items still in the graph."""
-    position, total = position_of(status)
-    brought = sum(sum(node.items_out.values()) for node in status.nodes if node.role == "source")
-    if status.cluster is not None and status.checkpoint is not None and status.checkpoint.resumed_from:
-        brought = 0  # the counts of shards include earlier runs, so they give no rate
-    items = how_many(position, "item") if total is None else f"{position:,} of {how_many(total, 'item')}"
-    rate = f", {brought / status.uptime:,.0f}/s" if status.uptime > 0 and brought else ""
+    """Return the items that are done, their rate, the time left, and the event time reached."""
     reached = "" if status.frontier is None or isinf(status.frontier) else f", up to {instant(status.frontier)}"
-    return f"{items}{rate}{reached}{_left(status)}"
-
-
-def _left(status: Status) -> str:
-    """Return how many items are still in the graph after all sources have ended, when the bar is already full."""
-    if status.state in ENDED or any(n.role == "source" and n.state != "ended" for n in status.nodes):
-        return ""
-    left = sum(edge.queued for edge in status.edges) + sum(node.held for node in status.nodes)
-    return f", {left:,} still in the graph" if left else ""
+    return f"{progress_text(progress_of(status))}{reached}"

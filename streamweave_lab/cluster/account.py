@@ -14,6 +14,7 @@ from streamweave_lab.status.losses import (
     by_the_end,
     losses_text,
 )
+from streamweave_lab.status.progress import ProgressMeter
 
 _CLEAN = ("finished", "drained", "suspended")
 
@@ -60,7 +61,8 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
         events.add("run.stopped", f"stopped; {lost}", level=level, dropped=dropped, cause="stopped")
     else:
         events.ended_in_order("all sources have ended, and everything is finished", "finished", losses)
-    return status.model_copy(update=changes | {"ready": False, "ended_at": status.taken_at, "events": events.newest})
+    last = status.model_copy(update=changes | {"ready": False, "ended_at": status.taken_at, "events": events.newest})
+    return last.model_copy(update={"progress": ProgressMeter().follow(last)})
 
 
 def drained(last: Status, roster: Roster, seconds: float) -> Drained:

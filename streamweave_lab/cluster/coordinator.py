@@ -34,6 +34,7 @@ from streamweave_lab.showing import how_many, show_error
 from streamweave_lab.state.lease import Lease
 from streamweave_lab.status.combined import combine
 from streamweave_lab.status.document import ReasonCause, Status
+from streamweave_lab.status.progress import ProgressMeter
 
 KILL_SECONDS = 20.0
 """A silent worker of this machine is killed after this time, because it may hold the lock of a SQLite file."""
@@ -70,6 +71,7 @@ class Coordinator:
         self._store_thread = ThreadPoolExecutor(1, "streamweave coordinator")  # one, so that writes stay in order
         self._chores: dict[str, asyncio.Task[None]] = {}
         self._ordered, self._round_over = asyncio.Event(), asyncio.Event()
+        self._meter = ProgressMeter()
         self.status = self._status()
 
     # --- For the verbs ---
@@ -322,7 +324,7 @@ class Coordinator:
         elif state is State.STARTING:
             reasons = [("starting: waiting for the workers", "starting")]
         sums = combine(self.plan.graph, self.roster.statuses(), places=self.plan.places, advice=self._advice)
-        return sums.model_copy(
+        status = sums.model_copy(
             update={
                 "host": "cluster",
                 "state": state.value,
@@ -339,3 +341,4 @@ class Coordinator:
                 "cluster": health,
             }
         )
+        return status.model_copy(update={"progress": self._meter.follow(status)})

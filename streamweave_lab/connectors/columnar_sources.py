@@ -107,7 +107,7 @@ class Parquet(_ColumnarSource):
                 raise _cut_off(content)
             with _explain_damage(content):
                 reader, first = parquet.ParquetFile(file, buffer_size=4 * PIECE, pre_buffer=False), 0
-                schema = reader.schema_arrow
+                schema, content.records = reader.schema_arrow, reader.metadata.num_rows
                 columns = self.columns and self._chosen(content, schema.names, {**partition, **range_indexes(schema)})
                 for group in range(reader.num_row_groups):
                     if first + (count := reader.metadata.row_group(group).num_rows) <= start:
@@ -144,9 +144,14 @@ def _batches_of_file(content: Content, file: IO[bytes]) -> _Batches:
         raise _cut_off(content)
     with _explain_damage(content):
         reader, first = ipc.open_file(file, options=ipc.IpcReadOptions(use_threads=False)), 0
-        for number in range(reader.num_record_batches):
+        last = reader.num_record_batches - 1
+        rest = 0
+        with suppress(Exception):  # damage is reported when that batch is read
+            rest = reader.get_batch(last).num_rows if last > 0 else 0  # the others mostly have one size
+        for number in range(last + 1):
             batch = reader.get_batch(number)
             batch.validate(full=True)  # a damaged offset would crash the process
+            content.records = first + batch.num_rows + (batch.num_rows * (last - number - 1) + rest) * (number < last)
             yield first, batch, checksum
             first += batch.num_rows
 
@@ -159,6 +164,7 @@ def _batches_of_stream(content: Content, stream: _Stream) -> _Batches:
         with _explain_damage(content):
             for batch in ipc.open_stream(stream, options=ipc.IpcReadOptions(use_threads=False)):
                 batch.validate(full=True)
+                content.estimate_records(first + batch.num_rows, stream.offset)
                 yield first, batch, stream.checksum
                 first += batch.num_rows
     except OSError as error:
@@ -176,7 +182,7 @@ class _Stream:
 
     def __init__(self, pieces: Iterator[bytes]) -> None:
         self._pieces, self._held = pieces, bytearray()
-        self.checksum, self.ended = 0, False
+        self.checksum, self.offset, self.ended = 0, 0, False
 
     def peek(self, least: int) -> bytes:
         while len(self._held) < least and not self.ended:
@@ -188,6 +194,7 @@ class _Stream:
     def read(self, size: int) -> bytes:
         data = self.peek(size)[:size]
         del self._held[:size]
+        self.offset += len(data)
         self.checksum = zlib.crc32(data, self.checksum)
         return data
 

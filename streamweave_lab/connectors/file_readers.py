@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors import text_file
 from streamweave_lab.connectors.byte_input import THREAD_WAIT, LocalInput, SlowInput
+from streamweave_lab.connectors.input_size import FileList, FileSize
 from streamweave_lab.connectors.places import STDIN, Content, Pipe
 from streamweave_lab.connectors.urls import Url
 from streamweave_lab.errors import StateError
@@ -51,6 +52,10 @@ class Reader:
         """Move what cannot be read again to `current.ready`, and return how many such items are there."""
         return 0
 
+    def items_left(self) -> float | None:
+        """Return about how many items are still to be taken; None if nobody can tell. From any thread."""
+        return None
+
     def snapshot(self) -> dict[str, Any]:
         """Return the state for `restore`. This works between any two steps."""
         return {}
@@ -88,6 +93,17 @@ class ListReader(Reader):
         self._saved: dict[str, Any] | None = {}
         """The restored state, until the files have been listed."""
         self._file: LocalInput | SlowInput | None = None
+        self._list = FileList(())
+        self._size: FileSize | None = None
+
+    def items_left(self) -> float | None:
+        """Estimate the rest of the current file and the files after it, if they are local."""
+        text, size, number = self.current, self._size, self._number
+        if text is None or size is None or (rest := 0 if self._complete else text.items_to_come(size)) is None:
+            return None
+        self._list.note(number, text.items_so_far + rest)
+        later = self._list.records_after(number)
+        return None if later is None else len(text.ready) + rest + later
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue from a `snapshot`, and read files that are new since then at the end."""
@@ -109,6 +125,7 @@ class ListReader(Reader):
         state, self._saved, self._names = self._saved or {}, None, list(self._places)
         if "files" in state and self._root is not None and not self._restore_order(state):
             state = {}
+        self._list = FileList([place for name in self._names if not isinstance(place := self._places[name], Url)])
         if self._number < len(self._names):
             yield from self._open(state)
 
@@ -126,6 +143,7 @@ class ListReader(Reader):
     def _open(self, state: dict[str, Any]) -> Steps[None]:
         place = self._places[self._names[self._number]]
         self.current, self._complete = self._new_text(str(place)), False
+        self._size = None if isinstance(place, Url) else FileSize(place)
         if "offset" in state:
             self.current.restore(state)
         self._file = SlowInput(Content(place)) if isinstance(place, Url) else LocalInput(place)
@@ -141,6 +159,7 @@ class ListReader(Reader):
                 yield 0 if piece else THREAD_WAIT
             self.current.flush(ended=True)
             self._complete = True
+            self._list.note(self._number, self.current.items_so_far)
             self.close()
             yield 0
             if self._number + 1 < len(self._names):

@@ -264,6 +264,12 @@ class FileSource(Source[T], Generic[T]):
         """Take in nothing new. Return how many items a last `poll` must fetch, because they cannot be read again."""
         return self._reading[0].stop_reading() if self._reading else 0
 
+    @property
+    def _engine_expected(self) -> int | None:
+        """About how many items there are altogether."""
+        left = self._reading[0].items_left() if self._reading else None
+        return None if left is None else self.position - self._skip + round(left)
+
     def _report_format(self, text: TextFile | None) -> None:
         if text and (found := text.detected_format) and found != self.detected_format:
             self.detected_format = found

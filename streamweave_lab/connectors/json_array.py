@@ -81,6 +81,7 @@ class JSONArray(RecordSource):
             document = _Document(pieces, content.name, self.encoding)
             document.enter(keys)
             for records in document.elements():
+                content.estimate_records(records.first + len(records.items), document.offset)
                 yield with_types(records, convert, f"{content.name}, element")
             document.leave(len(keys))
 
@@ -93,9 +94,19 @@ class _Document:
         while len(self._head) < 4 and (piece := next(pieces, b"")):
             self._head += piece
         self._encoding = encoding or json.detect_encoding(self._head).removesuffix("-sig")
-        self._texts = codecs.iterdecode(chain([self._head], pieces), self._encoding, "surrogateescape")
+        self._texts = codecs.iterdecode(self._counted(chain([self._head], pieces)), self._encoding, "surrogateescape")
         self._text, self._at = "", 0
-        self._count = self._checksum = 0
+        self._count = self._checksum = self._bytes = self._characters = 0
+
+    @property
+    def offset(self) -> int:
+        """About how many bytes are before the position."""
+        return self._bytes - (len(self._text) - self._at) * self._bytes // max(1, self._characters)
+
+    def _counted(self, pieces: Iterator[bytes]) -> Iterator[bytes]:
+        for piece in pieces:
+            self._bytes += len(piece)
+            yield piece
 
     def enter(self, keys: list[str]) -> None:
         """Move to the first element of the array under `keys`."""
@@ -220,6 +231,7 @@ class _Document:
         except UnicodeError as error:
             raise wrong_format(self._name, self._head, f"JSON in {self._encoding}", "JSONArray") from error
         self._text, self._at = self._text[self._at :] + more, 0
+        self._characters += len(more)
         return bool(more)
 
     def _cut_off(self) -> CutOffError:

@@ -13,6 +13,7 @@ from threading import Event
 from typing import IO, Any
 
 from streamweave_lab.connectors.compression import PIECE, is_workbook, recognise, unpack, unzip
+from streamweave_lab.connectors.input_size import FileSize
 from streamweave_lab.connectors.urls import Url, is_url
 from streamweave_lab.state.file_errors import explain_errors
 
@@ -50,6 +51,16 @@ class Content:
         """The name for messages and checkpoints. It has no credentials."""
         self.compression: str | None = None
         """The compression that was found, once reading has begun."""
+        self.records: float | None = None
+        """About how many records it has, once its reader can tell."""
+        self._size: FileSize | None = None
+
+    def estimate_records(self, records: int, offset: int) -> None:
+        """Set `records` of a local file, whose first `offset` unpacked bytes have so many."""
+        if self._size is None and isinstance(self.place, Path) and not is_pipe(self.place):
+            self._size = FileSize(self.place)
+        if self._size is not None and offset and (size := self._size.unpacked):
+            self.records = records * max(1.0, size / offset)
 
     def pieces(self, stop: Event) -> Generator[bytes, None, None]:
         """Yield the bytes from the beginning, as they come. No piece is empty. Raises: OSError; ValueError."""

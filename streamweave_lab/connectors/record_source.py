@@ -19,6 +19,7 @@ from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connectors.checks import check_file, check_seconds, folder_for
 from streamweave_lab.connectors.compression import PIECE, CutOffError
 from streamweave_lab.connectors.input_files import MOST_FILES, UNFINISHED, find_files, means_several, part_of, root_of
+from streamweave_lab.connectors.input_size import FileList
 from streamweave_lab.connectors.places import STDIN, Content, is_pipe, locate
 from streamweave_lab.connectors.read_ahead import ReadAhead
 from streamweave_lab.connectors.urls import Url
@@ -72,6 +73,8 @@ class RecordSource(Source[Any]):
     """The base of Parquet, Arrow, XLSX and JSONArray. A subclass reads one file in `_records`."""
 
     _reads_subfolders = False
+    _engine_expected: int | None = None
+    """About how many records there are altogether."""
 
     def __init__(
         self,
@@ -155,6 +158,8 @@ class RecordSource(Source[Any]):
         self._cut_off: dict[str, str] = {}
         """The versions of followed files that ended too early."""
         self._current, self._ready = "", Records(0, [], [], {})
+        self._engine_expected = None
+        self._list_size, self._numbers = FileList(()), dict[str, int]()
 
     def snapshot(self) -> dict[str, Any]:
         """Return how far each file was read."""
@@ -212,6 +217,10 @@ class RecordSource(Source[Any]):
         for name in gone[: max(0, len(gone) + len(names) - MOST_FILES)]:  # the others may come back
             self._progress.pop(name, None)
         self._progress |= {name: _Progress() for name in names if name not in self._progress}
+        order = [name for name in self._progress if name in names]
+        paths = [path for name in order if isinstance(path := names[name], Path)]
+        if not self.follow and (paths or len(order) == 1):
+            self._list_size, self._numbers = FileList(paths), {name: number for number, name in enumerate(order)}
 
     def _on_removed(self, shown: str, names: list[str]) -> None:
         text = f"files were removed before they were read to their ends: {shown}"
@@ -219,9 +228,19 @@ class RecordSource(Source[Any]):
         for name in names:
             self._on_ended(name, "")
 
-    def _on_records(self, name: str, records: Records) -> None:
+    def _on_records(self, name: str, records: Records, in_file: float | None) -> None:
         self._current, self._ready, self.detected_format = name, records, dict(records.detected)
+        self._engine_expected = self._estimate(name, records, in_file)
         self._skip -= len(self._take(self._skip))
+
+    def _estimate(self, name: str, records: Records, in_file: float | None) -> int | None:
+        """Return about how many records there are altogether, if `records` come next and their file has `in_file`."""
+        if in_file is None or name not in self._numbers or in_file < records.first:  # a workbook may be wrong about it
+            return None
+        in_file = max(in_file, records.first + len(records.items))
+        self._list_size.note(self._numbers[name], in_file)
+        later = self._list_size.records_after(self._numbers[name])
+        return None if later is None else self.position - self._skip + round(in_file - records.first + later)
 
     def _on_ended(self, name: str, version: str) -> None:
         self._progress[name] = self._progress[name]._replace(version=version)
@@ -310,7 +329,7 @@ class RecordSource(Source[Any]):
                     is_same, records = True, records.after(sent)
                 if content.compression:
                     records = records._replace(detected={**records.detected, "compression": content.compression})
-                yield partial(self._on_records, name, records)
+                yield partial(self._on_records, name, records, content.records)
         return is_same
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from streamweave_lab.connectors.byte_input import ByteInput, Steps
+    from streamweave_lab.connectors.input_size import FileSize
     from streamweave_lab.connectors.text_parser import TextParser
 
 PIECE = 64 * 1024
@@ -42,6 +43,7 @@ class TextFile:
         self._format: LineFormat | None = None
         self._unparsed = bytearray()
         self._offset = self._line = 0
+        self._parsed_lines = self._parsed_items = 0
         self._after_cr = False
         self._after_cut = False
         self._compression: str | None = None
@@ -80,6 +82,20 @@ class TextFile:
         encoding = self._format.encoding if self._format.is_wide else self.parser.encoding
         own = {"compression": self._compression, "encoding": encoding, "line ends": "CR" if self._format.cr else None}
         return {name: value for name, value in own.items() if value} | dict(self.parser.detected_format)
+
+    @property
+    def items_so_far(self) -> float:
+        """About how many items the file has up to where it was parsed, also before a resume."""
+        return self._line * self._items_in_a_line if self._line else self._parsed_items
+
+    def items_to_come(self, size: FileSize) -> float | None:
+        """Return about how many items are in the part of the file that has not been parsed."""
+        lines = size.lines_after(self._offset, self._line)
+        return None if lines is None else lines * self._items_in_a_line
+
+    @property
+    def _items_in_a_line(self) -> float:
+        return self._parsed_items / self._parsed_lines if self._parsed_lines else 1.0
 
     def take(self, limit: int) -> list[Any]:
         """Remove at most `limit` items from `ready`, and return them."""
@@ -160,13 +176,16 @@ class TextFile:
             self._add(self.parser.parse_bytes, block, self._line + 1)
         del self._unparsed[:length]
         self._offset += length
-        self._line += len(block) - len(block.replace(b"\n", b""))  # faster than `count`
+        lines = len(block) - len(block.replace(b"\n", b""))  # faster than `count`
+        self._line += lines
+        self._parsed_lines += lines
         self._after_cr = self._format.ends_in_cr(data)
         self._after_cut = self._format.whole_lines(data) < length
 
     def _add(self, parse: Callable[..., list[Any]], *arguments: Any) -> None:
         refused = self.parser.refused
         items = parse(*arguments)
+        self._parsed_items += len(items)
         self.has_refused = self.parser.refused > refused or (self.has_refused and bool(self.ready))
         if skipped := min(self._skip, len(items)):
             self._skip -= skipped

@@ -88,6 +88,7 @@ class XLSX(RecordSource):
                 place, detected = f"{content.name}, sheet {sheet.title!r}", {"sheet": sheet.title}
                 if others := [each.title for each in book.worksheets if each is not sheet]:
                     detected["other sheets"] = ", ".join(others)
+                content.records = sheet.max_row
                 with closing(_rows(sheet, place)) as rows:
                     items, first = self._items(rows, place, detected), 0
                     while batch := list(islice(items, _BATCH)):

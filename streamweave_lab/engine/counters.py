@@ -10,6 +10,7 @@ from streamweave_lab.status.document import (
     DrainStatus,
     EventStatus,
     LoopStatus,
+    ProgressStatus,
     ReasonCause,
     RunState,
 )  # fmt: skip
@@ -78,5 +79,6 @@ class Counters(NamedTuple):
     drain: DrainStatus | None
     checkpoint: CheckpointStatus | None
     losses: tuple[Loss, ...]
+    progress: ProgressStatus
     stale_seconds: None = None
     """Always None, because the run is in this process."""

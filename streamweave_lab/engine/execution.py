@@ -34,6 +34,7 @@ from streamweave_lab.engine.loop import LoopMonitor
 from streamweave_lab.engine.losses import read_losses
 from streamweave_lab.engine.parts import Draining, Ending, Pausing, Reloads, Resume, Saving, Stored
 from streamweave_lab.engine.peek import Peeks
+from streamweave_lab.engine.progress import ProgressReader
 from streamweave_lab.engine.queue import QueueRunner
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import (
@@ -72,6 +73,7 @@ class Execution:
         self.secrets.learn(config)
         self.events = Events(graph.name, clock, graph.redact, self.secrets, self.lifecycle.lock)
         self.peeks = Peeks(self.core, self.events)
+        self.progress = ProgressReader(self.core)
         self.monitor: LoopMonitor | None = None
         self.reloads = Reloads()
         self.checkpoints: Stored | None = None
@@ -113,6 +115,8 @@ class Execution:
         for fact in facts:
             match fact:
                 case Reported(event, message, level, node, quotes):
+                    if event == "source.ended":
+                        self.progress.exhausted.add(node)
                     self.events.add(event, message, level=level, node=node, quotes=quotes)
                 case ItemsRefused():
                     self.events.refused(fact)
@@ -184,6 +188,7 @@ class Execution:
             self.failed(core.opening or "", NO_ITEM, error)
             assert self.failure is not None  # noqa: S101 - that is what `failed` makes
             raise self.failure from error
+        self.progress.begin()
         self.act(core.take_facts())
         with self.events.changing_state():
             self.lifecycle.move(State.RUNNING, "start")
@@ -279,6 +284,7 @@ class Execution:
         for queue in self.queues:
             queue.leave(could_not_start=state is State.FAILED and self.lifecycle.state is State.STARTING)
         core.halt(unkept=(self.suspending is not None or core.keeps_open) and not is_kept)
+        self.progress.end()
         self.losses = read_losses(core)
         self.dropped = by_the_end(self.losses)
         self.ended_at, self.ended_now = core.clock.wall(), core.clock.now()

@@ -283,6 +283,7 @@ def read_counters(run: Execution, *, each: bool = True) -> Counters:
         drain=_drain_status(drain, now),
         checkpoint=_checkpoint_status(run),
         losses=read_losses(core),
+        progress=run.progress.read(state.value, run.reloads.version),
     )
 
 
@@ -375,6 +376,7 @@ def build_status(run: Execution) -> Status:
         shards=(),
         cluster=None,
         stale_seconds=seen.stale_seconds,
+        progress=seen.progress,
     )
 
 
@@ -399,6 +401,8 @@ def _node_status(state: NodeRunner, counts: NodeCounts, run: Execution, now: flo
         refusals=run.events.examples.status(node.name, state.error_kinds) if state.error_kinds else (),
         detected_format=node.detected_format,
         dropped_by=state.dropped_by.copy(),
+        unfinished=run.progress.unfinished(state),
+        expected=run.progress.expected(state) if isinstance(state, SourceRunner) else None,
     )
 
 

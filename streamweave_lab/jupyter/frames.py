@@ -20,6 +20,7 @@ from streamweave_lab.jupyter.shard_rows import Row, ShardNews, settled, shard_ro
 from streamweave_lab.showing import show
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ENDED, ending
+from streamweave_lab.status.progress import ProgressMeter, progress_of
 from streamweave_lab.status.shards import shard_troubles
 
 if TYPE_CHECKING:
@@ -63,18 +64,20 @@ def numbers_of(status: Status | Counters) -> Numbers:
 
 
 def frame(status: Status | Counters, numbers: Numbers | None = None) -> bytes:
-    """Return all numbers of one moment. Ten nodes with twenty ports and ten edges take 1,480 bytes.
+    """Return all numbers of one moment. Ten nodes with twenty ports and ten edges take 1,512 bytes.
 
     Numbers that change with time alone are at both ends, so that `without_clocks` can cut them off.
     """
     newest, counts, clocks = numbers or numbers_of(status)
     head = [status.taken_at, status.uptime, status.loop.lag_seconds, or_nan(status.frontier), newest]
-    return b"".join([Struct(f"{len(part)}d").pack(*part) for part in (head, counts, clocks)])
+    progress = status.progress if isinstance(status, Counters) else progress_of(status)
+    tail = [progress.done, or_nan(progress.total), progress.estimated, or_nan(progress.seconds_left)]
+    return b"".join([Struct(f"{len(part)}d").pack(*part) for part in (head, counts, clocks, tail)])
 
 
 def without_clocks(packed: bytes, numbers: Numbers) -> bytes:
     """Return the part of a frame that changes only when something happens."""
-    return packed[3 * 8 : len(packed) - 8 * len(numbers.clocks)]
+    return packed[3 * 8 : 8 * (5 + len(numbers.counts))]
 
 
 def summary(status: Status | Counters) -> dict[str, Any]:
@@ -228,6 +231,7 @@ class Feed:
     def __init__(self) -> None:
         self.viewers = Viewers()
         self.history = History()
+        self._meter = ProgressMeter()
         self._kept_at = self._changed_at = self._sent_at = float("-inf")
         self._last_change: Any = None
         self._summary: dict[str, Any] = {}
@@ -249,6 +253,8 @@ class Feed:
     def next_message(self, status: Status | Counters, now: float, numbers: Numbers | None = None) -> Message | None:
         """Return the message to send now, or None. With `numbers`, the status needs no nodes and edges."""
         ended = status.state in ENDED
+        if not isinstance(status, Counters) and status.progress is None:  # an older release
+            status = status.model_copy(update={"progress": self._meter.follow(status)})
         numbers = numbers or numbers_of(status)
         packed = frame(status, numbers)
         self._note_run(status)

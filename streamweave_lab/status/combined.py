@@ -27,6 +27,7 @@ from streamweave_lab.status.ending import how_ended
 from streamweave_lab.status.losses import (
     LOSS_WARNINGS,
 )
+from streamweave_lab.status.progress import progress_of
 from streamweave_lab.status.refusals import continued_refusals, merged
 
 SEND, RECEIVE = ".send", ".receive"
@@ -84,7 +85,7 @@ def combine(
     newest = _most(node.newest for node in nodes)
     slow = _bottleneck(edges)
     events = _events_of_graph(event for status in there for event in status.events)
-    return Status(
+    sums = Status(
         graph=graph.name,
         state=state,
         ready=not reasons and state == "running",
@@ -111,6 +112,7 @@ def combine(
         awaited=next((status.awaited for status in there if status.awaited), None),
         pause=next((status.pause for status in there if status.pause), None),
     )
+    return sums.model_copy(update={"progress": progress_of(sums)})
 
 
 def nodes_of_shard(status: Status) -> tuple[NodeStatus, ...]:
@@ -173,6 +175,9 @@ def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | No
         guarantee=next((each.guarantee for each in found), None),
         dropped_by=sum_counts(each.dropped_by for each in found),
         quiet_seconds=_least(each.quiet_seconds for each in found),
+        unfinished=sum(each.unfinished for each in found),
+        expected=_sum_of_all([each.expected for each in found], shards),
+        total=_sum_of_all([each.total for each in found], shards),
         held=sum(each.held for each in found),
         run_seconds=sum(each.run_seconds for each in found),
         advice=advice,
@@ -185,7 +190,7 @@ def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | No
 _COUNTS = ("errors", "late", "dropped", "restarts")
 _TIMES = ("busy_seconds", "blocked_seconds", "idle_seconds")
 """These are means over the shards, so that they add up to the uptime."""
-_OPTIONAL_SUMS = ("position", "backlog", "total", "workers_lost", "partly_late")
+_OPTIONAL_SUMS = ("position", "backlog", "workers_lost", "partly_late")
 
 
 def _edge(
@@ -293,6 +298,11 @@ def sum_counts(counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
 def _sum_of(values: Iterable[int | None]) -> int | None:
     known = [value for value in values if value is not None]
     return sum(known) if known else None
+
+
+def _sum_of_all(values: Sequence[int | None], shards: int) -> int | None:
+    """Return the sum if every shard knows its part."""
+    return None if len(values) < shards or None in values else _sum_of(values)
 
 
 def _least(values: Iterable[N | None]) -> N | None:

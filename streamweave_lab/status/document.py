@@ -124,6 +124,10 @@ class NodeStatus(_Document):
     """Of a source of files: how it reads the current one, such as its encoding and delimiter."""
     dropped_by: dict[str, int] = {}
     """Its `dropped` by the causes that `Loss` lists."""
+    unfinished: int = 0
+    """Items that it has received and not finished with, such as calls in progress. Open windows do not count."""
+    expected: int | None = None
+    """Of a source: its `total`, or an estimate from the size of its files; at its end, how many items it had."""
 
     @property
     def sent(self) -> int:
@@ -259,6 +263,21 @@ class DrainStatus(_Document):
     """The nodes that had not finished when the time was up."""
 
 
+class ProgressStatus(_Document):
+    """How much of its input a run has finished with, in items of its sources."""
+
+    done: int
+    """Items that have passed the whole graph, also before a resume. Those that are only read do not count."""
+    total: int | None = None
+    """None if a source cannot tell."""
+    estimated: bool = False
+    """Whether `total` is estimated from the size of files."""
+    rate: float | None = None
+    """Items done a second: recently, or on average if the run has ended."""
+    seconds_left: float | None = None
+    """None unless the run is running, has a total, and advances."""
+
+
 class PauseStatus(_Document):
     """What the pause has cost so far."""
 
@@ -362,6 +381,8 @@ class Status(_Document):
     stale_seconds: float | None = None
     """Of a run in another process that does not answer: seconds since the last answer, from which the rest of this
     document is, except `ready`, `reasons` and `causes`. None if the process answers."""
+    progress: ProgressStatus | None = None
+    """None in the Status of an older release."""
 
     def __str__(self) -> str:
         return text_of(self)

@@ -6,9 +6,8 @@ import io
 from rich.console import Console
 
 from streamweave_lab import Count, Graph, Replay, Status
-from streamweave_lab.cli.progress import Bar, Lines, facts, position_of, progress_view, watch
+from streamweave_lab.cli.progress import Bar, Lines, facts, progress_view, watch
 from streamweave_lab.status.document import NodeStatus
-from tests.messages import wording
 
 
 def source(name: str, position: int, total: int | None) -> NodeStatus:
@@ -33,28 +32,19 @@ def written(to: Console) -> str:
 
 
 def test_the_way_is_the_sum_over_the_sources_and_unknown_if_one_does_not_know() -> None:
-    assert position_of(status(source("a", 10, 100), source("b", 5, 50))) == (15, 150)
-    assert position_of(status(source("a", 10, 100), source("b", 5, None))) == (15, None)
+    assert facts(status(source("a", 10, 100), source("b", 5, 50))) == "15 of 150 items, 7.5/s, 18 s left"
+    assert facts(status(source("a", 10, 100), source("b", 5, None))) == "15 items, 7.5/s"
 
 
 def test_facts_are_items_rate_and_event_time() -> None:
-    assert facts(status(source("a", 1000, 5000), frontier=0.0)) == "1,000 of 5,000 items, 500/s, up to 0 s"
+    assert facts(status(source("a", 1000, 5000), frontier=0.0)) == "1,000 of 5,000 items, 500/s, 8.0 s left, up to 0 s"
     assert facts(status(source("a", 0, None))) == "0 items"
     assert facts(status(source("a", 2, 2), frontier=float("inf"))) == "2 of 2 items, 1/s"
 
 
-def test_what_is_still_on_its_way_is_told_once_all_has_been_brought_in() -> None:
-    sink = source("write", 0, None).model_copy(update={"role": "sink", "held": 250})
-    read = source("a", 5000, 5000)
-    assert facts(status(read, sink)) == "5,000 of 5,000 items, 2,500/s"
-    ended = read.model_copy(update={"state": "ended"})
-    assert facts(status(ended, sink)) == wording("progress of 5,000 items")
-    assert facts(status(ended, sink, state="stopped")) == "5,000 of 5,000 items, 2,500/s"
-
-
 def test_the_rate_is_that_of_this_process_and_not_of_what_came_before_it_went_on() -> None:
     resumed = source("a", 21_000, 50_000).model_copy(update={"items_out": {"out": 1000}})
-    assert facts(status(resumed)) == "21,000 of 50,000 items, 500/s"
+    assert facts(status(resumed)) == "21,000 of 50,000 items, 500/s, 58 s left"
     nothing_yet = source("a", 21_000, None).model_copy(update={"items_out": {"out": 0}})
     assert facts(status(nothing_yet)) == "21,000 items"
 

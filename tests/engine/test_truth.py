@@ -130,6 +130,8 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "late": 0,
         "dropped": 0,
         "dropped_by": {},
+        "unfinished": 0,
+        "expected": 3,
         "held": 0,
         "restarts": 0,
         "busy_seconds": 0.0,

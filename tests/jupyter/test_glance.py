@@ -109,7 +109,7 @@ def test_of_nodes_on_one_loop_the_one_that_works_is_busy_and_not_those_that_wait
         run = sw.Graph("slow", sw.Replay("nums", count(1)) >> sw.Map("m", work) >> sw.Count("c")).start()
         await asyncio.sleep(10.0)
         seen = read_counters(run.execution)
-        numbers = list(array("d", frames.frame(seen)))[-3 * 3 - 2 : -2]
+        numbers = list(array("d", frames.frame(seen)))[-3 * 3 - 6 : -6]  # before two edges and the progress
         busy = {node.name: numbers[3 * i + 1] / seen.uptime for i, node in enumerate(run.status().nodes)}
         assert busy["m"] > 0.99
         assert busy["nums"] < 0.01

@@ -14,8 +14,8 @@ export interface Port {
 
 type OfNodes = "frontiers" | "errors" | "late" | "held" | "lost" | "backlog" | "total" | "states" | "busy" | "blocked";
 type OfEdges = "queued" | "capacity" | "peak" | "dropped" | "waits" | "waited";
-/** "items" has a number for each port. */
-export type Column = OfNodes | OfEdges | "items";
+/** "items" has a number for each port. "progress" has: done, total, whether that is estimated, seconds left. */
+export type Column = OfNodes | OfEdges | "items" | "progress";
 
 export interface Frame extends Record<Column, Float64Array> {
   wall: number;
@@ -51,6 +51,7 @@ export class Decoder {
     next(edges.length, "queued", "capacity", "peak", "dropped", "waits");
     next(nodes.length, "states", "busy", "blocked");
     next(edges.length, "waited");
+    next(4, "progress");
     this.bytes = 8 * at;
   }
 

@@ -117,24 +117,26 @@ function inputTile(store: Store): Part {
   const { element, set } = tile("Input", bar);
   const sources = store.topology.nodes.flatMap((node, index) => (node.role === "source" ? [index] : []));
   const update = () => {
-    const [done, total] = [itemsIn(store), sum(sources.map((index) => store.last?.total[index] ?? NaN))];
+    const [done = 0, total = NaN, estimated = 0, seconds = NaN] = store.last?.progress ?? [];
     setVisible(bar, Number.isFinite(total));
     if (!Number.isFinite(total)) {
       const backlogs = sources.map((index) => store.last?.backlog[index] ?? NaN).filter(Number.isFinite);
       return set(
         count(done),
         done === 1 ? "item" : "items",
-        backlogs.length ? `${waiting(sum(backlogs))} outside` : store.over ? "complete" : "endless",
+        backlogs.length ? `${waiting(sum(backlogs))} outside` : store.over ? "done" : "total unknown",
       );
     }
-    const [share, pace] = [total ? Math.min(1, done / total) : 1, store.pace(store.inflow)];
+    const share = total ? done / total : 1;
     setStyle(fill, "width", `${(share * 100).toFixed(1)}%`);
-    const left =
-      store.summary.state === "running" && pace > 0 && done < total ? `${about((total - done) / pace)} left` : "";
+    const left = Number.isFinite(seconds) ? `${about(seconds)} left` : "";
     set(
-      share > 0 && share < 0.0995 ? `${(share * 100).toFixed(1)}\u202f%` : percent(share),
+      // Rounded down, so that 100 % means all.
+      share > 0 && share < 0.0995
+        ? `${(share * 100).toFixed(1)}\u202f%`
+        : percent(Math.floor(share * 100 + 1e-9) / 100),
       left,
-      `${count(done)} of ${count(total)}`,
+      `${count(done)} of ${estimated ? "about " : ""}${count(total)}`,
     );
   };
   return { element, update };

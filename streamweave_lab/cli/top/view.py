@@ -29,6 +29,7 @@ from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.losses import (
     with_advice,
 )
+from streamweave_lab.status.progress import percent_done, progress_of, progress_text
 from streamweave_lab.status.shards import has_old_configuration, shard_troubles
 
 T = TypeVar("T")
@@ -95,7 +96,7 @@ def share_lines(room: int, nodes: int, edges: int, events: int) -> tuple[int, in
 
 def header(status: Status, width: int, most: int = 1) -> list[Text]:
     """Draw health, progress, bottleneck and checkpoint, each in at most `most` lines."""
-    lines = [_headline(status), *_reasons(status), _progress(status)]
+    lines = [_headline(status), *_reasons(status), _progress(status), *_done(status)]
     if status.bottleneck:
         lines.append(_labelled("bottleneck", printable_line(status.bottleneck)))
     if losses := status.losses:
@@ -131,6 +132,13 @@ def _reasons(status: Status) -> list[Text]:
         phase = f"{status.drain.phase}, {duration(status.drain.seconds)} so far"
         lines.append(_labelled("drain", phase, "yellow"))
     return lines
+
+
+def _done(status: Status) -> list[Text]:
+    progress = progress_of(status)
+    return (
+        [] if progress.total is None else [_labelled("done", f"{percent_done(progress)}% · {progress_text(progress)}")]
+    )
 
 
 def _progress(status: Status) -> Text:
