@@ -12,7 +12,7 @@ from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.function import check_key
-from streamweave_lab.operators.holding import WAITING, HoldingNode, do_in_turns
+from streamweave_lab.operators.holding import WAITING, HoldingNode, do_in_turns, warn_of_no_effect
 from streamweave_lab.operators.idle_keys import ExpiringNode
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.waiting import with_times
@@ -67,6 +67,7 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
         self._set_key_expiry(expire_after)
         if not in_order:
             self.window_granularity = None
+            warn_of_no_effect(self, "add in_order=True", every=every != 1)
         self._ports, self._in_order = inputs, in_order
         self.inputs = {port: In(self, port) for port in inputs}
 
@@ -83,7 +84,7 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
         """Start without items."""
         super().opened()
         self._latest: dict[Any, dict[str, Any]] = {}
-        """The items of each key by input. The inner dictionaries never change, so snapshots can share them."""
+        """The items of each key by input."""
         self._waiting: list[tuple[float, int, int, Any]] = []
         self._number = 0
 

@@ -17,7 +17,7 @@ from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, In, O_co, Out
 from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.function import NOT_VALUES, check_value
-from streamweave_lab.operators.holding import HoldingNode, check_seconds, do_in_turns
+from streamweave_lab.operators.holding import HoldingNode, check_seconds, do_in_turns, warn_of_no_effect
 from streamweave_lab.operators.idle_keys import ExpiringNode, TouchedValues
 
 R_contra = TypeVar("R_contra", contravariant=True, bound=Any, default=Any)
@@ -87,6 +87,7 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         self._advance_every(every, hold)
         if not as_of:
             self.window_granularity = None
+            warn_of_no_effect(self, "let items wait with as_of=True", every=every != 1, hold=hold != HoldingNode._hold)
         self._how, self._otherwise = how, otherwise or self._unmatched
         self._key, self._table_key = key, table_key
         self._as_of = as_of

@@ -1,26 +1,17 @@
-"""Helpers for nodes that hold items back, such as joins and windows: long work, event time, copies of their state."""
+"""Helpers for nodes that hold items back, such as joins and windows: long work, event time, checks of arguments."""
 
 from __future__ import annotations
 
-import datetime as dt
 import math
+import warnings
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Iterator
-from copy import deepcopy
-from dataclasses import fields, is_dataclass
-from decimal import Decimal
-from enum import Enum
-from types import NoneType
-from typing import Any, TypeVar
-from uuid import UUID
+from collections.abc import Iterator
+from typing import Any
 
 from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.windows.sizes import Tumbling
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 WAITING = "items that wait for the frontier"
 """Names what there is too much of, in a HoldFullError."""
@@ -55,10 +46,14 @@ class HoldingNode(Node):
     def _advance_every(self, every: float, hold: int) -> None:
         """Check and keep the arguments. Raises: GraphError if `every` or `hold` is out of range."""
         check_seconds(self, "every", every)
+        self._advance_by_windows(Tumbling(seconds=every), hold)
+
+    def _advance_by_windows(self, size: Tumbling, hold: int) -> None:
+        """Advance at the ends of these windows instead. Raises: GraphError if `hold` is out of range."""
         check_at_least_one(self, "hold", hold)
-        self._every = Tumbling(seconds=every)
+        self._every = size
         self._hold = hold
-        self.window_granularity = every
+        self.window_granularity = size.grain
 
     def opened(self) -> None:
         """Start without items."""
@@ -134,40 +129,7 @@ def check_at_least_one(node: Node, argument: str, number: int) -> None:
         raise GraphError(f"{node!r}: {argument} must be a whole number and at least 1, not {number!r}")
 
 
-# --- Copies of state ---
-# A snapshot is written later, elsewhere, while the node continues to change its own state.
-
-_IMMUTABLE = {
-    NoneType, bool, int, float, complex, str, bytes, Decimal, UUID, dt.date, dt.datetime, dt.time, dt.timedelta,
-}  # fmt: skip
-
-
-def copy_values(values: dict[K, V]) -> dict[K, V]:
-    """Return a copy of a dictionary, with copies of its values unless they are immutable.
-
-    Immutable values are recognised by their types. That takes a few milliseconds for 100,000 keys.
-    """
-    if are_immutable(values.values()):
-        return values.copy()
-    return {key: deepcopy(value) for key, value in values.items()}
-
-
-def are_immutable(values: Collection[Any]) -> bool:
-    """Return whether `values` are all numbers, text, and tuples and frozen dataclasses of these."""
-    parts_of = {kind: _parts(kind) for kind in set(map(type, values)) - _IMMUTABLE}
-    if None in parts_of.values() or not parts_of:
-        return not parts_of
-    parts = [part for value in values if (of := parts_of.get(type(value))) for part in of(value)]
-    return not parts or are_immutable(parts)
-
-
-def _parts(kind: type) -> Callable[[Any], Iterable[Any]] | None:
-    """Return how to list the parts of a value of this class; None if it may be mutable itself."""
-    if issubclass(kind, Enum):
-        return lambda _: ()
-    if kind in (tuple, frozenset) or (issubclass(kind, tuple) and hasattr(kind, "_fields")):
-        return iter
-    if is_dataclass(kind) and kind.__dataclass_params__.frozen:  # type: ignore[attr-defined]
-        names = [field.name for field in fields(kind)]
-        return lambda value: [getattr(value, name) for name in names]
-    return None
+def warn_of_no_effect(node: Node, remedy: str, **is_given: bool) -> None:
+    """Warn, from a constructor, of options that do nothing. An error would stop programs whose results are right."""
+    for option in filter(is_given.get, is_given):
+        warnings.warn(f"{node!r}: {option}= has no effect here; leave it out, or {remedy}", stacklevel=3)

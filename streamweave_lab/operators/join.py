@@ -6,13 +6,14 @@ import math
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterator
+from dataclasses import asdict
 from heapq import heappop, heappush
 from itertools import islice
 from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.errors import GraphError, user_failure
+from streamweave_lab.errors import GraphError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.port import In, Out, Outlet
@@ -265,6 +266,8 @@ class WindowJoin(_Join[L, R]):
 
     Draw the two streams to its ports `left` and `right`, and give the key functions in the same order.
 
+    The windows are those of a `Window` with the same `size`, including its `offset` and `zone`.
+
     The pairs of a window are sent when the frontier reaches its end, or when all inputs have ended. Earlier windows
     come first; the pairs of a window are in the order in which the left items arrived, and for each of them in the
     order of the right ones. Items whose key the other side does not have in that window then leave by `left_only` and
@@ -290,7 +293,7 @@ class WindowJoin(_Join[L, R]):
         super().__init__(name, left_key, right_key)
         if not isinstance(size, Tumbling):
             raise GraphError(f"{self!r} needs a size such as Tumbling(seconds=60), not {size!r}")
-        self._advance_every(size.seconds, hold)
+        self._advance_by_windows(size, hold)
 
     def opened(self) -> None:
         """Start without windows."""
@@ -352,14 +355,25 @@ class WindowJoin(_Join[L, R]):
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
-        return {**super().made_with(), "size": self._every}
+        # Earlier versions saved only the length. `restore` checks where the windows begin.
+        return {**super().made_with(), "size": Tumbling(seconds=self._every.seconds)}
 
     def snapshot(self) -> Any:
         """Return the items of the open windows, and how far the frontier has advanced."""
-        return {"reached": self._reached, "windows": {start: items[:] for start, items in self._windows.items()}}
+        windows = {start: items[:] for start, items in self._windows.items()}
+        return {"reached": self._reached, "windows": windows, "size": asdict(self._every)}
 
     def restore(self, state: Any) -> None:
-        """Continue from a snapshot."""
+        """Continue from a snapshot. Raises: StateError if its open windows are not windows of this size."""
+        size = self._every
+        saved = Tumbling(**state.get("size", {"seconds": size.seconds}))
+        if any(saved.bounds(start) != size.bounds(start) for start in state["windows"]):
+            why = "" if "size" in state else " (the version that saved them ignored offset= and zone= in a WindowJoin)"
+            raise StateError(
+                f"{self.name}: its saved windows have the size {saved!r}{why} and cannot continue as {size!r}; resume "
+                f"with the saved size and drain the run before you change it, or give the node another name to start "
+                f"it without windows"
+            )
         self._reached = state["reached"]
         self._windows = {start: items[:] for start, items in state["windows"].items()}
         self.holds = sum(map(len, self._windows.values()))

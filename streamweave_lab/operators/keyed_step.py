@@ -14,18 +14,20 @@ from typing_extensions import TypeVar
 
 from streamweave_lab.errors import HoldFullError, NoEventTimeError, NotRunningError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.copying import IMMUTABLE_TYPES, copy_containers
+from streamweave_lab.graph.copying import CONTAINER_TYPES, IMMUTABLE_TYPES, copy_containers
 from streamweave_lab.graph.functions import check_function, ignored_result_error
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, Out
+from streamweave_lab.operators.copies import TooLargeError, copy_state, copy_to_send, returns_copy, warn_of_shared_value
 from streamweave_lab.operators.function import NOT_VALUES, check_value
-from streamweave_lab.operators.holding import WAITING, HoldingNode, copy_values, do_in_turns
+from streamweave_lab.operators.holding import WAITING, HoldingNode, do_in_turns
 from streamweave_lab.operators.idle_keys import ExpiringNode
 from streamweave_lab.operators.per_key import per_key_names
 from streamweave_lab.operators.timers import TICK, Timers, WallTime
 
 # Bound and default as in graph/port.py: for lambdas of which nothing is known.
 K = TypeVar("K", bound=Any, default=Any)
+T = TypeVar("T")
 
 _NO_KEY: Any = object()
 
@@ -91,6 +93,7 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         super().__init__(name)
         check_function(self, "key", key, needed=True)
         self._key_of = key
+        self._handed_out: dict[str, Any] = {}
         self._set_key_expiry(expire_after)
         if self.in_order:
             self._advance_every(self.every, self.hold)
@@ -137,6 +140,12 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         keys = dict.fromkeys(key for of_name in values.values() for key in of_name)
         return {key: {name: of[key] for name, of in values.items() if key in of} for key in keys}
 
+    def emit(self, port: Out[T], item: T, time: float | None = None) -> None:
+        """Send one item as `Node.emit` does. `PerKey` values in it are copied, so you may change them afterwards."""
+        if self._handed_out and type(item) not in IMMUTABLE_TYPES:
+            item = self._copy_to_send(item)
+        super().emit(port, item, time)
+
     def at(self, time: float) -> None:
         """Call `on_timer(time)` for this key once the frontier has reached `time` (seconds of event time).
 
@@ -177,16 +186,20 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     # Hooks that the engine calls
 
     _key: Any = _NO_KEY
+    _last_subject: Any = None
     _values: dict[str, dict[Any, Any]] | None = None
     """The values of each key, by the name of their PerKey; None before `opened`."""
-    _internal_attributes = HoldingNode._internal_attributes | {"_handed_out", "_values", "_waiting"}
+    _internal_attributes = HoldingNode._internal_attributes | {"_handed_out", "_last_subject", "_values", "_waiting"}
 
     def opened(self) -> None:
         """Start without keys and timers."""
         super().opened()
-        self._handed_out: dict[str, Any] = {}
-        """The containers that the logic has got last, by the name of their PerKey."""
-        vars(self).pop("emit", None)  # a copy of a node may have the one that `_hand_out` has bound to the original
+        self._handed_out = {}
+        """The values that may change and that the logic has got last, by the name of their PerKey."""
+        self._has_warned_of_sharing = False
+        if self.in_order and (self.every, self.hold) != (self._every.seconds, self._hold):
+            said = f"{self.name}: every and hold have no effect if set after super().__init__(); set them before it"
+            self.tell("node.option_ignored", said, "warning")
         self._values = {name: {} for name in per_key_names(type(self))}
         self._timers, self._timeouts = Timers(), Timers()
         self._waiting: list[tuple[float, int, Any]] = []
@@ -259,15 +272,16 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         }
         return whole
 
+    @returns_copy
     def snapshot(self) -> Any:
         """Return values, timers and waiting items."""
         return {
-            "values": {name: copy_values(values) for name, values in (self._values or {}).items()},
+            "values": self._values or {},
             "timers": self._timers.entries(),
             "timeouts": self._timeouts.entries(),
             "clock": (self._clock.now(), self.clock.wall()),
             "frontier": self._reached,
-            "waiting": self._waiting.copy(),
+            "waiting": self._waiting,
             **({"ages": self._key_expiry.snapshot()} if self._key_expiry else {}),
         }
 
@@ -279,7 +293,7 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
                 f"{self.name}: its saved state has values for {', '.join(unknown)}, and {self.kind} declares no such "
                 f"PerKey; increase its state_version and define migrate(state, version)"
             )
-        self._values = {name: copy_values(state["values"].get(name, {})) for name in names}
+        self._values = copy_state({name: state["values"].get(name, {}) for name in names})
         if self._key_expiry:
             self._key_expiry.restore(state.get("ages"), chain(*self._values.values()))
         self._timers = Timers(state["timers"])
@@ -389,6 +403,7 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
 
     def _call_hook(self, logic: Callable[[Any], object], argument: Any, subject: Any) -> None:
         """Call a method of the subclass. If it raises, `subject` leaves by `error`."""
+        self._last_subject = subject
         try:
             if (answer := logic(argument)) is not None:
                 raise ignored_result_error(self.kind, logic, answer)
@@ -404,12 +419,13 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
             else:
                 self._clock.wake_at(due)
 
-    def _hand_out(self, name: str, value: Any) -> None:
-        """Remember a container that the logic has got, because it may send it and change it after that."""
-        self._handed_out[name] = value
-        self.emit = self._emit_copies  # type: ignore[method-assign] # only now, so that other logic stays fast
-
-    def _emit_copies(self, port: Out[Any], item: Any, time: float | None = None) -> None:
-        if self._handed_out and type(item) not in IMMUTABLE_TYPES:
-            item = copy_containers(item, self._handed_out.values())
-        type(self).emit(self, port, item, time)
+    def _copy_to_send(self, item: Any) -> Any:
+        """Return a copy of `item`. The item that is being processed is passed on itself, unless a PerKey keeps it."""
+        kept, passing = self._handed_out.values(), self._last_subject
+        try:
+            return copy_to_send(item, None if id(passing) in map(id, kept) else passing)
+        except TooLargeError:
+            if not self._has_warned_of_sharing and not CONTAINER_TYPES.issuperset(map(type, kept)):
+                self._has_warned_of_sharing = True
+                warn_of_shared_value(self)
+            return copy_containers(item, kept)

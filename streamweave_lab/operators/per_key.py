@@ -8,7 +8,7 @@ from typing import Any, Generic, Protocol, Self, overload
 from typing_extensions import TypeVar
 
 from streamweave_lab.errors import NotRunningError
-from streamweave_lab.graph.copying import CONTAINER_TYPES
+from streamweave_lab.operators.value_shapes import SCALARS
 
 V = TypeVar("V", bound=Any, default=Any)
 
@@ -23,8 +23,9 @@ class PerKey(Generic[V]):
                 self.clicks += 1
 
     The attribute is that of the key whose item or timer is being processed. A key without a value has `initial`. Each
-    key gets its own copy of it, so a list or a dictionary may be changed in place. `emit` sends a copy too: after
-    `self.emit(self.out, self.clicks)` you may call `self.clicks.clear()`.
+    key gets its own copy of it, so a list or a dataclass may be changed in place. `emit` sends a copy too: after
+    `self.emit(self.out, self.clicks)` you may call `self.clicks.clear()`. Above about 1,000 entries, that copy
+    has only the outermost list, dict, set, deque or array.
     """
 
     def __init__(self, initial: V) -> None:
@@ -49,16 +50,14 @@ class PerKey(Generic[V]):
             return self._initial
         else:
             value = values.setdefault(key, deepcopy(self._initial))
-        kind: type = type(value)
-        if kind in CONTAINER_TYPES:
-            node._hand_out(self._name, value)
+        if type(value) not in SCALARS:
+            node._handed_out[self._name] = value
         return value
 
     def __set__(self, node: _Keyed, value: V) -> None:
         self._of(node)[node.key] = value
-        kind: type = type(value)
-        if kind in CONTAINER_TYPES:
-            node._hand_out(self._name, value)
+        if type(value) not in SCALARS:
+            node._handed_out[self._name] = value
 
     def __delete__(self, node: _Keyed) -> None:
         self._of(node).pop(node.key, None)
@@ -80,13 +79,12 @@ class _Keyed(Protocol):
 
     name: str
     _outbox: Any
+    _handed_out: dict[str, Any]
     _values: dict[str, dict[Any, Any]] | None
 
     @property
     def key(self) -> Any:
         """The key that is being processed."""
-
-    def _hand_out(self, name: str, value: Any) -> None: ...
 
 
 def per_key_names(cls: type) -> list[str]:

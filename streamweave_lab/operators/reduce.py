@@ -16,10 +16,20 @@ from streamweave_lab.graph.copying import CONTAINER_TYPES
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
+from streamweave_lab.operators.copies import (
+    PIECE,
+    TooLargeError,
+    copy_state,
+    copy_to_send,
+    mutable_parts,
+    returns_copy,
+    warn_of_shared_value,
+)
 from streamweave_lab.operators.function import NOT_VALUES, C, Failed, FunctionNode, check_key, check_value
-from streamweave_lab.operators.holding import check_at_least_one, copy_values
+from streamweave_lab.operators.holding import check_at_least_one
 from streamweave_lab.operators.idle_keys import ExpiringNode
 from streamweave_lab.operators.tabular import Tabular
+from streamweave_lab.operators.value_shapes import SCALARS
 from streamweave_lab.operators.windows.ordering import UnorderedError, check_order, check_orders
 
 if TYPE_CHECKING:
@@ -38,9 +48,11 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     item's event time, so let `f` put the key into it if you need it there. An item on which `f` or `key` raises leaves
     by `error`, and the value stays as it was.
 
-    `f` should return a new value. If it changes a list, dict, set or deque in place and returns that, the node sends a
-    copy for each item, which takes longer the more it contains. Other objects are sent as they are. With
-    `config=FlightsConfig` the node calls `f(value, item, config)` with the current configuration.
+    `f` may change the value in place and return it. The node sends a copy of whatever can change in it, which takes
+    longer the more it contains. Objects of ordinary classes are sent as they are. Above about 1,000 entries only an
+    outermost list, dict, set, deque or array is copied; the event `node.value_shared` warns if that is not enough.
+    Checkpoints always have a complete copy. With `config=FlightsConfig` the node calls `f(value, item, config)` with
+    the current configuration.
 
     `expire_after` forgets a key that has had no item for that many seconds of the run's clock.
     """
@@ -93,9 +105,9 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
-        self._values = Accumulators(self._initial)
-        self._changes_values = False
-        """Whether the function has changed a value in place."""
+        self._values: dict[Any, Any] = {}  # Python looks up keys faster in a dict than in a subclass of it
+        self._first_values = Accumulators(self._initial)
+        self._has_warned_of_sharing = False
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved values their meaning; none while there are no values."""
@@ -107,9 +119,10 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         """Return the function that gives the key of an item."""
         return self._key
 
+    @returns_copy
     def snapshot(self) -> Any:
         """Return the value of each key."""
-        return self._save_key_ages(copy_values(self._values) if self._changes_values else dict(self._values))
+        return self._save_key_ages(self._values)
 
     def _drop_idle_key(self, key: Any) -> bool:
         known = key in self._values
@@ -118,28 +131,46 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
 
     def restore(self, state: Any) -> None:
         """Continue with these values. They are copied, because the function may change them in place."""
-        state = self._load_key_ages(state)
-        self._values.update(state if CONTAINER_TYPES.isdisjoint(map(type, state.values())) else copy_values(state))
+        self._values.update(copy_state(self._load_key_ages(state)))
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Update the value of each item's key, and send the new values."""
         f, key, values = self._logic, self._touching_keys(self._key or no_key), self._values
         out: list[Any] = []
         failed: Failed = []
+        scalar: type = int  # the type of the last value that needed no copy: quicker to check than a set of types
         for item in batch.items:
             try:
                 k = key(item)
-                before = values[k]
+                try:
+                    before = values[k]
+                except KeyError:
+                    before = self._first_values[k]
                 values[k] = value = f(before, item)
-                if value is before and type(value) in CONTAINER_TYPES:
-                    self._changes_values = True
-                    value = copy(value)
-                out.append(value)
+                if type(value) is scalar:
+                    out.append(value)
+                elif type(value) in SCALARS:
+                    scalar = type(value)
+                    out.append(value)
+                elif type(value) is tuple and len(value) <= PIECE and SCALARS.issuperset(map(type, value)):
+                    out.append(value)
+                else:
+                    out.append(self._copy_to_send(value, before))
             except user_failure() as error:
                 failed.append((len(out) + len(failed), error))
         if out and type(out[-1]) in NOT_VALUES:  # a function that returns coroutines does so for every item
             check_value(self, "f", out[-1])
         self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
+
+    def _copy_to_send(self, value: Any, before: Any) -> Any:
+        try:
+            return copy_to_send(value)
+        except TooLargeError:
+            sent = copy(value) if value is before and type(value) in CONTAINER_TYPES else value
+        if not self._has_warned_of_sharing and (sent is before or mutable_parts(sent) & mutable_parts(before)):
+            self._has_warned_of_sharing = True
+            warn_of_shared_value(self)
+        return sent
 
 
 class Accumulators(dict[Any, Any]):
@@ -158,15 +189,6 @@ class Accumulators(dict[Any, Any]):
     def __missing__(self, key: object) -> Any:
         check_key(key)
         return self._initial if self._shared else deepcopy(self._initial)
-
-
-class ItemLists(Accumulators):
-    """Lists of items by key. A key without a list gets an empty one when it is looked up."""
-
-    def __missing__(self, key: object) -> list[Any]:
-        check_key(key)
-        items = self[key] = []
-        return items
 
 
 def no_key(_item: object) -> None:
@@ -236,8 +258,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
-        # For each key the values of `by`, worst first, and the items. They are tuples, so a copy of the dictionary is
-        # a snapshot.
+        # For each key the values of `by`, worst first, and the items.
         self._best: dict[Any, tuple[tuple[Any, ...], tuple[Any, ...]]] = {}
 
     def on_batch(self, port: str, batch: Batch) -> None:

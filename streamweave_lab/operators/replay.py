@@ -15,6 +15,7 @@ from streamweave_lab.errors import GraphError, StateError, UsedUpError, user_fai
 from streamweave_lab.graph.event_time import to_seconds
 from streamweave_lab.graph.port import O_co
 from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait, ahead_of
+from streamweave_lab.operators.holding import warn_of_no_effect
 from streamweave_lab.operators.pace import NextItem
 from streamweave_lab.showing import how_many, show
 
@@ -84,6 +85,8 @@ class Replay(Source[O_co]):
             raise GraphError(f"{self!r}: time= needs a function, not {show(time)}")
         self._items: Any = _Rows(repr(self), items) if _is_data_frame(items) else items
         self._used: list[bool] = []  # one list for the copies of all runs
+        if time is None and type(self) is Replay:  # a subclass may set `time` later
+            warn_of_no_effect(self, "add time=", lag=lag != 0, ahead=ahead is not None)
         self.time = time
         self.lag = lag
         self.ahead = ahead

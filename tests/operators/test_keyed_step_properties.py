@@ -11,7 +11,6 @@ from hypothesis import strategies as st
 
 from streamweave_lab import Collect, Graph, KeyedStep, PerKey, Replay
 from streamweave_lab.errors import GraphError, StateError
-from streamweave_lab.operators.holding import are_immutable, copy_values
 from streamweave_lab.operators.timers import Timers
 from streamweave_lab.state.codec import decode, encode
 from streamweave_lab.testing import Drive, check_logic, run_interleaved
@@ -238,20 +237,6 @@ def test_timers_that_are_moved_again_and_again_leave_nothing_behind():
     timers.cancel("a")
     assert [timers.pop() for _ in range(9)] == others[::-1]
     assert (len(timers), len(timers._of)) == (0, 0)
-
-
-def test_only_mutable_values_are_copied():
-    @dataclass(frozen=True)
-    class Frozen:
-        values: object
-
-    changing, frozen = [1], Frozen((1, "a", None))
-    assert copy_values({"a": changing})["a"] is not changing
-    assert copy_values({"a": frozen})["a"] is frozen
-    assert are_immutable([1, (2, (3.0, "x")), frozenset("a"), frozen])
-    assert not are_immutable([(1, [2])])
-    assert not are_immutable([Frozen([1])])
-    assert not are_immutable([object()])
 
 
 class Told(KeyedStep[str, Item, object]):

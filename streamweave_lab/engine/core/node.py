@@ -25,6 +25,7 @@ from streamweave_lab.engine.core.watermarks import Frontier
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Failure, Watermark
 from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.operators.copies import copy_state, copying_state, uncopied_snapshot
 from streamweave_lab.status.losses import (
     Loss,
 )
@@ -80,6 +81,9 @@ class NodeRunner:
 
     is_complete = False
     """Whether the node has met a last barrier that was not that of a suspend."""
+
+    copied_state: tuple[Any] | None = None
+    """The copy of the node's snapshot, from when it is complete until its barrier passes."""
 
     def __init__(self, core: Turns, index: int, node: Node) -> None:
         self.core, self.index, self.bit, self.node, self.kind = core, index, 1 << index, node, node.kind
@@ -289,9 +293,13 @@ class NodeRunner:
         self._after_work(self._pass, barrier)
 
     def _prepare_snapshot(self) -> None:
-        """Let a node that has much to copy do so in several turns before its snapshot is taken."""
+        """Take the node's snapshot and copy it, in several turns if it is large."""
         if (prepare := getattr(type(self.node), "prepare_snapshot", None)) is not None:
             self.do_in_turns(prepare(self.node))
+        self.do_in_turns(self._copying_snapshot())
+
+    def _copying_snapshot(self) -> Pieces:
+        self.copied_state = ((yield from copying_state(uncopied_snapshot(self.node))),)
 
     def stay_ended(self) -> None:
         """End in the first turn, without `finished`: the node had ended before its shard was taken over."""
@@ -325,7 +333,9 @@ class NodeRunner:
     def begin_again(self, kept: NodeSnapshot | None) -> None:
         """Close the logic and open it again with its restored state. Items that it held are dropped and counted."""
         node = self.node
-        known = node.restart_from(None if kept is None else kept.state)
+        # A copy, because the node may change it and then fail again. Most sinks do not look at it.
+        is_used = type(node).restart_from is not Sink.restart_from
+        known = node.restart_from(copy_state(kept.state) if kept is not None and is_used else None)
         held = node.holds
         node._emitted = {}
         NodeRunner.cancel(self)

@@ -13,6 +13,8 @@ from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.core.watermarks import Frontier
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Watermark
+from streamweave_lab.graph.supervision import ESCALATE
+from streamweave_lab.operators.copies import copy_state, uncopied_snapshot
 from streamweave_lab.showing import show_error
 
 if TYPE_CHECKING:
@@ -46,7 +48,9 @@ def capture(state: NodeRunner) -> NodeSnapshot:
     position = None
     if isinstance(state, SourceRunner):
         position, marks["newest"] = state.source.position, state.watermarker.newest
-    return NodeSnapshot(node.state_version, node.snapshot(), marks, position, node.pickled_state)
+    (copied,) = state.copied_state or (copy_state(uncopied_snapshot(node)),)
+    state.copied_state = None
+    return NodeSnapshot(node.state_version, copied, marks, position, node.pickled_state)
 
 
 def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
@@ -54,7 +58,8 @@ def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
     node, known = state.node, kept.state
     if known is not None:
         known = node.brought_up(known, kept.version)
-        _restore(node, known, kept.marks.get("kind", node.kind))
+        may_restart = state.core.graph.supervise.get(node.name, ESCALATE).policy in ("restart", "restart_group")
+        _restore(node, copy_state(known) if may_restart else known, kept.marks.get("kind", node.kind))
     # If the node fails before the next checkpoint, it restarts from here.
     core.kept[node.name] = replace(kept, version=node.state_version, state=known)
     marks = kept.marks

@@ -18,13 +18,12 @@ from streamweave_lab.operators.windows.window_state import (
     WindowState,
     free,
     load_accumulators,
-    must_be_copied,
     save_accumulators,
 )
 
 _OpenPane = tuple[int, int, Any, Any, Any, Any]
 """Number, how many items it has, the event times of its first item and of the earliest and the latest one (None if they
-have none), accumulator. It is a plain tuple, which never changes, so a copy of the dictionary is a snapshot."""
+have none), accumulator."""
 
 
 class CountingState(WindowState):
@@ -133,8 +132,8 @@ class CountingState(WindowState):
         return not self._panes
 
     def prepare_snapshot(self) -> Iterator[None]:
-        """Copy the panes whose accumulators may be mutable."""
-        if not self.fold.plain:
+        """Save the accumulators, if the fold has a function for that."""
+        if self.fold.save is not None:
             copies: dict[Any, Any] = {}
             for key, pane in self._panes.items():
                 copies[key] = (*pane[:5], save_accumulators(self.fold, {0: pane[5]})[0])
@@ -147,7 +146,7 @@ class CountingState(WindowState):
             copies, self._copies = self._copies, None
             return self._number, self._frontier, copies
         panes: dict[Any, Any] = dict(self._panes)
-        if must_be_copied(self.fold, (pane[5] for pane in panes.values())):
+        if self.fold.save is not None:
             values = save_accumulators(self.fold, {key: pane[5] for key, pane in panes.items()})
             panes = {key: (*pane[:5], values[key]) for key, pane in panes.items()}
         return self._number, self._frontier, panes

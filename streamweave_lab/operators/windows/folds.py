@@ -47,7 +47,7 @@ class Fold(Generic[I, V]):
     The functions `sw.count`, `sw.sum`, `sw.fold` and so on make folds; you can also make your own. Each pane begins
     with a copy of `initial`. Without `result`, the accumulator itself is the result. `merge(first, second)` returns the
     accumulator of the items of both, and may change `first`; without it, sessions keep their items. `save` turns an
-    accumulator into plain data, or copies one that changes in place, and `load` reverses that.
+    accumulator into plain data, and `load` reverses that.
     """
 
     initial: Any
@@ -57,7 +57,7 @@ class Fold(Generic[I, V]):
     save: Callable[[Any], Any] | None = None
     load: Callable[[Any], Any] | None = None
     plain: bool = False
-    """Whether accumulators are plain data that never change in place, so that a snapshot need not look at each."""
+    """Whether accumulators are plain data that never change in place, so that early results need no copy."""
     at_once: AtOnce | None = None
     """How to take many items of a key at once; None to take them one by one."""
     name: str = ""

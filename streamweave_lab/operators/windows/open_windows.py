@@ -84,9 +84,9 @@ class EventTimeState(WindowState):
         return not self.windows
 
     def prepare_snapshot(self) -> Iterator[None]:
-        """Copy the accumulators that may be mutable. The others are copied in no time."""
+        """Save the accumulators, if the fold has a function for that."""
         copies: dict[int, dict[Any, Any]] = {}
-        for panes in () if self.fold.plain else self.windows.every_panes():
+        for panes in () if self.fold.save is None else self.windows.every_panes():
             copy = copies[id(panes)] = {}
             rest = iter(panes.items())
             while few := dict(islice(rest, _COPIED_AT_ONCE)):

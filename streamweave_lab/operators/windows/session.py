@@ -30,7 +30,6 @@ from streamweave_lab.operators.windows.window_state import (
     fold_result,
     free,
     load_accumulators,
-    must_be_copied,
     save_accumulators,
 )
 
@@ -265,8 +264,8 @@ class SessionState(WindowState):
         return not self._sessions
 
     def prepare_snapshot(self) -> Iterator[None]:
-        """Copy the sessions whose accumulators may be mutable."""
-        if not self.fold.plain:
+        """Save the accumulators, if the fold has a function for that."""
+        if self.fold.save is not None:
             copies: dict[Any, Any] = {}
             for key, mine in self._sessions.items():
                 copies |= self._with_values(save_accumulators, {key: tuple(mine)})
@@ -280,7 +279,7 @@ class SessionState(WindowState):
             return self._number, self._passed, copies
         sessions: dict[Any, Any] = dict(self._sessions)
         sessions.update((key, tuple(sessions[key])) for key in self._long)
-        if must_be_copied(self.fold, (s[5] for mine in sessions.values() for s in mine)):
+        if self.fold.save is not None:
             sessions = self._with_values(save_accumulators, sessions)
         return self._number, self._passed, sessions
 

@@ -16,6 +16,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, Out
+from streamweave_lab.operators.copies import copy_state, returns_copy
 from streamweave_lab.operators.exact_time import granularity
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.windows.counting import CountingState
@@ -255,13 +256,14 @@ class Window(Step[I_contra, O_co]):
         return arguments
 
     def prepare_snapshot(self) -> Iterator[None]:
-        """Copy, piece by piece, what takes long to copy. The engine calls this right before `snapshot`."""
+        """Call the fold's `save` piece by piece. The engine calls this right before `snapshot`."""
         return self._state.prepare_snapshot()
 
     def key_for(self, port: str) -> Callable[[Any], Any] | None:
         """Return the function that gives the key of an item."""
         return self._key
 
+    @returns_copy
     def snapshot(self) -> Any:
         """Return the open windows, and how far event time has advanced."""
         return {"size": self._saved_size, "open": self._state.snapshot()}
@@ -274,7 +276,7 @@ class Window(Step[I_contra, O_co]):
                 f"draw the old size again, or give the node another name to start it without windows"
             )
         self._saved_size = state["size"]
-        self._state.restore(state["open"])
+        self._state.restore(copy_state(state["open"]))
         self._resumed = True
         if self._early is not None and self.holds:
             self._set_early_wakeup()

@@ -12,7 +12,7 @@ from streamweave_lab.errors import NoEventTimeError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.function import check_value
-from streamweave_lab.operators.holding import are_immutable, copy_values, do_in_turns
+from streamweave_lab.operators.holding import do_in_turns
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows.folds import Fold, WindowResult
 
@@ -104,11 +104,11 @@ class WindowState:
         return False
 
     def prepare_snapshot(self) -> Iterator[None]:
-        """Copy, piece by piece, what takes long to copy. The next snapshot follows at once and uses the copies."""
+        """Call the fold's `save` piece by piece. The next snapshot follows at once and uses the copies."""
         return iter(())
 
     def snapshot(self) -> Any:
-        """Return the whole state as plain data."""
+        """Return the whole state as plain data, which the caller copies."""
         raise NotImplementedError
 
     def restore(self, state: Any) -> None:
@@ -222,24 +222,19 @@ def fold_result(fold: Fold[Any, Any], resends: bool) -> MakeResult:
 
 
 def save_accumulators(fold: Fold[Any, Any], values: dict[Any, Any]) -> dict[Any, Any]:
-    """Return a copy of accumulators by key, as plain data."""
+    """Return accumulators by key, as plain data. Without `save` they are not copied."""
     if fold.save is not None:
         save = fold.save
         return {key: save(value) for key, value in values.items()}
-    return dict(values) if fold.plain else copy_values(values)
+    return dict(values)
 
 
 def load_accumulators(fold: Fold[Any, Any], saved: dict[Any, Any]) -> dict[Any, Any]:
-    """Return accumulators made of what `save_accumulators` returned, and leave that as it is for the next time."""
+    """Return accumulators made of what `save_accumulators` returned."""
     if fold.load is None:
         return save_accumulators(fold, saved)
     load = fold.load
     return {key: load(value) for key, value in saved.items()}
-
-
-def must_be_copied(fold: Fold[Any, Any], values: Iterable[Any]) -> bool:
-    """Return whether some of these accumulators are mutable, so that a snapshot must copy them one by one."""
-    return fold.save is not None or not (fold.plain or are_immutable(list(values)))
 
 
 _FREED_AT_ONCE = 10_000
