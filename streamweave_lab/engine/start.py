@@ -23,6 +23,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.core.interfaces import NO_ITEM, Host
 from streamweave_lab.engine.core.opening import close_early, open_early
+from streamweave_lab.engine.early_results import EarlyResults
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop import collect_as_before, collect_less_often, in_kernel, monitor_of, scheduler_of
@@ -168,28 +169,40 @@ def _start_here(asked: _Asked) -> LocalRun:
         earlier = earlier.execution.waits_for  # one that never began waits for a third run
     if earlier is None:
         _enter(run, asked)
-    else:
-        run.execution.waits_for = earlier
-        run.replacing = asyncio.get_running_loop().create_task(_begin_after(run, earlier, asked))
+        return run
+    run.execution.waits_for = earlier
+    results = EarlyResults(run.core.states)
+    context = copy_context()
+    if context.run(_can_open, run, earlier, asked, results):
+        run.replacing = asyncio.create_task(_begin_after(run, earlier, asked, results), context=context)
     return run
 
 
-def _can_open(run: LocalRun, earlier: LocalRun, asked: _Asked) -> bool:
+def _can_open(run: LocalRun, earlier: LocalRun, asked: _Asked, results: EarlyResults) -> bool:
     """Open as much of `run` as possible while `earlier` still works. If that fails, `earlier` continues."""
     try:
-        asked.keeping.resumed(asked.graph, asked.config)
+        resume = asked.keeping.resumed(asked.graph, asked.config)
         open_early(run.core, None if asked.keeping.resume is not False else asked.config)
+        if resume is not None:
+            results.show(resume.kept)
+    except KeyboardInterrupt as error:
+        _give_up(run, earlier, error)
+        raise
     except user_failure() as error:
         if _may_be_in_use(error):
             close_early(run.core)
             return True
-        run.execution.failed(run.core.opening or "", NO_ITEM, error)
-        registry.put_back(run, earlier)
-        shown = run.execution.error_shown(error)
-        said = f"a newer run of {run.name!r} could not start, and this one continues: {shown}"
-        earlier.execution.events.add("run.not_replaced", said, level="warning")
+        _give_up(run, earlier, error)
         return False
     return True
+
+
+def _give_up(run: LocalRun, earlier: LocalRun, error: BaseException) -> None:
+    run.execution.failed(run.core.opening or "", NO_ITEM, error)
+    registry.put_back(run, earlier)
+    run.execution.waits_for = None
+    said = f"a newer run of {run.name!r} could not start, and this one continues: {run.execution.error_shown(error)}"
+    earlier.execution.events.add("run.not_replaced", said, level="warning")
 
 
 def _may_be_in_use(error: BaseException) -> bool:
@@ -198,10 +211,7 @@ def _may_be_in_use(error: BaseException) -> bool:
     return isinstance(error, StoreHeldError) or getattr(error, "errno", None) in in_use or "locked" in show_text(error)
 
 
-async def _begin_after(run: LocalRun, earlier: LocalRun, asked: _Asked) -> None:
-    if not _can_open(run, earlier, asked):
-        run.execution.waits_for = None
-        return
+async def _begin_after(run: LocalRun, earlier: LocalRun, asked: _Asked, results: EarlyResults) -> None:
     dropped = 0
     before: LocalRun | None = earlier
     verb = asked.replace or ("drain" if earlier.checkpoints is None else "suspend")
@@ -215,6 +225,7 @@ async def _begin_after(run: LocalRun, earlier: LocalRun, asked: _Asked) -> None:
     were = "was" if dropped == 1 else "were"
     lost = f"{dropped:,} of its items {were} dropped" if dropped else "nothing was dropped"
     run.execution.events.add("run.replaced", f"replaced an earlier run of this name, which was {how}; {lost}")
+    results.hand_over()
     try:
         _enter(run, asked)
     except Exception:

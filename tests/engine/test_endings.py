@@ -203,7 +203,7 @@ def test_a_run_that_waits_to_replace_another_can_be_stopped() -> None:
         assert (first.status().state, third.status().state) == ("draining", "starting")
         await asyncio.sleep(10)
         assert (first.status().state, second.status().state) == ("stopped", "stopped")
-        assert second["n"]._count is None  # it was never opened
+        assert (second.status().started_at, second["n"].count) == (None, 0)
         assert third.status().state == "running"
         await third.stop()
 
