@@ -118,19 +118,9 @@ class Notebook:
         self.wait_until_open()
 
     def wait_for_restored_console(self, index: int = 0) -> None:
-        """Wait for the console of a cell in a page that was just loaded.
-
-        On a busy machine, the widget manager rarely ends its restore without the kernel's widgets; why is not known.
-        In that case the page is loaded once more, as the manual tells users to do.
-        """
+        """Wait for the console of a cell in a page that was just loaded."""
         self.show(index)
-        cell = self.cell(index)
-        lost = cell.get_by_text("model not found")
-        cell.locator(".sw-console").or_(lost).first.wait_for(state="attached")
-        if lost.count():
-            self.reload()
-            self.problems.clear()
-            self.show(index)
+        self.cell(index).locator(".sw-console").wait_for(state="attached")
 
     def restart_kernel(self) -> None:
         """Restart the kernel without asking."""
@@ -197,6 +187,8 @@ class Notebook:
             self._note(f"console: {message.text} ({message.location.get('url', '')})")
 
     def _note(self, problem: str) -> None:
+        if "widget model not found" in problem:  # also logged for a widget that the extension then shows
+            return
         # JupyterLab logs errors of its own when a notebook closes while its debugger or its focus is still busy.
         if _OURS.search(problem) or not _JUPYTER.search(problem):
             self.problems.append(problem)

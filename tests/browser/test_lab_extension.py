@@ -7,6 +7,7 @@ import re
 from typing import TYPE_CHECKING
 
 import pytest
+from playwright.sync_api import expect
 
 from tests.browser.axe import findings
 from tests.browser.cells import STEADY
@@ -32,6 +33,33 @@ run = sw.Graph("quiet", sw.Replay("numbers", numbers()) >> sw.Count("count")).st
 display(run, run["count"])
 """
 FAILING = "bad = sw.Graph('bad', sw.Replay('r', ['<b>']) >> sw.Map('m', abs) >> sw.Count('c')).start()"
+OTHER = "sw.Graph('steady', sw.Replay('r', range(4321)) >> sw.Count('other')).start();"
+
+LATE_WIDGETS = """
+// The kernel's widgets arrive while the widget manager pauses between two looks, and that pause outlasts its patience.
+const later = setTimeout;
+const paused = Promise.withResolvers();
+window.setTimeout = (then, delay, ...rest) => {
+  if (!new Error().stack.includes("get_model")) return later(then, delay, ...rest);
+  paused.resolve();
+  const wake = async () => {
+    const renderer = jupyterapp.shell.currentWidget.content.widgets[0].outputArea.widgets[0].widgets[1];
+    (await renderer._manager.promise).restoredStatus ? then() : later(wake, 50);
+  };
+  return later(wake, 2100);
+};
+const { set } = Object.getOwnPropertyDescriptor(WebSocket.prototype, "onmessage");
+Object.defineProperty(WebSocket.prototype, "onmessage", {
+  set(hear) {
+    let turn = Promise.resolve();
+    set.call(this, (event) => {
+      const text = typeof event.data === "string" ? event.data : new TextDecoder().decode(event.data);
+      if (text.includes('"update_states"')) turn = turn.then(() => paused.promise);
+      turn = turn.then(() => hear?.(event));
+    });
+  },
+});
+"""
 
 
 def press(place: Locator, name: str) -> None:
@@ -80,6 +108,57 @@ def test_the_run_of_a_closed_notebook_is_found_opened_in_a_tab_and_drained(lab: 
     close(book)
     reopen(book)
     book.shut_down()
+
+
+def test_a_tab_follows_the_newest_run_of_its_name_and_an_ended_run_is_dismissed(lab: Lab) -> None:
+    book = lab.open([STEADY], height=800)
+    book.run(0)
+    page, row, tab = book.page, row_of(book, "steady"), book.page.locator(".sw-lab-tab")
+    notebook = page.evaluate_handle("() => jupyterapp.shell.currentWidget")
+
+    def execute(code: str) -> None:
+        notebook.evaluate("(panel, code) => { panel.sessionContext.session.kernel.requestExecute({ code }) }", code)
+
+    page.locator(".sw-lab-light").click()
+    press(row, "Open in a tab")
+    tab.locator(".sw-console").wait_for()
+    expect(row.get_by_text("Dismiss")).to_be_hidden()
+    execute(OTHER)
+    expect(tab).to_contain_text("4,321")
+    expect(tab.locator(".sw-pill")).to_contain_text("Finished")
+    press(row, "Open in a tab")
+    assert tab.count() == tab.locator(".sw-console").count() == 1
+    book.screenshot("lab-followed")
+    press(row, "Dismiss")
+    row.wait_for(state="detached")
+    expect(tab).to_contain_text("4,321")
+    book.screenshot("lab-dismissed")
+
+    notebook.evaluate("panel => panel.sessionContext.restartKernel()")
+    execute(STEADY)
+    expect(tab).to_contain_text("double")
+    press(tab, "Pause")
+    row.get_by_text("Paused", exact=True).wait_for()
+    assert book.problems == []
+    close(book)
+    reopen(book)
+    book.shut_down()
+
+
+def test_a_reloaded_page_shows_widgets_that_arrive_as_the_widget_manager_gives_up(lab: Lab) -> None:
+    book = lab.open([THEN_QUIET])
+    book.run(0)
+    book.save()
+    book.page.add_init_script(LATE_WIDGETS)
+    book.reload()
+    press(book.cell(0), "Pause")
+    book.cell(0).get_by_role("button", name="Resume", exact=True).wait_for()
+    expect(book.cell(0).locator(".jp-OutputArea-child").nth(1)).to_contain_text(re.compile("1,?234"))
+    expect(book.page.locator(".sw-lab-picture")).to_have_count(0)
+    book.screenshot("lab-reloaded")
+    assert book.problems == []
+    book.page.evaluate("() => jupyterapp.shell.currentWidget.sessionContext.shutdown()")
+    book.close()
 
 
 def test_a_notebook_shows_its_last_picture_after_a_restart_whether_it_is_trusted_or_not(lab: Lab) -> None:
@@ -154,8 +233,11 @@ def test_jupyter_notebook_has_the_light_the_panel_a_tab_pictures_and_the_quickst
     press(opened.value.locator(".sw-lab-tab"), "Pause")
     opened.value.get_by_role("button", name="Resume", exact=True).wait_for()
     opened.value.screenshot(path=lab.artifacts / "notebook7-tab.png")
-    opened.value.close()
     row.get_by_text("Paused", exact=True).wait_for()
+    book.run(0)
+    opened.value.get_by_role("button", name="Pause", exact=True).wait_for()
+    expect(opened.value.locator(".sw-pill")).to_contain_text("Ready")
+    opened.value.close()
     book.screenshot("notebook7-panel")
     book.save()
     book.restart_kernel()

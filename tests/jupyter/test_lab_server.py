@@ -113,6 +113,20 @@ def test_a_button_reaches_only_its_own_run_and_waits_for_a_cell_that_blocks(lab:
     assert kernel.row("waiting", "Paused")["verbs"] == ["resume", "drain"]
 
 
+def test_only_an_ended_run_is_dismissed_and_it_stays_away_when_it_is_released(kernel: Kernel) -> None:
+    kernel.cell(IMPORTS + "run = waiting().start()")
+    key = kernel.row("waiting", "Running")["key"]
+    assert "running" in kernel.ask(do="dismiss", run=key)["refused"]
+    kernel.cell("await run.stop();")
+    assert kernel.ask(do="dismiss", run=key) == kernel.ask(do="dismiss", run=key) == {}
+    assert kernel.rows() == {}
+    kernel.cell("import gc; del run; gc.collect(); assert not isinstance(sw.runs()['waiting'], sw.LocalRun)")
+    assert kernel.rows() == {}
+    kernel.cell("run = waiting().start()")
+    assert "replaced" in kernel.ask(do="dismiss", run=key)["refused"]
+    assert list(kernel.rows()) == ["waiting"]
+
+
 def test_runs_in_other_processes_and_on_workers_are_listed_and_drained(kernel: Kernel, tmp_path: Path) -> None:
     process = Process(tmp_path)
     process.start()
@@ -121,6 +135,7 @@ def test_runs_in_other_processes_and_on_workers_are_listed_and_drained(kernel: K
         assert list(kernel.rows()) == ["ticking"]
         kernel.cell(
             "class Seeking(Idle):\n    def seek(self, position): pass\n"
+            "sw.Graph('spread', Seeking('s') >> sw.Count('c')).start()\n"
             "run = sw.Graph('spread', Seeking('s') >> sw.Count('c')).start(workers=1, shards=2)"
         )
         kernel.press(kernel.row("spread", "Running"), "suspend")
@@ -130,6 +145,8 @@ def test_runs_in_other_processes_and_on_workers_are_listed_and_drained(kernel: K
             assert place in row["facts"]
             kernel.press(row, "drain")
             assert kernel.row(name, "Drained")["verbs"] == []
+            kernel.ask(do="dismiss", run=row["key"])
+        assert kernel.rows() == {}, "the run that the workers replaced has no row either"
     finally:
         process.kill()
 

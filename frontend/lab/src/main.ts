@@ -3,13 +3,15 @@
 import { ILabShell, ILayoutRestorer, type JupyterFrontEndPlugin } from "@jupyterlab/application";
 import { ICommandPalette } from "@jupyterlab/apputils";
 import { ILauncher } from "@jupyterlab/launcher";
-import { INotebookTracker } from "@jupyterlab/notebook";
+import { INotebookTracker, type NotebookPanel } from "@jupyterlab/notebook";
 import { IStatusBar } from "@jupyterlab/statusbar";
 import { element } from "./dom.js";
 import style from "./lab.css";
 import { light } from "./light.js";
+import { watchOutputs } from "./outputs.js";
+import { showIfOverlooked } from "./overlooked.js";
 import { RunsPanel } from "./panel.js";
-import { showPictures } from "./pictures.js";
+import { showPicture } from "./pictures.js";
 import { addQuickstart, QUICKSTART } from "./quickstart.js";
 import { Runs } from "./runs.js";
 import { addBrowserTabs, addLabTabs } from "./tab.js";
@@ -42,10 +44,10 @@ const runs: JupyterFrontEndPlugin<void> = {
     palette?.addItem({ command: SHOW, category });
     const item = light(known, show);
     if (lab) {
-      addLabTabs(app, restorer);
+      addLabTabs(app, known, restorer);
       bar?.registerStatusItem(item.id, { item, align: "left", rank: 5 });
     } else {
-      addBrowserTabs(app);
+      addBrowserTabs(app, known);
       app.shell.add(item, "menu", { rank: 10_500 });
     }
   },
@@ -53,12 +55,18 @@ const runs: JupyterFrontEndPlugin<void> = {
 
 const pictures: JupyterFrontEndPlugin<void> = {
   id: "streamweave-lab:pictures",
-  description: "Shows the last picture of a run whose kernel has ended.",
+  description:
+    "Shows widgets that a loading page has overlooked, and the last picture of a run whose kernel has ended.",
   autoStart: true,
   optional: [INotebookTracker],
   activate(_, notebooks: INotebookTracker | null) {
-    notebooks?.forEach(showPictures);
-    notebooks?.widgetAdded.connect((_, panel) => showPictures(panel));
+    const watch = (panel: NotebookPanel) =>
+      watchOutputs(panel.content, (shown) => {
+        showIfOverlooked(shown, panel.sessionContext);
+        showPicture(shown);
+      });
+    notebooks?.forEach(watch);
+    notebooks?.widgetAdded.connect((_, panel) => watch(panel));
   },
 };
 

@@ -19,15 +19,17 @@ export class Model {
     private kernel: Kernel.IKernelConnection,
     private opened: Opened,
   ) {
-    kernel.iopubMessage.connect((_, message) => {
-      if (message.header.msg_type === "shutdown_reply") this.emit("comm:close");
-      if (!KernelMessage.isCommMsgMsg(message) || message.content.comm_id !== opened.model) return;
-      const { method, content } = message.content.data;
-      if (method === "custom") this.emit("msg:custom", content, (message.buffers ?? []).map(viewOf));
-    });
+    kernel.iopubMessage.connect((_, message) => this.receive(message));
     kernel.statusChanged.connect((_, status) => {
       if (["restarting", "autorestarting", "dead"].includes(status)) this.emit("comm:close");
     });
+  }
+
+  receive(message: KernelMessage.IIOPubMessage): void {
+    if (message.header.msg_type === "shutdown_reply") this.emit("comm:close");
+    if (!KernelMessage.isCommMsgMsg(message) || message.content.comm_id !== this.opened.model) return;
+    const { method, content } = message.content.data;
+    if (method === "custom") this.emit("msg:custom", content, (message.buffers ?? []).map(viewOf));
   }
 
   get(name: string): unknown {

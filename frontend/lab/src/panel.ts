@@ -32,6 +32,7 @@ export class RunsPanel extends Widget {
   ) {
     super({ node: element("section", "panel") });
     this.id = "streamweave-runs";
+    this.node.tabIndex = -1;
     this.title.icon = icon;
     this.title.caption = "Streamweave runs";
     this.node.setAttribute("aria-label", this.title.caption);
@@ -51,17 +52,17 @@ export class RunsPanel extends Widget {
       setText(
         sentence,
         runs.problem ||
-          "No kernel has a run. Start one with graph.start(), or follow another process with sw.attach(url).",
+          "There is no run to show. Start one with graph.start(), or follow another process with sw.attach(url).",
       );
     });
   }
 
   protected override onAfterShow(): void {
-    this.runs.watch(true);
+    this.runs.watch(this, true);
   }
 
   protected override onAfterHide(): void {
-    this.runs.watch(false);
+    this.runs.watch(this, false);
   }
 
   private kernelView(id: string): View<KernelRuns> {
@@ -88,14 +89,19 @@ export class RunsPanel extends Widget {
     };
   }
 
-  private runView(kernel: string, { key, name }: Run): View<Run> {
+  private runView(kernel: string, { key, name, series }: Run): View<Run> {
     const [title, state] = [element("strong", "name", name), element("span", "state")];
     const [facts, why, note] = [element("p", "quiet"), element("p", "why"), element("p", "note")];
     title.title = name;
     note.setAttribute("role", "status");
     const verbs = element("span", "verbs");
-    const open = button("Open in a tab", () => this.app.commands.execute(OPEN, { kernel, run: key, name }));
-    const buttons = element("div", "buttons", open, verbs);
+    const open = button("Open in a tab", () => this.app.commands.execute(OPEN, { kernel, run: key, name, series }));
+    const dismiss = button("Dismiss", () => {
+      this.node.focus({ preventScroll: true }); // the button is about to go
+      return this.ask(kernel, `Dismiss ${name}`, { do: "dismiss", run: key });
+    });
+    dismiss.title = "Remove the run from this list. Its results stay.";
+    const buttons = element("div", "buttons", open, verbs, dismiss);
     buttons.setAttribute("role", "group");
     buttons.setAttribute("aria-label", name);
     // Pause and Resume are one button, so that it keeps the focus.
@@ -118,6 +124,7 @@ export class RunsPanel extends Widget {
       node: element("li", "run", element("div", "head", title, state), facts, why, buttons, note),
       update: (run) => {
         state.dataset.tone = run.tone;
+        dismiss.hidden = !run.ended;
         why.title = run.why;
         setText(state, run.word);
         setText(facts, run.facts);
@@ -135,10 +142,14 @@ export class RunsPanel extends Widget {
       const chosen = await showDialog({ title: `${label} ${name}?`, body: warning, buttons, defaultButton: 0 });
       if (!chosen.button.accept) return;
     }
+    await this.ask(kernel, `${label} ${name}`, { do: "press", run, verb });
+  }
+
+  private async ask(kernel: string, title: string, question: object): Promise<void> {
     try {
-      await askKernel(kernel, { do: "press", run, verb });
+      await askKernel(kernel, question);
     } catch (error) {
-      void showErrorMessage(`${label} ${name}`, messageOf(error));
+      void showErrorMessage(title, messageOf(error));
     }
     this.runs.refresh();
   }

@@ -10,6 +10,9 @@ export type Tone = "failed" | "trouble" | "running" | "paused" | "ended";
 export interface Run {
   key: string;
   name: string;
+  /** What it shares with the runs that replace it. An older package in the kernel gives neither this nor `ended`. */
+  series?: string;
+  ended?: boolean;
   word: string;
   tone: Tone;
   why: string;
@@ -30,11 +33,14 @@ export class Runs {
   kernels: KernelRuns[] = [];
   problem = "";
   readonly changed = new Signal<this, void>(this);
+  private watchers = new Set<object>();
   private poll = new Poll({ factory: () => this.read(), frequency: { interval: FOR_LIGHT, max: 120_000 } });
 
-  /** Ask more often while the panel is visible. */
-  watch(closely: boolean): void {
-    this.poll.frequency = { ...this.poll.frequency, interval: closely ? FOR_PANEL : FOR_LIGHT };
+  /** Ask more often while the panel or a tab is visible. */
+  watch(watcher: object, closely: boolean): void {
+    if (closely) this.watchers.add(watcher);
+    else this.watchers.delete(watcher);
+    this.poll.frequency = { ...this.poll.frequency, interval: this.watchers.size ? FOR_PANEL : FOR_LIGHT };
     if (closely) this.refresh();
   }
 

@@ -3,6 +3,9 @@
 import { URLExt } from "@jupyterlab/coreutils";
 import { ServerConnection } from "@jupyterlab/services";
 
+/** The kernel cannot answer yet, and may be asked again. */
+export class NotYet extends Error {}
+
 /** Return the answer of a route; with a body the request is a POST. Throws an Error whose message is for the user. */
 export async function request<T>(route: string, body?: object): Promise<T> {
   const settings = ServerConnection.makeSettings();
@@ -15,7 +18,7 @@ export async function request<T>(route: string, body?: object): Promise<T> {
   if (response.status === 404) throw new Error("Jupyter's server has not loaded streamweave_lab. Restart the server.");
   if (!response.ok) throw await ServerConnection.ResponseError.create(response);
   const answer = await response.json();
-  if (answer.refused) throw new Error(answer.refused);
+  if (answer.refused) throw answer.again ? new NotYet(answer.refused) : new Error(answer.refused);
   return answer;
 }
 

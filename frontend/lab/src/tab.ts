@@ -1,41 +1,75 @@
-// The console of a run in a tab of its own. It stays live when the run's notebook is closed.
+// The console of a run in a tab of its own. It stays live when the run's notebook is closed, and moves on to the
+// run that replaces it.
 
 import type { ILayoutRestorer, JupyterFrontEnd } from "@jupyterlab/application";
 import { WidgetTracker } from "@jupyterlab/apputils";
 import { PageConfig, URLExt } from "@jupyterlab/coreutils";
-import type { Kernel } from "@jupyterlab/services";
+import type { Kernel, KernelMessage } from "@jupyterlab/services";
 import { Widget } from "@lumino/widgets";
 import { element, icon } from "./dom.js";
 import { Model, type Opened } from "./model.js";
-import { askKernel, messageOf } from "./server.js";
+import type { Runs } from "./runs.js";
+import { askKernel, messageOf, NotYet } from "./server.js";
 
 export const OPEN = "streamweave:open-run";
 
-type Target = { kernel: string; run: string; name: string };
+type Target = { kernel: string; run: string; name: string; series?: string };
+
+const seriesOf = ({ series, name }: { series?: string; name: string }) => series ?? name;
+const idOf = (target: Target) => `streamweave-run-${target.kernel}-${encodeURIComponent(seriesOf(target))}`;
 
 class RunTab extends Widget {
-  failed = false;
+  private failed = false;
   private cleanups: ((() => void) | undefined)[] = [];
+  /** Counts the consoles that were closed, so that a slow answer for one of them is ignored. */
+  private turn = 0;
 
   constructor(
-    kernels: Kernel.IManager,
-    readonly target: Target,
+    private kernels: Kernel.IManager,
+    private runs: Runs,
+    public target: Target,
   ) {
-    super({ node: element("div", "tab", "The console is being opened.") });
-    this.id = `streamweave-run-${target.run}`;
+    super({ node: element("div", "tab") });
+    this.id = idOf(target);
     this.node.tabIndex = -1;
     this.title.icon = icon;
-    this.title.label = target.name;
     this.title.closable = true;
-    this.open(kernels).catch((error) => {
+    this.showRun(target);
+    runs.changed.connect(this.follow, this);
+  }
+
+  /** Show the console of a run, unless it is shown already. */
+  showRun(target: Target): void {
+    if (this.turn > 0 && target.run === this.target.run && !this.failed) return;
+    this.closeConsole();
+    [this.target, this.failed, this.title.label] = [target, false, target.name];
+    this.node.replaceChildren("The console is being opened.");
+    const { turn } = this;
+    this.open(turn).catch((error) => {
+      if (turn !== this.turn) return;
+      this.closeConsole();
       this.failed = true;
+      if (error instanceof NotYet) this.showRun(target);
       this.node.replaceChildren(messageOf(error));
     });
   }
 
   override dispose(): void {
-    for (const cleanup of this.cleanups.splice(0).reverse()) cleanup?.();
+    this.closeConsole();
+    this.runs.watch(this, false);
     super.dispose();
+  }
+
+  protected override onAfterAttach(): void {
+    this.runs.watch(this, this.isVisible);
+  }
+
+  protected override onAfterShow(): void {
+    this.runs.watch(this, true);
+  }
+
+  protected override onAfterHide(): void {
+    this.runs.watch(this, false);
   }
 
   protected override onCloseRequest(): void {
@@ -46,22 +80,42 @@ class RunTab extends Widget {
     this.node.focus();
   }
 
-  private async open(kernels: Kernel.IManager): Promise<void> {
-    const opened = await askKernel<Opened>(this.target.kernel, { do: "open", run: this.target.run });
-    // The module is the kernel's own, as in a cell: the server may have another version of the package.
-    const url = URL.createObjectURL(new Blob([String(opened.state._esm)], { type: "text/javascript" }));
-    const widget = (await import(url).finally(() => URL.revokeObjectURL(url))).default();
+  private follow(): void {
+    const { target } = this;
+    const listed = this.runs.kernels.find(({ id }) => id === target.kernel)?.runs ?? [];
+    if (listed.some(({ key }) => key === target.run)) return;
+    const next = listed.find((run) => seriesOf(run) === seriesOf(target));
+    if (next) this.showRun({ ...target, run: next.key, name: next.name });
+  }
+
+  private closeConsole(): void {
+    this.turn += 1;
+    for (const cleanup of this.cleanups.splice(0).reverse()) cleanup?.();
+  }
+
+  private async open(turn: number): Promise<void> {
+    const { kernels } = this;
     const found = await kernels.findById(this.target.kernel);
     if (!found) throw new Error("The kernel of this run has ended.");
-    if (this.isDisposed) return;
+    if (turn !== this.turn) return;
     // A connection that handles comms would close those of the notebook's widgets.
     const kernel = kernels.connectTo({ model: found, handleComms: false });
     this.cleanups.push(() => kernel.dispose());
     await listening(kernel);
-    if (this.isDisposed) return;
+    // A short run may end while its console is being opened, and says so only once.
+    const early: KernelMessage.IIOPubMessage[] = [];
+    const keep = (_: unknown, message: KernelMessage.IIOPubMessage) => early.push(message);
+    kernel.iopubMessage.connect(keep);
+    const opened = await askKernel<Opened>(kernel.id, { do: "open", run: this.target.run });
+    // The module is the kernel's own, as in a cell: the server may have another version of the package.
+    const url = URL.createObjectURL(new Blob([String(opened.state._esm)], { type: "text/javascript" }));
+    const widget = (await import(url).finally(() => URL.revokeObjectURL(url))).default();
+    if (turn !== this.turn) return;
     const model = new Model(kernel, opened);
     this.node.replaceChildren(element("style", "style", String(opened.state._css)));
     this.cleanups.push(widget.initialize({ model }), widget.render({ model, el: this.node }));
+    kernel.iopubMessage.disconnect(keep);
+    for (const message of early.splice(0)) model.receive(message);
   }
 }
 
@@ -74,14 +128,14 @@ function listening(kernel: Kernel.IKernelConnection): Promise<unknown> {
 }
 
 /** Open runs in JupyterLab's main area, and again when the page is reloaded. */
-export function addLabTabs(app: JupyterFrontEnd, restorer: ILayoutRestorer | null): void {
+export function addLabTabs(app: JupyterFrontEnd, runs: Runs, restorer: ILayoutRestorer | null): void {
   const tabs = new WidgetTracker<RunTab>({ namespace: "streamweave-runs" });
   app.commands.addCommand(OPEN, {
     execute: (args) => {
-      let tab = tabs.find((each) => each.target.run === args.run);
-      if (!tab || tab.failed) {
-        tab?.dispose();
-        tab = new RunTab(app.serviceManager.kernels, args as Target);
+      let tab = tabs.find((each) => each.id === idOf(args as Target));
+      if (tab) tab.showRun(args as Target);
+      else {
+        tab = new RunTab(app.serviceManager.kernels, runs, args as Target);
         app.shell.add(tab, "main");
         void tabs.add(tab);
       }
@@ -92,17 +146,17 @@ export function addLabTabs(app: JupyterFrontEnd, restorer: ILayoutRestorer | nul
 }
 
 /** Open runs in tabs of the browser, because a page of Jupyter Notebook shows one document. */
-export function addBrowserTabs(app: JupyterFrontEnd): void {
+export function addBrowserTabs(app: JupyterFrontEnd, runs: Runs): void {
   app.commands.addCommand(OPEN, {
     execute: (args) => {
       const { kernel, run, name } = args as Target;
-      const query = new URLSearchParams({ streamweave: run, kernel, name });
+      const query = new URLSearchParams({ streamweave: run, kernel, name, series: seriesOf(args as Target) });
       window.open(`${URLExt.join(PageConfig.getBaseUrl(), "tree")}?${query}`);
     },
   });
-  const { streamweave: run, kernel, name } = Object.fromEntries(new URLSearchParams(location.search));
+  const { streamweave: run, kernel, name, series } = Object.fromEntries(new URLSearchParams(location.search));
   if (!run || !kernel) return;
-  const tab = new RunTab(app.serviceManager.kernels, { kernel, run, name });
+  const tab = new RunTab(app.serviceManager.kernels, runs, { kernel, run, name, series });
   tab.addClass("jp-ThemedContainer");
   tab.node.setAttribute("role", "main");
   Widget.attach(tab, document.body);

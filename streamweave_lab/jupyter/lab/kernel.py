@@ -71,6 +71,8 @@ def _answer(question: Message) -> Message:
             return {"runs": runs.rows()}
         case {"do": "press", "run": str(key), "verb": verb}:
             runs.press(key, verb)
+        case {"do": "dismiss", "run": str(key)}:
+            runs.dismiss(key)
         case {"do": "draw", "models": list(models)}:
             _draw(models)
         case {"do": "open", "run": str(key)}:
@@ -78,7 +80,7 @@ def _answer(question: Message) -> Message:
             try:
                 return opened.result(_OPEN_SECONDS)
             except TimeoutError:
-                raise StreamweaveError("A cell blocks the kernel. Open the run again when it has ended.") from None
+                return {"refused": "A cell blocks the kernel. The console opens when it has ended.", "again": True}
         case {"do": "send", "model": str(model), "content": dict(content)} if model in _WIDGETS:
             _WIDGETS[model]._handle_custom_msg(content, [])
         case _:

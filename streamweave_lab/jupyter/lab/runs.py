@@ -11,11 +11,12 @@ from weakref import WeakKeyDictionary
 from streamweave_lab.actor import acting
 from streamweave_lab.engine.protocol import Run, Verb
 from streamweave_lab.engine.registry import runs
+from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.attached import attached
 from streamweave_lab.showing import duration, how_many, show_error, show_text
 from streamweave_lab.status.document import Status
-from streamweave_lab.status.ending import ending
+from streamweave_lab.status.ending import ENDED, ending
 
 _BUTTONS: dict[str, tuple[Verb, ...]] = {
     "created": ("stop",),
@@ -33,14 +34,20 @@ class _Entry:
     """Differs for each run, so that a button never reaches a newer run of the same name."""
     note: str = ""
     """What has become of the last button."""
+    dismissed: bool = False
 
 
-_ENTRIES: WeakKeyDictionary[Run, _Entry] = WeakKeyDictionary()
+_ENTRIES: WeakKeyDictionary[object, _Entry] = WeakKeyDictionary()
 
 
 def rows() -> list[dict[str, Any]]:
     """Return what the side panel shows of each run: in this kernel, on workers and in attached processes."""
-    return [_row(run, entry) for run, entry in _entries().items()]
+    known = [(run, entry, run.status()) for run, entry in _entries().items()]
+    newest = {_series(run): run for run, _, _ in sorted(known, key=lambda each: each[2].started_at or 0.0)}
+    for run, entry, status in known:
+        # A run on workers can replace one in the kernel. An attached process can be started again after its end.
+        entry.dismissed = status.state in ENDED and (entry.dismissed or newest[_series(run)] is not run)
+    return [_row(run, entry, status) for run, entry, status in known if not entry.dismissed]
 
 
 def find(key: str) -> Run:
@@ -57,7 +64,7 @@ def press(key: str, verb: Verb) -> None:
     Raises: StreamweaveError if the run is gone, or does not have this button now.
     """
     run = find(key)
-    entry, status = _ENTRIES[run], run.status()
+    entry, status = _entry(run), run.status()
     if verb not in _buttons(status):
         raise StreamweaveError(f"Run {run.name!r} is {status.state}, and has no button {verb!r} now.")
 
@@ -71,19 +78,39 @@ def press(key: str, verb: Verb) -> None:
     asked.add_done_callback(note)
 
 
+def dismiss(key: str) -> None:
+    """Remove the row of an ended run; the run stays as it is. Raises: StreamweaveError if it works or is gone."""
+    run = find(key)
+    if (state := run.status().state) not in ENDED:
+        raise StreamweaveError(f"Run {run.name!r} is {state}. It can be dismissed when it has ended.")
+    _entry(run).dismissed = True
+
+
 def _entries() -> dict[Run, _Entry]:
     known: list[Run] = [*runs().values(), *attached().values()]
-    return {run: _ENTRIES.setdefault(run, _Entry()) for run in known}
+    return {run: _entry(run) for run in known}
 
 
-def _row(run: Run, entry: _Entry) -> dict[str, Any]:
-    status = run.status()
+def _entry(run: Run) -> _Entry:
+    """Return the entry of a run. It stays the same when only the record of the run is left."""
+    return _ENTRIES.setdefault(run.record if isinstance(run, LocalRun) else run, _Entry())
+
+
+def _series(run: Run) -> str:
+    """Return what a run shares with those that replace it: its name, or the address of an attached process."""
+    url: str = getattr(run, "url", "")
+    return url if url and not url.startswith("cluster:") else run.name
+
+
+def _row(run: Run, entry: _Entry, status: Status) -> dict[str, Any]:
     word, tone, why = _state(status)
     items = sum(node.items_out.get("out", 0) for node in status.nodes if node.role == "source")
     facts = [f"{how_many(items, 'item')} read", f"up {duration(status.uptime)}", _place(run, status)]
     return {
         "key": entry.key,
         "name": run.name,
+        "series": _series(run),
+        "ended": status.state in ENDED,
         "word": word,
         "tone": tone,
         "why": why,
