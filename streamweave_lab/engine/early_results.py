@@ -34,7 +34,8 @@ class EarlyResults:
         """Give the sinks their empty results."""
         self._states = tuple(states)
         self._opened: list[NodeRunner] = []
-        self._restored: list[NodeRunner] = []
+        self._restored: list[tuple[NodeRunner, dict[str, object]]] = []
+        """The nodes that show a checkpoint, with the earlier values of the attributes that this has changed."""
         for state in self._states:
             if isinstance(node := state.node, Sink):
                 with suppress(Exception):
@@ -47,15 +48,22 @@ class EarlyResults:
         for state in self._states:
             node, saved = state.node, kept.get(state.node.name)
             if saved and saved.state is not None and _is_harmless(node, "opened") and _is_harmless(node, "restore"):
-                self._restored.append(state)
+                before = dict(vars(node))
                 with suppress(Exception):
                     node.restore(node.brought_up(saved.state, saved.version))
+                changed = [name for name, value in vars(node).items() if before.get(name, _UNKNOWN) is not value]
+                self._restored.append((state, {name: before.get(name, _UNKNOWN) for name in changed}))
 
     def hand_over(self) -> None:
         """Prepare the nodes for the beginning of the run. Only those that show a checkpoint are opened again."""
         for state in self._opened:
             state.open = True  # not earlier, because `closed` may write the results somewhere
-        for state in self._restored:
+        for state, before in self._restored:
+            for name, value in before.items():  # `opened` does not reset what `__init__` has set
+                if value is _UNKNOWN:
+                    delattr(state.node, name)
+                else:
+                    setattr(state.node, name, value)
             state.open = False
 
 

@@ -19,11 +19,10 @@ from tests.jupyter.runs import Idle
 class Own(Sink[int]):
     def __init__(self, name: str) -> None:
         super().__init__(name)
-        self.most = 100
+        self.most, self.total = 100, 0
 
     def opened(self) -> None:
         super().opened()
-        self.total = 0
         self.last: collections.deque[int] = collections.deque(maxlen=self.most)
 
     def on_item(self, item: int) -> None:
@@ -33,7 +32,7 @@ class Own(Sink[int]):
         return self.total
 
     def restore(self, state: int) -> None:
-        self.total += state  # wrong if it is not opened again before the second time
+        self.total += state  # wrong if the checkpoint that was only shown is not taken back
 
 
 class Loading(Step[int, int]):
@@ -71,6 +70,7 @@ def test_results_can_be_read_at_once_and_are_exact_later(tmp_path: Path, stored:
         second = graph().start(store=store, resume=resume)
         assert second.status().state == "starting"
         assert sizes(second) == (saved if resume else {0})
+        assert not second["own"].last
         assert second["step"].model == ["a", "b"]
         for name in ("all", "latest", "top", "n"):
             assert name in repr(second[name].table())
