@@ -28,6 +28,7 @@ from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.port import In, Out
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.graph.supervision import Supervision
+from streamweave_lab.installation import VERSION as _VERSION
 from streamweave_lab.operators import (
     Batches,
     Collect,
@@ -89,7 +90,7 @@ if TYPE_CHECKING:
     from streamweave_lab.state.store import Checkpoint
     from streamweave_lab.status.document import Status
 
-__version__ = "0.1.0"
+__version__ = _VERSION
 
 __all__ = [
     "END",

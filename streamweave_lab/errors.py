@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from pathlib import PurePath
 
+from streamweave_lab.installation import extra_command
 from streamweave_lab.showing import show, show_error
 
 
@@ -206,7 +207,7 @@ class MissingExtraError(StreamweaveError, ImportError):
 
     def __init__(self, feature: str, extra: str) -> None:
         self.feature, self.extra = feature, extra
-        super().__init__(f'{feature} needs the extra "{extra}": pip install "streamweave_lab[{extra}]"')
+        super().__init__(f'{feature} needs the extra "{extra}": {extra_command(extra)}')
 
 
 class RemoteError(StreamweaveError):

@@ -8,13 +8,15 @@ from difflib import get_close_matches
 from importlib import import_module
 from typing import Any, NamedTuple
 
+from streamweave_lab.errors import MissingExtraError
+
 try:
     import click
     import rich  # noqa: F401 - only checked here, because just some commands use it
 except ModuleNotFoundError as error:
     if error.name not in ("click", "rich"):
         raise  # click or rich is installed, but lacks a package of its own
-    sys.exit('streamweave-lab needs the extra "cli": pip install "streamweave_lab[cli]", or [lab] for everything')
+    sys.exit(str(MissingExtraError("streamweave-lab", "cli")))
 
 import streamweave_lab
 from streamweave_lab.cli.errors import exit_on_errors

@@ -8,13 +8,13 @@ import platform
 import socket
 from dataclasses import dataclass, field
 from functools import cache
-from importlib.metadata import version
 from typing import Any
 
 from streamweave_lab.cluster.shard_log import Wanted
 from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.reports import Checkpointed
+from streamweave_lab.installation import VERSION
 from streamweave_lab.state.transactional_store import TransactionalStore
 from streamweave_lab.status.document import EventStatus, Status
 
@@ -37,7 +37,7 @@ class Machine:
 def machine() -> Machine:
     """Describe this process."""
     python = ".".join(platform.python_version_tuple()[:2])
-    return Machine(socket.gethostname(), os.getpid(), python, version("streamweave_lab"))
+    return Machine(socket.gethostname(), os.getpid(), python, VERSION)
 
 
 @dataclass(frozen=True)

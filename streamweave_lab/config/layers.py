@@ -30,6 +30,7 @@ from streamweave_lab.config.messages import describe_errors, printable, short, u
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.config.sources import Layer, has_variable, in_environment, in_file, parse_file, variable_of
 from streamweave_lab.errors import ConfigError, user_failure
+from streamweave_lab.installation import PACKAGE, install_command, upgrade_advice
 from streamweave_lab.showing import show_error
 
 M = TypeVar("M", bound=BaseModel)
@@ -241,18 +242,22 @@ def _what_to_install(model: type, version: int) -> str:
     module = model.__module__.partition(".")[0]
     if module == "__main__":
         return f"Use the newer definition of {model.__name__}, which has schema_version = {short(version)}"
+    if module == PACKAGE:
+        return f"It is a part of {PACKAGE}: {upgrade_advice()}"
     package = _installed_package(module)
     if package is None:  # the user's own file; a package of that name in the registry may be a stranger's
         return f"Use the newer {model.__module__}, in which {model.__name__} has schema_version = {short(version)}"
-    return f"Install a newer version: pip install --upgrade {package}"
+    return f"Install a newer version: {install_command('--upgrade', package)}"
 
 
 def _installed_package(module: str) -> str | None:
-    """Return the installed package that `module` was imported from."""
+    """Return the installed package that `module` was imported from, if it came from an index."""
     from importlib.metadata import distribution, packages_distributions  # takes 20 ms, and is needed only here
 
     file = Path(getattr(sys.modules.get(module), "__file__", None) or "/")
-    names = packages_distributions().get(module, [])
+    names = [
+        name for name in packages_distributions().get(module, []) if not distribution(name).read_text("direct_url.json")
+    ]
     return next((name for name in names if file.is_relative_to(Path(str(distribution(name).locate_file(""))))), None)
 
 

@@ -16,6 +16,7 @@ from pydantic import SecretStr
 
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.extras import needing
+from streamweave_lab.installation import install_command
 
 _SCHEME = re.compile(r"(?:\w+::)*[A-Za-z][A-Za-z0-9+.-]+://")
 _USER = re.compile(r"(?<=://)(?:[^/?#:@\[]*:(?!:|\d+(?:[/?#]|$))[^@]*@(?:[^/?#]*@)?|[^/?#]*@)")
@@ -78,7 +79,7 @@ class Url:
             try:
                 fsspec.get_filesystem_class(scheme)
             except ImportError as error:
-                remedy = f"pip install {_PACKAGES[scheme]}" if scheme in _PACKAGES else error
+                remedy = install_command(_PACKAGES[scheme]) if scheme in _PACKAGES else error
                 raise ImportError(f"reading {self} needs a package that is not installed: {remedy}") from error
             except ValueError:
                 raise ValueError(f"{self}: fsspec does not know {scheme}://; check its spelling") from None

@@ -6,7 +6,6 @@ import logging
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
-from importlib.metadata import PackageNotFoundError, version
 from typing import Any
 
 from pydantic import TypeAdapter
@@ -47,6 +46,7 @@ from streamweave_lab.http.models import (
     TopologyDocument,
 )
 from streamweave_lab.http.problems import Problem, problem_of, problem_response, to_json
+from streamweave_lab.installation import VERSION
 from streamweave_lab.status.document import ConfigStatus, Status
 
 
@@ -267,7 +267,7 @@ def _description() -> dict[str, Any]:
         "openapi": "3.1.0",
         "info": {
             "title": "",
-            "version": _version(),
+            "version": VERSION,
             "description": "Probes, metrics and controls of one run. Times are in seconds, sizes in items or bytes. "
             "Every answer has the id of the request in X-Request-ID; clients may choose it.",
         },
@@ -335,10 +335,3 @@ def _parameter(parameter: Parameter) -> dict[str, Any]:
 def _name(endpoint: Endpoint) -> str:
     words = endpoint.path.strip("/").replace("{", "").replace("}", "").replace(".json", "").replace("/", "_")
     return f"{endpoint.method.lower()}_{words or 'index'}"
-
-
-def _version() -> str:
-    try:
-        return version("streamweave_lab")
-    except PackageNotFoundError:  # run from a checkout
-        return "0"

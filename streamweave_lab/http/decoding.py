@@ -17,6 +17,7 @@ from streamweave_lab.engine.tap import Tapped
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RemoteError, StateError, UnreachableError
 from streamweave_lab.http.client import RefusedRequest
 from streamweave_lab.http.older import with_causes
+from streamweave_lab.installation import VERSION
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import (
     Loss,
@@ -82,7 +83,7 @@ def status(document: Any, url: str, before: Status | None) -> Status:
         read = Status.model_validate(document)
     except ValidationError as error:
         raise UnreachableError(
-            f"what answers at {url} is not a run that this version can read: {_first(error)}"
+            f"what answers at {url} is not a run that streamweave_lab {VERSION} can read: {_first(error)}"
         ) from None
     if "causes" not in read.model_fields_set:
         read = with_causes(read)

@@ -24,6 +24,7 @@ from streamweave_lab.config.diff import Change
 from streamweave_lab.config.history import OUTCOMES, Version
 from streamweave_lab.config.text import reason_of
 from streamweave_lab.errors import ConfigError, StateError
+from streamweave_lab.installation import VERSION
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
@@ -191,7 +192,8 @@ class Journal:
     def _version(self, body: dict[str, Any], number: int) -> Version:
         if body.get("format") != FORMAT:
             raise StateError(
-                f"{self.path}: line {number} was written by a newer release; install that, or move it away"
+                f"{self.path}: line {number} was written by a version of streamweave_lab after {VERSION}; "
+                "install that, or move it away"
             )
         if self.graph is not None and body["graph"] != self.graph:
             raise StateError(f"{self.path} is the journal of graph {body['graph']!r}, not {self.graph!r}; name another")

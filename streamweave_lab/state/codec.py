@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from streamweave_lab.errors import StateError, user_failure
+from streamweave_lab.installation import VERSION, upgrade_advice
 from streamweave_lab.showing import show_error, show_text
 from streamweave_lab.state.class_names import lasting_name, today_name
 from streamweave_lab.state.codec_io import Reader, Writer, encoder
@@ -24,7 +25,6 @@ from streamweave_lab.state.codec_types import KINDS_OF_FORMAT_2, NotStorableErro
 FORMAT = 2
 """The newest version of the encoding. Data begins with the oldest version that can hold it, so downgrades work."""
 
-UPGRADE = 'pip install --upgrade "streamweave_lab"'
 
 _PICKLE_MARK = b"\x80"  # the PROTO opcode, which opens every pickle since protocol 2; our data begins with \x93
 
@@ -64,7 +64,8 @@ def decode(data: bytes) -> Any:
         version, table, body = msgspec.msgpack.decode(data, type=tuple[int, list[Any], msgspec.Raw])
         if version > FORMAT:
             raise StateError(
-                f"this state has format {version}, but this version reads up to format {FORMAT}; {UPGRADE}"
+                f"this state has format {version}, but streamweave_lab {VERSION} reads up to format {FORMAT}; "
+                f"{upgrade_advice()}"
             )
         return Reader(table).value(body)
     except StateError:

@@ -21,6 +21,7 @@ from pydantic import BaseModel
 from pydantic_core import PydanticUndefined
 
 from streamweave_lab.errors import StateError
+from streamweave_lab.installation import install_command
 from streamweave_lab.showing import show
 from streamweave_lab.state.class_names import first_name, today_name
 from streamweave_lab.state.codec_arrays import build_numpy, build_pandas, split_numpy, split_pandas
@@ -274,7 +275,9 @@ def _library_builder(library: str) -> Builder:
     try:
         import_module(library)
     except ImportError as error:
-        raise StateError(f"this state holds values of {library}, which is missing; pip install {library}") from error
+        raise StateError(
+            f"this state holds values of {library}, which is missing; {install_command(library)}"
+        ) from error
     return _LIBRARIES[library][1]
 
 

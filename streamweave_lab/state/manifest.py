@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from functools import cache
 from hashlib import sha256
-from importlib import metadata
 from typing import Any
 
 from streamweave_lab.errors import StateError
+from streamweave_lab.installation import VERSION, upgrade_advice
 from streamweave_lab.state.store import FORMAT_VERSION, Checkpoint, EncodedState, Info
 
 Manifest = dict[str, Any]
@@ -29,7 +28,7 @@ def write_manifest(checkpoint: Checkpoint, files: Mapping[str, str] | None = Non
     }
     content: Manifest = {
         "format_version": checkpoint.format_version,
-        "written_by": _package_version(),
+        "written_by": VERSION,
         "id": checkpoint.id,
         "graph": checkpoint.graph,
         "epoch": checkpoint.epoch,
@@ -101,21 +100,12 @@ def to_info(content: Manifest, problems: tuple[str, ...] = ()) -> Info:
 
 def newer_format_text(what: str, version: int, written_by: str) -> str:
     """Return the sentence about a format that is too new to be read."""
-    install = f"streamweave_lab>={written_by}" if written_by else "streamweave_lab"
     return (
-        f"{what} has format {version}, but this version reads only formats up to {FORMAT_VERSION}: "
-        f'pip install --upgrade "{install}"'
+        f"{what} has format {version}, but streamweave_lab {VERSION} reads only formats up to {FORMAT_VERSION}; "
+        f"{upgrade_advice(written_by)}"
     )
 
 
 def checksum(data: bytes) -> str:
     """Return the sha256 in hexadecimal."""
     return sha256(data).hexdigest()
-
-
-@cache
-def _package_version() -> str:
-    try:
-        return metadata.version("streamweave_lab")
-    except metadata.PackageNotFoundError:  # run from its source
-        return ""

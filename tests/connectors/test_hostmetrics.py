@@ -69,7 +69,7 @@ def test_an_interval_that_is_none_is_refused(every):
 
 def test_without_psutil_the_error_says_what_to_install(monkeypatch):
     monkeypatch.setitem(sys.modules, "psutil", None)
-    with pytest.raises(MissingExtraError, match=r'pip install "streamweave_lab\[host\]"'):
+    with pytest.raises(MissingExtraError, match=r'needs the extra "host": .* install '):
         HostMetrics("host")
 
 

@@ -178,7 +178,7 @@ def test_without_the_extra_a_feature_names_it(folder: Path):
     done = run((), GRAPH + MINE + EACH, *(program for program, _ in NEEDING), cwd=folder)
     assert [line.partition(" ")[0] for line in done.stdout.splitlines()] == ["MissingExtraError"] * len(NEEDING)
     for said, (program, extra) in zip(done.stdout.splitlines(), NEEDING, strict=True):
-        assert f'pip install "streamweave_lab[{extra}]"' in said, program
+        assert f'needs the extra "{extra}": ' in said, program
 
 
 @pytest.mark.parametrize(
@@ -187,5 +187,5 @@ def test_without_the_extra_a_feature_names_it(folder: Path):
 def test_validate_names_the_extra_that_run_would_miss(folder: Path, option: str, extra: str):
     line = f"validate set.py:graph --config set.toml {option}"
     done = run(("cli",), CLI, *line.split(), cwd=folder)
-    assert f'pip install "streamweave_lab[{extra}]"' in done.stdout
+    assert f'needs the extra "{extra}": ' in done.stdout
     assert done.returncode in (75, 78)

@@ -39,7 +39,7 @@ def test_a_function_that_cannot_be_pickled_is_refused_when_drawn():
 
 def test_without_cloudpickle_the_error_names_the_extra(monkeypatch):
     monkeypatch.setitem(sys.modules, "cloudpickle", None)
-    with pytest.raises(MissingExtraError, match=r'pip install "streamweave_lab\[workers\]"'):
+    with pytest.raises(MissingExtraError, match=r'needs the extra "workers": .* install '):
         Map("double", abs, workers=2)
     assert Map("double", abs, workers=2, on="threads").workers == 2
 

@@ -97,7 +97,7 @@ def test_a_process_that_has_not_imported_numpy_reads_an_array():
 def test_a_missing_library_is_not_taken_for_damage(monkeypatch):
     data = encode(pd.NA)
     monkeypatch.setitem(sys.modules, "pandas", None)
-    with pytest.raises(StateError, match="pip install pandas"):
+    with pytest.raises(StateError, match=r" install .*pandas"):
         decode(data)
 
 

@@ -42,7 +42,7 @@ def test_a_manifest_needs_its_own_checksum_and_id() -> None:
 
 def test_the_error_about_a_newer_format_says_what_to_install() -> None:
     newer = json.dumps(json.loads(TEXT) | {"format_version": 2, "written_by": "0.9.1"}).encode()
-    with pytest.raises(StateError, match=r'it has format 2, .* pip install --upgrade "streamweave_lab>=0\.9\.1"'):
+    with pytest.raises(StateError, match=r"it has format 2, .* version 0\.9\.1 or newer"):
         read_manifest(newer, checksum(newer), 7, what="it")
 
 

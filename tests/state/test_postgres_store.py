@@ -87,7 +87,7 @@ def test_the_error_about_a_newer_format_in_postgres_says_what_to_install(store: 
         db.execute("UPDATE streamweave_about SET value = '2' WHERE key = 'format_version'")
         db.execute("UPDATE streamweave_about SET value = '0.9.1' WHERE key = 'written_by'")
     store.close()
-    with pytest.raises(StateError, match=r'has format 2, .*pip install --upgrade "streamweave_lab>=0\.9\.1"'):
+    with pytest.raises(StateError, match=r"has format 2, .*version 0\.9\.1 or newer"):
         store.latest("flights")
 
 

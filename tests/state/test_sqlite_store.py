@@ -42,7 +42,7 @@ def test_the_error_about_a_newer_format_says_what_to_install(tmp_path: Path) -> 
     with closing(sqlite3.connect(store.path)) as db, db:
         db.execute("UPDATE streamweave_about SET value = '2' WHERE key = 'format_version'")
         db.execute("UPDATE streamweave_about SET value = '0.9.1' WHERE key = 'written_by'")
-    with pytest.raises(StateError, match=r'kept\.db has format 2, .*pip install --upgrade "streamweave_lab>=0\.9\.1"'):
+    with pytest.raises(StateError, match=r"kept\.db has format 2, .*version 0\.9\.1 or newer"):
         store.latest("flights")
 
 

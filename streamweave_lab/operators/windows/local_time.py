@@ -11,6 +11,7 @@ from difflib import get_close_matches
 from math import floor
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
+from streamweave_lab.installation import install_command
 from streamweave_lab.showing import show
 
 _HOUR, _DAY = 3600, 86_400
@@ -34,7 +35,7 @@ def zone_name(zone: object) -> str:
 def _remedy(name: str) -> str:
     known = {part.lower(): zone for zone in sorted(available_timezones()) for part in (zone, zone.rpartition("/")[2])}
     if not known:
-        return "this machine has no time zones, so run: pip install tzdata"
+        return f"this machine has no time zones, so run: {install_command('tzdata')}"
     close = get_close_matches(name.lower(), known, 1, 0.8)
     return f'did you mean "{known[close[0]]}"?' if close else 'use a name such as "Europe/Berlin"'
 
