@@ -1,15 +1,20 @@
-"""The descriptions of what the package promised, kept as JSON beside this file, one thing a line."""
+"""The descriptions of what the package promised, kept as JSON in `stored/VERSION/`, one thing a line."""
 
 import json
 from pathlib import Path
 from typing import Any
 
-HERE = Path(__file__).parent
+STORED = Path(__file__).parent / "stored"
 
 
-def read(name: str) -> Any:
-    """Return the stored description `name`."""
-    return json.loads((HERE / f"{name}.json").read_text(encoding="utf-8"))
+def versions_with(file: str) -> list[str]:
+    """Return the commits of which that file is stored."""
+    return sorted(path.parent.name for path in STORED.glob(f"*/{file}"))
+
+
+def read(name: str, version: str = "e9cfeba") -> Any:
+    """Return the stored description `name`; by default that of the first version."""
+    return json.loads((STORED / version / f"{name}.json").read_text(encoding="utf-8"))
 
 
 def as_text(value: Any, indent: str = "") -> str:

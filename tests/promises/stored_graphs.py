@@ -192,6 +192,32 @@ def _merged(name: str, _folder: Path) -> sw.Graph:
     )
 
 
+def _combined(name: str, _folder: Path) -> sw.Graph:
+    both = sw.CombineLatest("node", "even", "odd", key=who, in_order=True)
+    sources = Readings("even", 0, 2) >> both["even"], Readings("odd", 1, 2) >> both["odd"]
+    return sw.Graph(name, *sources, both.out >> sw.Collect("out"))
+
+
+def only_low(each: Reading) -> Reading:
+    if each.value > 50:
+        raise OSError("too high")
+    return each
+
+
+def _retried(name: str, _folder: Path) -> sw.Graph:
+    retry = sw.Retry("node", only_low, delay=5.0)
+    return sw.Graph(name, Readings("readings") >> retry >> sw.Collect("out"), retry.error >> sw.Count("failed"))
+
+
+def _arrays(name: str, _folder: Path) -> sw.Graph:
+    import numpy as np
+
+    sums = sw.Reduce("node", lambda kept, each: kept + np.array([1, each.value]), initial=np.zeros(2), key=who)
+    return sw.Graph(
+        name, Readings("readings") >> sums >> sw.Map("plain", lambda kept: kept.tolist()) >> sw.Collect("out")
+    )
+
+
 def _early(name: str, _folder: Path) -> sw.Graph:
     """When early results come depends on how long nothing ran; the last ones of each window do not."""
     window = sw.Window("node", sw.count(), sw.Tumbling(seconds=40), key=who, early=10.0)
@@ -278,4 +304,16 @@ GRAPHS: dict[str, Callable[[str, Path], sw.Graph]] = {
     "table-by-batch": lambda name, folder: _table(name, folder, commit="batch"),
     "table-with-key": lambda name, folder: _table(name, folder, key="who"),
     "table-with-key-by-batch": lambda name, folder: _table(name, folder, key=("who", "value"), commit="batch"),
+    # Stored since commit 769be4a:
+    "batches": _single(lambda name: sw.Batches(name, 7, key=who)),
+    "delay": _single(lambda name: sw.Delay(name, 10.0)),
+    "retry": _retried,
+    "combine-latest": _combined,
+    "arrays": _arrays,
+    "tumbling-local": _window(sw.sum(value), sw.Tumbling(seconds=60, offset=15, zone="Asia/Kolkata")),
+    "sliding-offset": _window(sw.sum(value), sw.Sliding(seconds=60, every=20, offset=5)),
+    "keyed-expiring": _single(lambda name: Alarm(name, key=who, expire_after=1000.0)),
+    "reduce-expiring": _single(
+        lambda name: sw.Reduce(name, lambda n, _: n + 1, initial=0, key=who, expire_after=1000.0)
+    ),
 }

@@ -1,17 +1,19 @@
-"""Scripts and units written for the first published version find every command, option and argument they use."""
+"""Scripts and units written for an earlier version find every command, option and argument they use."""
 
 import copy
 
+import pytest
 from click import Argument, Choice, Command, Option
 
 from tests.promises.commands import Described, broken, describe, main
-from tests.promises.stored import read
+from tests.promises.stored import read, versions_with
 
 PROMISED: Described = read("commands")
 
 
-def test_every_command_and_option_that_was_promised_is_there_and_means_the_same():
-    assert "\n".join(broken(PROMISED, describe(main()))) == ""
+@pytest.mark.parametrize("version", versions_with("commands.json"))
+def test_every_command_and_option_that_was_promised_is_there_and_means_the_same(version: str):
+    assert "\n".join(broken(read("commands", version), describe(main()))) == ""
 
 
 def test_the_description_has_commands_within_commands_and_every_spelling():

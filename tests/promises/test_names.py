@@ -1,11 +1,11 @@
-"""Programs written against the first published version find every Python name, attribute and argument they use."""
+"""Programs written against an earlier version find every Python name, attribute and argument they use."""
 
 import pytest
 
 import streamweave_lab as sw
 from tests.promises.comparing import broken, uncallable
 from tests.promises.names import Described, completed, describe
-from tests.promises.stored import read
+from tests.promises.stored import read, versions_with
 
 PROMISED = completed(read("names"))
 # These defaults misread many files, so they are detected now. tests/connectors checks that clean files read as before.
@@ -18,13 +18,15 @@ def a_run() -> sw.LocalRun:
     return sw.Graph("small", sw.Replay("numbers", [1]) >> sw.Collect("all")).run_to_end()
 
 
-def missing(now: Described) -> list[str]:
+def missing(now: Described, promised: Described = PROMISED) -> list[str]:
     """Return what the description `now` lacks, except attributes that a run finds although no class declares them."""
-    return broken(PROMISED, now, {"LocalRun": a_run()})
+    return broken(promised, now, {"LocalRun": a_run()})
 
 
-def test_every_name_that_was_promised_is_there_and_is_called_as_before():
-    assert "\n".join(missing(describe())) == ""
+@pytest.mark.parametrize("version", versions_with("names.json"))
+def test_every_name_that_was_promised_is_there_and_is_called_as_before(version: str):
+    promised = PROMISED if version == "e9cfeba" else completed(read("names", version))
+    assert "\n".join(missing(describe(), promised)) == ""
 
 
 def test_the_description_is_of_what_programs_reach():

@@ -6,13 +6,14 @@ from typing import Any
 import pytest
 
 from tests.promises.routes import Document, broken, described
-from tests.promises.stored import read
+from tests.promises.stored import read, versions_with
 
 PROMISED: Document = read("routes")
 
 
-def test_every_route_that_was_promised_is_there_with_all_its_fields():
-    assert "\n".join(broken(PROMISED, described())) == ""
+@pytest.mark.parametrize("version", versions_with("routes.json"))
+def test_every_route_that_was_promised_is_there_with_all_its_fields(version: str):
+    assert "\n".join(broken(read("routes", version), described())) == ""
 
 
 def test_a_route_that_is_gone_is_reported():

@@ -9,7 +9,6 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import Any
 from zipfile import ZipFile
 
 import pytest
@@ -17,11 +16,18 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.state.class_names import today_name
 from streamweave_lab.testing.loop import run_virtual
+from tests.promises.stored import STORED
 from tests.promises.stored_graphs import GRAPHS, write_inputs
 from tests.promises.stored_history import Settings, configured
 from tests.promises.stored_results import results
 
-VERSIONS = sorted((Path(__file__).parent / "stored").iterdir())
+VERSIONS = sorted(STORED.iterdir())
+RIGHT = {version: json.loads((version / "results.json").read_text()) for version in VERSIONS}
+"""What uninterrupted runs of each version brought out, by graph and node."""
+
+each_stored_graph = pytest.mark.parametrize(
+    ("earlier", "name"), [pytest.param(each, name, id=f"{each.name}-{name}") for each in RIGHT for name in RIGHT[each]]
+)
 
 
 @pytest.fixture(scope="module", params=VERSIONS, ids=lambda version: version.name)
@@ -30,48 +36,35 @@ def version(request: pytest.FixtureRequest) -> Path:
     return request.param
 
 
-@pytest.fixture(scope="module")
-def right(version: Path) -> Any:
-    """What uninterrupted runs of that version brought out, by graph and node."""
-    return json.loads((version / "results.json").read_text())
-
-
 @pytest.fixture(scope="module", params=["killed", "suspended"])
-def left(request: pytest.FixtureRequest, version: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A copy of what its runs left when they were killed, or suspended: a folder for each kind of store."""
+def left(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A copy of what the runs left when they were killed, or suspended: a folder for each version and kind of store."""
     folder = tmp_path_factory.mktemp(request.param)
-    with ZipFile(version / f"{request.param}.zip") as packed:
-        packed.extractall(folder)
+    for version in VERSIONS:
+        with ZipFile(version / f"{request.param}.zip") as packed:
+            packed.extractall(folder / version.name)
     return folder
 
 
-@pytest.fixture(scope="module", params=["sqlite", "folder"])
-def place(request: pytest.FixtureRequest, left: Path) -> tuple[Path, sw.SqliteStore | sw.FolderStore]:
-    """The folder in which the runs were, and their store."""
-    folder = left / request.param
-    return folder, sw.SqliteStore(folder / "state.db") if request.param == "sqlite" else sw.FolderStore(
-        folder / "state"
-    )
-
-
-@pytest.mark.parametrize("name", GRAPHS)
-def test_a_run_goes_on_from_what_an_earlier_version_stored(
-    place: tuple[Path, sw.SqliteStore | sw.FolderStore], right: Any, name: str
-) -> None:
-    folder, store = place
+@each_stored_graph
+@pytest.mark.parametrize("kind", ["sqlite", "folder"])
+def test_a_run_goes_on_from_what_an_earlier_version_stored(left: Path, kind: str, earlier: Path, name: str) -> None:
+    folder = left / earlier.name / kind
+    store = sw.SqliteStore(folder / "state.db") if kind == "sqlite" else sw.FolderStore(folder / "state")
     checkpoint = store.latest(name)
     assert checkpoint is not None
     assert 0 < sum(checkpoint.positions.values()) < 100
     run = GRAPHS[name](name, folder).run_to_end(store=store, resume=True)
-    assert results(run, folder) == right[name]
+    store.close()
+    assert results(run, folder) == RIGHT[earlier][name]
 
 
-@pytest.mark.parametrize("name", GRAPHS)
+@each_stored_graph
 def test_an_uninterrupted_run_brings_out_what_it_did_in_an_earlier_version(
-    tmp_path: Path, right: Any, name: str
+    tmp_path: Path, earlier: Path, name: str
 ) -> None:
     write_inputs(tmp_path)
-    assert results(GRAPHS[name](name, tmp_path).run_to_end(), tmp_path) == right[name]
+    assert results(GRAPHS[name](name, tmp_path).run_to_end(), tmp_path) == RIGHT[earlier][name]
 
 
 def test_every_class_and_function_that_an_earlier_version_could_store_is_found(version: Path) -> None:

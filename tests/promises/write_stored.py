@@ -1,10 +1,11 @@
 """Lets the code of an earlier version leave runs half-way, and packs what it leaves into `stored/VERSION/`.
 
-    here=$PWD; git worktree add --detach ../earlier VERSION && cd ../earlier
+    here=$PWD; mkdir ../earlier && git archive VERSION streamweave_lab | tar -xC ../earlier && cd ../earlier
     PYTHONPATH=$PWD:$here $here/.venv/bin/python -m tests.promises.write_stored VERSION
 
 `results.json` beside it holds what uninterrupted runs of that version bring out, and `names.txt` where its classes and
-functions were.
+functions were. `names.json`, `commands.json` and `routes.json` describe what programs could use. `jobs.tar.xz` has the
+runs of `write_jobs`, for which `pg_dump` must be in the PATH.
 """
 
 from __future__ import annotations
@@ -21,12 +22,14 @@ from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
 import streamweave_lab as sw
 from streamweave_lab.testing.loop import run_virtual
+from tests.promises import commands, names, routes
+from tests.promises.stored import STORED, as_text
 from tests.promises.stored_graphs import GRAPHS, write_inputs
 from tests.promises.stored_history import write_history
 from tests.promises.stored_names import stored_names
 from tests.promises.stored_results import results
+from tests.promises.write_jobs import write_jobs
 
-STORED = Path(__file__).parent / "stored"
 HALF_WAY, LATER = 75.5, 21.0
 """Seconds of the run's clock: until the checkpoint, and from there until the process is killed."""
 
@@ -76,6 +79,10 @@ def main(version: str) -> None:
         (target / "results.json").write_text("{" + ",\n".join(lines) + "}\n")
     write_history(target / "history.jsonl")
     (target / "names.txt").write_text("".join(f"{name}\n" for name in stored_names()))
+    (target / "names.json").write_text(as_text(names.shortened(names.describe())) + "\n")
+    (target / "commands.json").write_text(as_text(commands.describe(commands.main())) + "\n")
+    (target / "routes.json").write_text(as_text(routes.described()) + "\n")
+    write_jobs(target / "jobs.tar.xz")
 
 
 if __name__ == "__main__":
