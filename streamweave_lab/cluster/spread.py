@@ -14,6 +14,7 @@ from streamweave_lab.engine.queue import Queue
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.shape import GraphShape, shape_of
 from streamweave_lab.graph.source import Source
@@ -174,7 +175,7 @@ def _why_alone(node: Node) -> str | None:
 def _added(node: Node, declaration: str | None, hooks: tuple[str, ...]) -> str | None:
     """Return one of `hooks` that a user's class defines, if the class that has `declaration` cannot know of it."""
     for owner in (node, *type(node).__mro__):
-        if declaration in vars(owner):
+        if declaration and declares(owner, declaration):
             break
         if not owner.__module__.startswith(_OURS) and (own := [hook for hook in hooks if hook in vars(owner)]):
             return own[0]

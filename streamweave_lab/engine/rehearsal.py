@@ -181,7 +181,8 @@ def _stood_in(drawn: Node, left_out: bool, items: int) -> Node:
 def _as(drawn: Node, kind: type[Node]) -> Node:
     """Return a replacement that has the name and the ports of `drawn`."""
     node: Node = object.__new__(kind)
-    same = ("name", "inputs", "outputs", *drawn.inputs, *drawn.outputs)
+    ports = [port for port in (*drawn.inputs, *drawn.outputs) if not hasattr(kind, port)]
+    same = ("name", "inputs", "outputs", *ports)
     vars(node).update({name: value for name, value in vars(drawn).items() if name in same})
     node._outbox, node._item_time, node._emitted = None, None, {}
     node.window_granularity, node.state_version = drawn.window_granularity, drawn.state_version

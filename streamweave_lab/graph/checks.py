@@ -9,9 +9,10 @@ from itertools import pairwise
 from typing import Any
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.former_hooks import FORMER_HOOKS
 from streamweave_lab.graph.functions import Kind, function_name, kind_of
+from streamweave_lab.graph.later_names import FORMER_HOOKS
 from streamweave_lab.graph.node import Node, Step
+from streamweave_lab.graph.own_names import declares, keep_attributes_apart
 from streamweave_lab.graph.port import ClosedPath, Edge
 from streamweave_lab.graph.source import AsyncSource, Source
 from streamweave_lab.graph.types import type_problem
@@ -30,6 +31,8 @@ def check_drawing(graph: str, paths: tuple[Any, ...]) -> tuple[dict[str, Node], 
     edges = tuple(drawn)
     connected = [node for edge in edges for node in (edge.source.node, edge.target.node)]
     nodes = list(dict.fromkeys([*connected, *(path for path in paths if isinstance(path, Node))]))
+    for node in nodes:
+        keep_attributes_apart(node)
     ordered, stuck = _topological_order(nodes, edges)
     problems += _repeated_names(nodes)
     problems += _open_ports(nodes, edges)
@@ -209,7 +212,7 @@ def _problems_of_method(node: Node, port: str, name: str) -> Iterator[str]:
 
 
 def _method(node: Node, name: str) -> Any:
-    return vars(node).get(name) or getattr(type(node), name, None)
+    return (declares(node, name) and vars(node)[name]) or getattr(type(node), name, None)
 
 
 def _uncallable(node: Node, name: str, kind: Kind) -> str:

@@ -13,6 +13,7 @@ from streamweave_lab.errors import GraphError, StreamweaveError
 from streamweave_lab.graph.checks import check_drawing, check_start
 from streamweave_lab.graph.functions import check_callback
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.own_names import OwnNames
 from streamweave_lab.graph.port import ClosedPath
 from streamweave_lab.graph.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.shape import plain_text, shape_of, size_text
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
 # never shows one, then starts faster.
 
 
-class Graph:
+class Graph(OwnNames):
     """Nodes and the edges drawn between them. Nothing runs until you start it.
 
     ```python

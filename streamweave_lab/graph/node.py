@@ -21,9 +21,9 @@ from streamweave_lab.graph.copying import (
     learn_array_types,
 )
 from streamweave_lab.graph.declared_ports import DeclaredPorts, attribute_of
-from streamweave_lab.graph.former_hooks import adopt_former_hooks
 from streamweave_lab.graph.functions import ignored_result_error
 from streamweave_lab.graph.outbox import Outbox
+from streamweave_lab.graph.own_names import keep_apart
 from streamweave_lab.graph.port import I_contra, In, Inlet, O_co, Out, Outlet
 from streamweave_lab.typehints import signature_of
 
@@ -374,7 +374,6 @@ class Node(DeclaredPorts):
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
-        adopt_former_hooks(cls)
         _, *parameters = signature_of(cls.__init__).parameters.values()
         cls.__signature__ = Signature(parameters)  # type: ignore[attr-defined] # else Shift-Tab shows that of __new__
 
@@ -385,6 +384,7 @@ class Node(DeclaredPorts):
             if args and callable(args[0]) and next(iter(signature_of(cls).parameters), None) == "name":
                 raise GraphError(f'the name of a node comes first: {cls.__name__}("name", …)')
             learn_array_types()  # here, because a run copies its nodes when it starts, also on a worker
+            keep_apart(cls)  # here, because decorators such as @dataclass have finished the class by now
             node = super().__new__(cls)
             node._arguments = args, kwargs
             return node

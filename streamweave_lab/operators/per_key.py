@@ -8,6 +8,7 @@ from typing import Any, Generic, Protocol, Self, overload
 from typing_extensions import TypeVar
 
 from streamweave_lab.errors import NotRunningError
+from streamweave_lab.graph.own_names import as_defined
 from streamweave_lab.operators.value_shapes import SCALARS
 
 V = TypeVar("V", bound=Any, default=Any)
@@ -89,5 +90,7 @@ class _Keyed(Protocol):
 
 def per_key_names(cls: type) -> list[str]:
     """Return the names of the PerKey values of a class, those of its bases first."""
-    named = [name for base in reversed(cls.__mro__) for name, value in vars(base).items() if isinstance(value, PerKey)]
+    named = [
+        name for base in reversed(cls.__mro__) for name, value in as_defined(base).items() if isinstance(value, PerKey)
+    ]
     return list(dict.fromkeys(named))

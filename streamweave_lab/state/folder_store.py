@@ -13,6 +13,7 @@ from threading import RLock
 from typing import Any
 
 from streamweave_lab.errors import StateError, StoreHeldError
+from streamweave_lab.graph.own_names import OwnNames
 from streamweave_lab.state.file_errors import error_text
 from streamweave_lab.state.folder_files import Files, LocalFiles, RemoteFiles
 from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
@@ -43,7 +44,7 @@ METADATA, MANIFEST, COMMITTED = "metadata.json", "manifest.json", "COMMITTED"
 _TRIES = 1000
 
 
-class FolderStore:
+class FolderStore(OwnNames):
     """Keep checkpoints under the folder `base`, a path or the URL of any filesystem that fsspec knows.
 
     The newest `keep` are kept. With `shard`, the folder of a checkpoint is `<id>/shard_<shard>` instead of `<id>`.

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any, ClassVar, Protocol
 
 from streamweave_lab.errors import StateError, StoreHeldError
+from streamweave_lab.graph.own_names import OwnNames
 from streamweave_lab.state.file_errors import means_damage
 from streamweave_lab.state.lease import Lease, always
 from streamweave_lab.state.manifest import (
@@ -49,7 +50,7 @@ class Database(Protocol):
         """Execute one statement for each of `rows`."""
 
 
-class TransactionalStore(ABC):
+class TransactionalStore(OwnNames, ABC):
     """A Store in a database, whose transactions can write checkpoints and rows of other tables together."""
 
     _damage_errors: ClassVar[tuple[type[Exception], ...]] = ()

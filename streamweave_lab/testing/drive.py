@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.own_names import OwnNames
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
 
 
-class Drive:
+class Drive(OwnNames):
     """A copy of `node`, opened as in a run, and everything that it sends.
 
     Each method immediately calls the hooks that an engine would call, in the same order, and checks what the node must

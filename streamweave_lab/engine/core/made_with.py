@@ -58,7 +58,7 @@ def marks_of(node: Node) -> dict[str, Any]:
     """Return what to save with the state of `node`, as plain data; nothing if the node does not say."""
     made_with = getattr(node, MARK, None)
     arguments = made_with() if callable(made_with) else {}
-    if not arguments:
+    if not arguments or not isinstance(arguments, Mapping):  # a method of this name may be for something else
         return {}
     return {MARK: {"python": _PYTHON, **{name: list(_described(value)) for name, value in arguments.items()}}}
 

@@ -17,6 +17,7 @@ from streamweave_lab.engine.core.watermarks import Watermarker
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.event_time import UNITS
+from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait, ahead_of
 from streamweave_lab.showing import DATES_END, show
 
@@ -48,7 +49,7 @@ class SourceRunner(NodeRunner):
         self.held_by = 0
         """Bits of the sinks for which the source waits, because other shards have not read what they sent."""
         polled = next(cls for cls in type(node).__mro__ if "poll" in vars(cls))
-        self._copies = not vars(polled).get("makes_lists")
+        self._copies = not (declares(polled, "makes_lists") and node.makes_lists)
         """Whether to copy the lists that the source returns, because it may fill them again."""
 
     def hold(self, sink: int, is_held: bool) -> None:

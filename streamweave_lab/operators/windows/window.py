@@ -197,7 +197,7 @@ class Window(Step[I_contra, O_co]):
     @property
     def partly_late(self) -> int:
         """How many items were too late for some of their windows, but not for all, since this run began or resumed."""
-        state: WindowState | None = vars(self).get("_state")  # missing in a drawing, and while a run starts
+        state: WindowState | None = getattr(self, "_state", None)  # missing in a drawing, and while a run starts
         return self._partly_late_elsewhere + (0 if state is None else state.partly_late)
 
     def gathered(self, parts: Sequence[Any]) -> Any:
@@ -243,7 +243,7 @@ class Window(Step[I_contra, O_co]):
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the open windows their meaning; none while there are no windows."""
-        state: WindowState | None = vars(self).get("_state")
+        state: WindowState | None = getattr(self, "_state", None)
         if state is not None and state.is_empty():
             return {}
         how = self._options.how
