@@ -37,6 +37,7 @@ from streamweave_lab.graph.source import AsyncSource
 from streamweave_lab.showing import show_text
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import EventStatus
+from streamweave_lab.status.losses import Loss, losses_text
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
@@ -212,18 +213,17 @@ def _may_be_in_use(error: BaseException) -> bool:
 
 
 async def _begin_after(run: LocalRun, earlier: LocalRun, asked: _Asked, results: EarlyResults) -> None:
-    dropped = 0
+    losses: list[Loss] = []
     before: LocalRun | None = earlier
     verb = asked.replace or ("drain" if earlier.checkpoints is None else "suspend")
     while before is not None:
-        dropped += sum((await _ended(before, verb)).values())
+        losses += await _ended(before, verb)
         before = before.execution.waits_for
     run.execution.waits_for = None
     if run.lifecycle.over:
         return
     how = {"drain": "drained", "suspend": "suspended", "stop": "stopped"}[verb]
-    were = "was" if dropped == 1 else "were"
-    lost = f"{dropped:,} of its items {were} dropped" if dropped else "nothing was dropped"
+    lost = losses_text(losses, "nothing was dropped")
     run.execution.events.add("run.replaced", f"replaced an earlier run of this name, which was {how}; {lost}")
     results.hand_over()
     try:
@@ -233,17 +233,17 @@ async def _begin_after(run: LocalRun, earlier: LocalRun, asked: _Asked, results:
             raise
 
 
-async def _ended(run: LocalRun, verb: str) -> dict[str, int]:
+async def _ended(run: LocalRun, verb: str) -> tuple[Loss, ...]:
     """End an earlier run. Return what it dropped."""
     if not run.lifecycle.over:
         run.execution.events.replaced_by = f"replaced by a newer run of {run.name!r}"
         if run.execution.started_at is None:
             run.execution.events.add("run.stopped", "it had not begun", cause="not_begun")
     if verb == "suspend" and run.checkpoints is not None and run.lifecycle.state in (State.RUNNING, State.PAUSED):
-        return (await run.suspend(_REPLACED_DRAIN_SECONDS)).dropped
+        return (await run.suspend(_REPLACED_DRAIN_SECONDS)).losses
     if verb == "stop":
-        return (await run.stop()).dropped
-    return (await run.drain(_REPLACED_DRAIN_SECONDS)).dropped
+        return (await run.stop()).losses
+    return (await run.drain(_REPLACED_DRAIN_SECONDS)).losses
 
 
 def _made_for(loop: asyncio.AbstractEventLoop, asked: _Asked, batch_size: int | None = None) -> LocalRun:
