@@ -18,6 +18,7 @@ from typing import Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster import worker
 from streamweave_lab.cluster.account import close_account
+from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.heartbeats import Heartbeats, Member, Workers
 from streamweave_lab.cluster.messages import Job, Orders, PackedJob, ShardAnswer, WorkerAnswer
 from streamweave_lab.cluster.placement import fixed_shards, idlest, next_move
@@ -34,6 +35,7 @@ from streamweave_lab.showing import how_many, show_error
 from streamweave_lab.state.lease import Lease
 from streamweave_lab.status.combined import combine
 from streamweave_lab.status.document import ReasonCause, Status
+from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.status.progress import ProgressMeter
 
 KILL_SECONDS = 20.0
@@ -71,6 +73,7 @@ class Coordinator:
         self._store_thread = ThreadPoolExecutor(1, "streamweave coordinator")  # one, so that writes stay in order
         self._chores: dict[str, asyncio.Task[None]] = {}
         self._ordered, self._round_over = asyncio.Event(), asyncio.Event()
+        self._has_warned = False
         self._meter = ProgressMeter()
         self.status = self._status()
 
@@ -169,13 +172,15 @@ class Coordinator:
         if "connect" not in self._chores:
             await self._find_workers()
         left = max(0.0, self._deadline - SYSTEM_CLOCK.now())
-        await self._heartbeats.beat(self.orders if left == inf else replace(self.orders, seconds=left))
+        orders = replace(self.orders, assured=assured_items(self.plan, self.status))
+        await self._heartbeats.beat(orders if left == inf else replace(orders, seconds=left))
         self.roster.report_changes()
         self._advance()
         self._kill_silent_workers()
         self.begin_chore("restart", self._restart_missing)
         self.begin_chore("balance", self._balance)
         self.publish()
+        self._warn_of_late_drain()
         self._wake_waiters()
         if not self._is_over():
             # Rounds are quick after new orders, because somebody waits for their effect.
@@ -193,6 +198,11 @@ class Coordinator:
             size = f"{how_many(len(self.roster.shards), 'shard')} on {how_many(len(self._available()), 'worker')}"
             resumed = any(each.checkpoint and each.checkpoint.resumed_from for each in self.roster.statuses().values())
             self.events.add("run.started", f"started with {size}" + (", from their last commits" if resumed else ""))
+
+    def _warn_of_late_drain(self) -> None:
+        if not self._has_warned and (waiting := waiting_in(self.status)) is not None and waiting.will_drop:
+            self._has_warned = True
+            self.events.add("run.drain_late", waiting.sentence, level="warning", node=waiting.ahead.node)
 
     def _is_over(self) -> bool:
         awaited = self.roster.answering() if SYSTEM_CLOCK.now() >= self._deadline else self.roster.working()
@@ -323,7 +333,8 @@ class Coordinator:
             reasons = list(self.roster.why_not_ready(health))
         elif state is State.STARTING:
             reasons = [("starting: waiting for the workers", "starting")]
-        sums = combine(self.plan.graph, self.roster.statuses(), places=self.plan.places, advice=self._advice)
+        plan, workers = self.plan, self.roster.placed()
+        sums = combine(plan.graph, self.roster.statuses(), places=plan.places, advice=self._advice, workers=workers)
         status = sums.model_copy(
             update={
                 "host": "cluster",

@@ -10,12 +10,12 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from math import inf, isfinite
+from dataclasses import dataclass, field
+from math import ceil, inf, isfinite
 from typing import Any, Literal, NamedTuple, Protocol
 
 from streamweave_lab.cluster.blocks import Block, End, Entry, encode_entries
-from streamweave_lab.cluster.flow import Allowance
+from streamweave_lab.cluster.flow import Allowance, Passage
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import END, Poll, Source, Wait
@@ -38,6 +38,10 @@ _FLIGHT_COMMITS = 3
 _BLOCKS_IN_FLIGHT = 5
 """Only whole blocks count as read. With a single one, receivers would run out of work before their sender goes on."""
 _SMALL_BLOCK = 64
+_FEWEST_ITEMS = 12
+"""The senders of an edge begin with so many items on their way, and may always have as many."""
+_HOP_SHARE = 0.5
+"""For each later edge between shards, items may be on their way longer by this share."""
 _MOST_UNPUBLISHED = 1000
 """Blocks for each receiver. This limits those that have only watermarks."""
 
@@ -57,6 +61,22 @@ class Reading:
     """Items that wait for the receivers that have not stopped."""
     stopped: frozenset[int] = frozenset()
     """The receivers that need no more items."""
+    blocks: Mapping[int, tuple[int, int]] = field(default_factory=dict)
+    """By sender: the numbers of its oldest and newest unread block."""
+
+
+class Route(NamedTuple):
+    """The way of the items that one shard sends on an edge."""
+
+    shard: int
+    senders: int
+    """How many shards send on the edge."""
+    capacity: int | None
+    """So many items always fit, among all senders. With None only the speed of the receivers decides."""
+    later_edges: frozenset[str] = frozenset()
+    """The edges between shards that come after it."""
+    later_hops: int = 0
+    """The most of them that an item passes."""
 
 
 _NOTHING_SENT = Reading()
@@ -80,6 +100,12 @@ class Outgoing:
         """The number of the present run of the graph."""
         self.readings: dict[str, Reading] = {}
         """By edge. Replace it as a whole at each commit, before `drop`."""
+        self.adapting: set[str] = set()
+        """The edges without a capacity. Their `readings` must have the blocks of this shard."""
+        self.later_edges: set[str] = set()
+        """The edges after them. Their `readings` must have the blocks of all senders."""
+        self.assured: Callable[[], Mapping[str, int]] = dict
+        """Returns by edge how many items all senders together may have on their way, in view of the nodes' speed."""
         self.is_full = False
         """Whether sources wait for the receivers of an edge. Only a commit can let them continue."""
         self.commit_seconds = 0.5
@@ -115,6 +141,10 @@ class Outgoing:
         """Return how many items of an edge are in blocks that are not published yet."""
         return sum(sealed.items for sealed in self._sealed.get(edge, ()))
 
+    def first_unpublished(self, edge: str) -> float:
+        """Return the number of the oldest block of an edge that is not published yet; infinity if there is none."""
+        return next((sealed.number for sealed in self._sealed.get(edge, ())), inf)
+
     def unpublished(self, edge: str) -> int:
         """Return how many blocks of an edge are not published yet for one receiver, at most."""
         return len(self._sealed.get(edge, ()))
@@ -133,7 +163,7 @@ class Outgoing:
 class Send(Sink[Any]):
     """Takes the items of an edge that are for other shards, or for this one.
 
-    It takes everything that comes, so that checkpoints always pass. While it `is_full`, the engine holds its sources.
+    It takes everything that comes, so that checkpoints always pass. The engine limits its sources to its `room`.
     """
 
     hears_marks = True
@@ -147,18 +177,21 @@ class Send(Sink[Any]):
         receivers: Sequence[int],
         shards_of: Callable[[list[Any]], list[int]] | None,
         granularity: float | None,
-        capacity: int,
+        route: Route,
     ) -> None:
-        """`shards_of` gives the receiver of each item; None if there is only one. `capacity` items always fit."""
+        """`shards_of` gives the receiver of each item; None if there is only one."""
         super().__init__(f"{edge}.send")
         self.edge, self.window_granularity = edge, granularity
-        self._outgoing, self._receivers, self._shards_of, self._capacity = outgoing, receivers, shards_of, capacity
+        self._outgoing, self._receivers, self._shards_of, self._route = outgoing, receivers, shards_of, route
         self._grid = None if granularity is None else Grid(exact(granularity))
 
     def opened(self) -> None:
         """Begin with empty blocks."""
         self._number = self._saved = self._gathered = self._sent = 0
-        self._allowance = Allowance(self._capacity)
+        route = self._route
+        self._allowance = Allowance(ceil((route.capacity or _FEWEST_ITEMS) / route.senders))
+        self._passage = Passage(route.later_hops) if route.capacity is None else None
+        self._learned_from: tuple[object, float] | None = None
         self._entries: dict[int, list[Entry]] = {receiver: [] for receiver in self._receivers}
         # The batch that is being joined for each receiver, and the watermark that will follow it.
         self._items: dict[int, list[Any]] = {receiver: [] for receiver in self._receivers}
@@ -185,9 +218,15 @@ class Send(Sink[Any]):
                 times[shard].append(time)
         self._gathered += len(batch)
         self._sent += len(batch)
-        if self._gathered >= max(self._allowance.items // _BLOCKS_IN_FLIGHT, _SMALL_BLOCK * len(items)):
+        if self._gathered >= self._block_size():
             self._seal()
         self._look()
+
+    def room(self) -> tuple[int, float]:
+        """Return how many more items to send now, and how many the receivers read in a second."""
+        allowed = self._allowance.items
+        items = 0 if self.is_full else max(1, min(allowed - self._in_flight(), self._block_size()))
+        return items, allowed / self._flight_seconds()
 
     def hear_mark(self, mark: Watermark) -> None:
         """Pass a watermark on to every receiver. Later items may overtake it, unless that changes what is late."""
@@ -253,17 +292,45 @@ class Send(Sink[Any]):
 
     def _seal(self) -> None:
         self._close_batches()
-        stopped = self._outgoing.reading(self.edge).stopped
+        stopped, has_items = self._outgoing.reading(self.edge).stopped, self._gathered > 0
         wanted = {receiver: some for receiver, some in self._entries.items() if some and receiver not in stopped}
         self._entries, self._gathered = {receiver: [] for receiver in self._receivers}, 0
         if wanted:
             self._number += 1
             self._outgoing.seal(self.edge, self._number, wanted)
+            if self._passage is not None:
+                self._passage.departed(self._number, self._sent)
             self._allowance.departed(self.clock.now(), self._sent, self._sent - self._in_flight())
+        elif self._passage is not None and has_items:  # they were for receivers that need no more
+            self._passage.departed(self._number, self._sent)
+
+    def _block_size(self) -> int:
+        least = 1 if self._route.capacity is None else _SMALL_BLOCK * len(self._receivers)
+        return max(self._allowance.items // _BLOCKS_IN_FLIGHT, least)
+
+    def _flight_seconds(self) -> float:
+        seconds = max(_FLIGHT_SECONDS, _FLIGHT_COMMITS * self._outgoing.commit_seconds)
+        return seconds * (1 + _HOP_SHARE * self._route.later_hops)
 
     def _in_flight(self) -> int:
         # In this order, a commit in between makes items count twice, and never not at all.
-        return self._gathered + self._outgoing.waiting(self.edge) + self._outgoing.reading(self.edge).unread
+        unread = self._gathered + self._outgoing.waiting(self.edge) + self._outgoing.reading(self.edge).unread
+        return unread if self._passage is None else max(unread, self._sent - self._passed(self._passage))
+
+    def _passed(self, passage: Passage) -> int:
+        """Return how many items have passed all edges between shards, as of the last commit."""
+        # In this order, for the same reason.
+        unpublished, readings = self._outgoing.first_unpublished(self.edge), self._outgoing.readings
+        if self._learned_from is None or self._learned_from[0] is not readings or self._learned_from[1] != unpublished:
+            self._learned_from = readings, unpublished
+            own = readings.get(self.edge, _NOTHING_SENT).blocks.get(self._route.shard, (inf,))
+            later = {
+                (edge, sender): numbers
+                for edge in self._route.later_edges
+                for sender, numbers in readings.get(edge, _NOTHING_SENT).blocks.items()
+            }
+            passage.learn(min(unpublished, own[0]), later)
+        return passage.passed
 
     def _is_unneeded(self) -> bool:
         """Return whether all receivers have stopped, and the sources have not been told."""
@@ -271,8 +338,9 @@ class Send(Sink[Any]):
 
     def _look(self) -> None:
         outgoing, now, in_flight = self._outgoing, self.clock.now(), self._in_flight()
-        seconds = max(_FLIGHT_SECONDS, _FLIGHT_COMMITS * outgoing.commit_seconds)
-        self._allowance.learn(now, self._sent - in_flight, seconds)
+        self._allowance.learn(now, self._sent - in_flight, self._flight_seconds())
+        if self._route.capacity is None:
+            self._allowance.assure(outgoing.assured().get(self.edge, 0) // self._route.senders)
         self._set_full(in_flight >= self._allowance.items or outgoing.unpublished(self.edge) >= _MOST_UNPUBLISHED)
         if not self._will_look and (self.is_full or self._is_unneeded()):
             self._will_look = True
@@ -432,4 +500,4 @@ class Receive(Source[Any]):
         self._is_idle = is_idle
 
 
-__all__ = ["Block", "Blocks", "End", "Entry", "Marks", "Outgoing", "Reading", "Receive", "Send"]
+__all__ = ["Block", "Blocks", "End", "Entry", "Marks", "Outgoing", "Reading", "Receive", "Route", "Send"]

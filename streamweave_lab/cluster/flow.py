@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Mapping
+from math import inf
 from typing import NamedTuple
 
 MOST_IN_FLIGHT = 400_000
@@ -32,6 +34,10 @@ class Allowance:
         if not self._departures or self._departures[-1].sent < sent:
             self._departures.append(_Departure(now, sent, read))
 
+    def assure(self, items: int) -> None:
+        """Allow at least `items` now."""
+        self.items = max(self.items, items)
+
     def learn(self, now: float, read: int, seconds: float) -> None:
         """Allow as many items as the receivers read in `seconds`. `read` counts all items until now."""
         arrived = None
@@ -44,3 +50,44 @@ class Allowance:
         if took < seconds:  # the receivers keep up, and may have read little only because little was sent
             items = max(items, self.items)
         self.items = max(self._least, min(items, MOST_IN_FLIGHT))
+
+
+Unread = Mapping[tuple[str, int], tuple[int, int]]
+"""By edge and sender: the numbers of the oldest and the newest block that some receiver has not read."""
+
+
+class Passage:
+    """Finds how many of a sender's items have passed all edges between shards that lie ahead of them.
+
+    Counting what each receiver has read is not enough: items pile up before the slowest receiver, or on a later edge.
+    A commit that reads a block also publishes what came of it. So a block has passed one more edge once everything
+    that was on the later edges when it was seen to be read has been read too.
+    """
+
+    def __init__(self, later_hops: int) -> None:
+        self.passed = 0
+        self._blocks: deque[tuple[int, int]] = deque()
+        """The number of each block that is not read yet, and how many items were sent up to its end."""
+        self._hops: list[deque[tuple[int, Unread]]] = [deque() for _ in range(later_hops)]
+
+    def departed(self, number: int, sent: int) -> None:
+        """Note that a block was closed, after `sent` items in all."""
+        self._blocks.append((number, sent))
+
+    def learn(self, oldest: float, later: Unread) -> None:
+        """Note the number of the sender's oldest block that is not read yet, and what is on the later edges."""
+        reached = None
+        while self._blocks and self._blocks[0][0] < oldest:
+            reached = self._blocks.popleft()[1]
+        for waiting in self._hops:
+            if reached is not None:
+                waiting.append((reached, later))
+            reached = None
+            while waiting and _is_read(waiting[0][1], later):
+                reached = waiting.popleft()[0]
+        if reached is not None:
+            self.passed = reached
+
+
+def _is_read(then: Unread, now: Unread) -> bool:
+    return all(now.get(key, (inf,))[0] > newest for key, (_, newest) in then.items())

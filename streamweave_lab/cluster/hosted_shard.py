@@ -155,6 +155,7 @@ class HostedShard:
         """Run the shard in one epoch. Return whether to start it again."""
         job, outgoing, blocks = self._host.job, Outgoing(record.run), ShardBlocks(self.number)
         store = ShardStore(self._log, taken, outgoing, await self._in_store(self._log.last_commit, taken))
+        outgoing.assured = lambda: self._host.orders.assured
         graph = graph_of_shard(job.plan, self.number, outgoing, blocks)
         assert graph is not None  # noqa: S101 - only shards with something to do are started
         graph.nodes = {

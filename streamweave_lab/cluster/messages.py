@@ -6,6 +6,7 @@ import os
 import pickle
 import platform
 import socket
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from typing import Any
@@ -74,6 +75,8 @@ class Orders:
     config_version: int = 0
     config: bytes = field(default=b"", repr=False)
     verify: float = 0.0
+    assured: Mapping[str, int] = field(default_factory=dict)
+    """By edge between shards: how many items may safely be on their way."""
 
 
 @dataclass(frozen=True)

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Any, Literal
@@ -43,9 +43,10 @@ _OF_EPOCH = f"{_OF_SHARD} AND epoch = ? AND run > 0"
 _COLUMNS = "shard, epoch, worker, taken_at, committed_at, checkpoint, last_status, run, starts"
 _DELETE_READ = """DELETE FROM streamweave_blocks WHERE graph = ? AND receiver = ? AND EXISTS (
     SELECT 1 FROM (VALUES {}) AS done WHERE edge = done.column1 AND sender = done.column2 AND number <= done.column3)"""
-_UNREAD = """SELECT edge, sum(items) FROM streamweave_blocks AS block WHERE graph = ? AND sender = ? AND NOT EXISTS (
+_UNREAD = """SELECT edge, sender, sum(items), min(number), max(number) FROM streamweave_blocks AS block
+    WHERE graph = ? AND (sender = ?{}) AND NOT EXISTS (
     SELECT 1 FROM streamweave_stopped WHERE graph = block.graph AND edge = block.edge AND receiver = block.receiver)
-    GROUP BY edge"""
+    GROUP BY edge, sender"""
 
 _SURVIVED_SECONDS = 1.5
 """A shard that commits this long after its start has survived the start."""
@@ -255,12 +256,13 @@ class ShardLog:
         read: Sequence[tuple[str, int, int]],
         stopped: Sequence[str],
         hurry: AbstractContextManager[None],
+        watched: Collection[str] = (),
     ) -> tuple[Info, dict[str, Reading]]:
         """Save a shard's checkpoint and publish its blocks, both or neither.
 
         `read` has edge, sender and number of the last block that the shard has read of it: blocks up to there are
         deleted. `stopped` has the edges on which it needs no more. Returns how far other shards have read what this one
-        sent, by edge. The statements are executed inside `hurry`.
+        sent, and what all have sent on the `watched` edges. The statements are executed inside `hurry`.
 
         Raises: StaleShardError if the shard was taken over; StateError if it cannot be written.
         """
@@ -293,17 +295,25 @@ class ShardLog:
                     "DELETE FROM streamweave_blocks WHERE graph = ? AND receiver = ? AND edge = ?",
                     (self.graph, shard, edge),
                 )
-            return info, self._readings(db, shard)
+            return info, self._readings(db, shard, watched)
 
-    def _readings(self, db: Database, shard: int) -> dict[str, Reading]:
-        unread = db.execute(_UNREAD, (self.graph, shard)).fetchall()
+    def _readings(self, db: Database, shard: int, watched: Collection[str]) -> dict[str, Reading]:
+        counts: dict[str, int] = {}
+        blocks: dict[str, dict[int, tuple[int, int]]] = {}
+        query = _UNREAD.format(" OR edge = ?" * len(watched))
+        for edge, sender, items, oldest, newest in db.execute(query, (self.graph, shard, *watched)).fetchall():
+            blocks.setdefault(edge, {})[sender] = oldest, newest
+            if sender == shard:
+                counts[edge] = int(items)
         stopped: dict[str, set[int]] = {}
         for edge, receiver in db.execute(
             "SELECT edge, receiver FROM streamweave_stopped WHERE graph = ?", (self.graph,)
         ).fetchall():
             stopped.setdefault(edge, set()).add(receiver)
-        counts = {edge: int(items) for edge, items in unread}
-        return {edge: Reading(counts.get(edge, 0), frozenset(stopped.get(edge, ()))) for edge in counts | stopped}
+        return {
+            edge: Reading(counts.get(edge, 0), frozenset(stopped.get(edge, ())), blocks.get(edge, {}))
+            for edge in (*blocks, *stopped)
+        }
 
     def _record(self, db: Database) -> ClusterRecord | None:
         row = db.execute(

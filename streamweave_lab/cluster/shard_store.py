@@ -81,7 +81,8 @@ class ShardStore:
                 if position["stopped"]:
                     stopped.append(edge)
         shard, epoch = self._taken.shard, self._taken.epoch
-        info, readings = self._log.commit(shard, epoch, checkpoint, blocks, read, stopped, self._ahead_of_the_loop())
+        hurry, watched = self._ahead_of_the_loop(), self._outgoing.later_edges
+        info, readings = self._log.commit(shard, epoch, checkpoint, blocks, read, stopped, hurry, watched)
         self._outgoing.readings = readings
         for edge, number in sent.items():
             self._outgoing.drop(edge, number)

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import re
 from copy import copy
-from math import ceil
 
-from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Send
+from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, Send
 from streamweave_lab.cluster.keys import shard_finder
 from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.graph.graph import Graph
@@ -27,12 +26,18 @@ def graph_in(name: str) -> str | None:
     return match and match[1]
 
 
-def graph_of_shard(plan: SpreadPlan, shard: int, outgoing: Outgoing, blocks: Blocks) -> Graph | None:
-    """Return the part of a graph that one shard runs; None if it has nothing to do."""
+def graph_of_shard(
+    plan: SpreadPlan, shard: int, outgoing: Outgoing, blocks: Blocks, *, adapts: bool = True
+) -> Graph | None:
+    """Return the part of a graph that one shard runs; None if it has nothing to do.
+
+    Unless the run `adapts` to the speed of its nodes, edges between shards fill up to their capacity.
+    """
     here = _nodes_on(plan, shard)
     if not here:
         return None
-    cuts = _granularities(plan.graph)
+    cuts, ahead = _granularities(plan.graph), _exchanges_ahead(plan)
+    has_source = any(isinstance(node, Source) for node in here.values())
     edges: list[Edge] = []
     sends: dict[str, Node] = {}
     receives: dict[str, Node] = {}
@@ -42,12 +47,17 @@ def graph_of_shard(plan: SpreadPlan, shard: int, outgoing: Outgoing, blocks: Blo
             if source in here:
                 edges.append(edge)
             continue
-        name = f"{edge.source!r}.to.{edge.target!r}"
+        name = exchange_name(edge)
         if source in here:
             receivers = sorted(plan.places[target])
             finder = None if each.key is None else shard_finder(each.key, plan.shards)
-            share = ceil((edge.capacity or DEFAULT_CAPACITY) / len(plan.places[source]))
-            send = sends[f"{name}.send"] = Send(name, outgoing, receivers, finder, cuts[target], share)
+            route = Route(shard, len(plan.places[source]), edge.capacity or (None if adapts else DEFAULT_CAPACITY))
+            if route.capacity is None:
+                if has_source:  # other shards send only what this one lets in
+                    route = route._replace(later_edges=ahead[target][0], later_hops=ahead[target][1])
+                outgoing.adapting.add(name)
+                outgoing.later_edges |= route.later_edges
+            send = sends[f"{name}.send"] = Send(name, outgoing, receivers, finder, cuts[target], route)
             edges.append(Edge(edge.source, send.in_, edge.capacity))
         if target in here:
             senders = sorted(plan.places[source])
@@ -60,6 +70,24 @@ def graph_of_shard(plan: SpreadPlan, shard: int, outgoing: Outgoing, blocks: Blo
     graph.cluster_run = outgoing.run
     graph.nodes, graph.edges = receives | here | sends, tuple(edges)
     return graph
+
+
+def exchange_name(edge: Edge) -> str:
+    """Return the name of an edge between shards, as the store has it."""
+    return f"{edge.source!r}.to.{edge.target!r}"
+
+
+def _exchanges_ahead(plan: SpreadPlan) -> dict[str, tuple[frozenset[str], int]]:
+    """Return for each node the default edges between shards after it, and the most of them that an item passes."""
+    ahead = dict.fromkeys(plan.graph.nodes, (frozenset[str](), 0))
+    order = {name: place for place, name in enumerate(plan.graph.nodes)}
+    for each in sorted(plan.edges, key=lambda each: -order[each.edge.target.node.name]):
+        edge = each.edge
+        (edges, hops), (known, most) = ahead[edge.target.node.name], ahead[edge.source.node.name]
+        if each.how != "local" and edge.capacity is None:
+            edges, hops = edges | {exchange_name(edge)}, hops + 1
+        ahead[edge.source.node.name] = known | edges, max(most, hops)
+    return ahead
 
 
 def _nodes_on(plan: SpreadPlan, shard: int) -> dict[str, Node]:
@@ -84,4 +112,4 @@ def _granularities(graph: Graph) -> dict[str, float | None]:
     return {name: granularity(*seconds) for name, seconds in found.items()}
 
 
-__all__ = ["graph_in", "graph_of_shard", "shard_name"]
+__all__ = ["exchange_name", "graph_in", "graph_of_shard", "shard_name"]

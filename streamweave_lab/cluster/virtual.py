@@ -8,9 +8,11 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future, wait
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.blocks import Block, encode_entries
 from streamweave_lab.cluster.exchange import Outgoing, Reading, Receive, Send
 from streamweave_lab.cluster.shards import graph_of_shard
@@ -37,6 +39,7 @@ _LOOK_SECONDS = 0.2
 _STOP_SECONDS = 5.0
 _COMMIT_SECONDS = 0.5
 _EARLY_COMMIT_SECONDS = 0.1
+_ROUND_SECONDS = 0.25
 
 
 class StaleRunError(StateError):
@@ -94,6 +97,14 @@ class MemoryLog:
         unread = [some for receiver, some in self._blocks.get((edge, sender), {}).items() if receiver not in stopped]
         return Reading(sum(block.items for some in unread for block in some), stopped)
 
+    def unread_blocks(self, edge: str) -> dict[int, tuple[int, int]]:
+        """Return `Reading.blocks` for all senders on an edge."""
+        stopped, found = self._stopped.get((self.run, edge), ()), {}
+        for (name, sender), unread in self._blocks.items():
+            if name == edge and (some := [each for to, each in unread.items() if each and to not in stopped]):
+                found[sender] = min(each[0].number for each in some), max(each[-1].number for each in some)
+        return found
+
     def _after(self, edge: str, sender: int, receiver: int, number: int) -> list[Block]:
         blocks = self._blocks.get((edge, sender), {}).get(receiver, [])
         return blocks[bisect_right(blocks, number, key=lambda block: block.number) :]
@@ -118,7 +129,10 @@ class ShardCheckpoints(CheckpointWriter):
 
     def readings(self) -> dict[str, Reading]:
         """Return how far the receivers have come, by edge."""
-        return {edge: self._log.reading(edge, self._shard) for edge in self._edges}
+        found = {edge: self._log.reading(edge, self._shard) for edge in self._edges}
+        for edge in self._outgoing.adapting | self._outgoing.later_edges:
+            found[edge] = replace(found.get(edge, Reading()), blocks=self._log.unread_blocks(edge))
+        return found
 
     def take(self, graph: str, alive: Callable[[], bool]) -> None:
         """Do nothing: the epoch keeps other runs out."""
@@ -242,19 +256,26 @@ class VirtualShards:
         config: Config | None = None,
         log: MemoryLog | None = None,
         every: float = _COMMIT_SECONDS,
+        *,
+        adapts: bool = False,
     ) -> None:
-        """`every` is the number of seconds between two commits of a shard that works."""
+        """`every` is the number of seconds between two commits of a shard that works.
+
+        With `adapts`, batches and the items in flight follow the speed of the nodes, as on workers.
+        """
         self.plan, self.log = plan, log or MemoryLog()
         self.runs: dict[int, LocalRun] = {}
         """The newest run of each shard that has something to do."""
-        self._config, self._every = config, every
+        self._config, self._every, self._adapts = config, every, adapts
         self._working: dict[LocalRun, _ShardHost] = {}
         """Also runs that were replaced and have not noticed it."""
         self._one_has_ended = asyncio.Event()
         self._is_interrupted = False
+        self._assured: dict[str, int] = {}
 
     async def run(self) -> ShardedRun:
         """Run every shard to its end. If one fails, stop the others, which would wait for its items."""
+        coordinating = asyncio.create_task(self._coordinate())
         try:
             for shard in range(self.plan.shards):
                 self.start(shard)
@@ -262,6 +283,7 @@ class VirtualShards:
                 await self._one_has_ended.wait()
                 self._one_has_ended.clear()
         finally:
+            coordinating.cancel()
             for run in tuple(self._working):
                 run.execution.stop()
         return ShardedRun(self.plan, self.runs)
@@ -279,7 +301,8 @@ class VirtualShards:
         assert isinstance(loop, VirtualLoop)  # noqa: S101 - it is for that loop only
         # Items are encoded only to refuse those that could not be sent to a worker.
         outgoing = Outgoing(self.log.run, partial(encode_entries, any_class=True))
-        graph = graph_of_shard(self.plan, shard, outgoing, self.log)
+        outgoing.assured = lambda: self._assured
+        graph = graph_of_shard(self.plan, shard, outgoing, self.log, adapts=self._adapts)
         if graph is None:
             return
         for node in graph:
@@ -289,7 +312,8 @@ class VirtualShards:
         checkpoints = ShardCheckpoints(self.log, shard, outgoing, edges, self._announce)
         scheduler = scheduler_of(loop, loop.clock)
         host = _ShardHost(scheduler)
-        execution = Execution(graph, self._config, loop.clock, host, where="virtual", loop=loop, batch_size=_BATCH)
+        batch = None if self._adapts else _BATCH
+        execution = Execution(graph, self._config, loop.clock, host, where="virtual", loop=loop, batch_size=batch)
         self.runs[shard] = run = LocalRun(execution, checkpoints)
         self._working[run] = host
         run.lifecycle.move(State.STARTING, "start")
@@ -299,6 +323,12 @@ class VirtualShards:
         run.on_end(partial(self._ended, run))
         execution.begin(partial(self._resume, shard))
         run.on_end(loop.create_task(self._commit(run, host, checkpoints, outgoing)).cancel)
+
+    async def _coordinate(self) -> None:
+        """Tell the shards the speed of all nodes, as a coordinator does."""
+        while self._adapts:
+            await asyncio.sleep(_ROUND_SECONDS)
+            self._assured = assured_items(self.plan, ShardedRun(self.plan, self.runs).status())
 
     async def _commit(self, run: LocalRun, host: _ShardHost, checkpoints: ShardCheckpoints, outgoing: Outgoing) -> None:
         assert run.checkpointer is not None  # noqa: S101 - it was made with checkpoints

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from streamweave_lab.status.document import (
+    AwaitedStatus,
     CheckpointStatus,
     ConfigStatus,
     DrainStatus,
@@ -13,6 +14,8 @@ from streamweave_lab.status.document import (
     ProgressStatus,
     ReasonCause,
     RunState,
+    Standstill,
+    WorkAhead,
 )  # fmt: skip
 from streamweave_lab.status.document import NodeState as Doing
 from streamweave_lab.status.losses import (
@@ -80,5 +83,9 @@ class Counters(NamedTuple):
     checkpoint: CheckpointStatus | None
     losses: tuple[Loss, ...]
     progress: ProgressStatus
+    bottleneck_node: str | None
+    standstill: Standstill | None
+    to_drain: WorkAhead | None
+    awaited: AwaitedStatus | None
     stale_seconds: None = None
     """Always None, because the run is in this process."""

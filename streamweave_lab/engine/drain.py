@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from math import inf
 from typing import Generic, TypeVar
 
 from streamweave_lab.actor import ACTING
@@ -13,11 +14,15 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State, busy_nodes
 from streamweave_lab.engine.reports import Checkpointed, Drained
 from streamweave_lab.graph.node import Sink
+from streamweave_lab.status.in_flight import waiting_drain
 from streamweave_lab.status.losses import (
     losses_text,
 )
 
 R = TypeVar("R")
+
+_LOOKS = 30
+"""How often a drain looks whether it will end in time."""
 
 
 class _Ending(Generic[R]):
@@ -76,6 +81,7 @@ class Drain(_Ending[Drained]):
             run.draining = self
             run.events.add("run.draining", f"draining, at most {timeout:g} s")
         self._start(suspend=False)
+        self._look = self._loop.call_soon(self._warn_if_late)
 
     def phase(self) -> str:
         """Return the phase under way."""
@@ -84,6 +90,7 @@ class Drain(_Ending[Drained]):
     def finish(self) -> None:
         """Make the report, and add an event that says how the drain went. The run calls this when it has stopped."""
         run, now = self._run, self._run.core.clock.now()
+        self._look.cancel()
         dropped, held_by = run.dropped, self._held_by or ()
         complete = not dropped and not held_by and run.failure is None
         problem = None if run.last_checkpoint is None else run.last_checkpoint.problem
@@ -104,6 +111,16 @@ class Drain(_Ending[Drained]):
         if not run.lifecycle.over:
             self._held_by = busy_nodes([state for state in run.core.states if not state.ended])
             run.end(State.STOPPED, lambda: None)
+
+    def _warn_if_late(self) -> None:
+        """Warn once, as soon as it seems that the time will be up before the work is done."""
+        run = self._run
+        ahead = run.diagnoser.diagnose("draining", is_fresh=True).to_drain
+        waiting = ahead and waiting_drain(ahead, run.core.clock.now() - self.began, self.timeout)
+        if waiting and waiting.will_drop:
+            run.events.add("run.drain_late", waiting.sentence, level="warning", node=waiting.ahead.node)
+        elif self.timeout < inf:
+            self._look = self._loop.call_later(self.timeout / _LOOKS, self._warn_if_late)
 
     def _phases(self, now: float) -> dict[str, float]:
         """Return how long each phase took. A phase is over when the last node in it has ended."""

@@ -53,6 +53,7 @@ class Draining(Ending, Protocol):
     """A drain under way."""
 
     began: float
+    timeout: float
     report: Drained | None
 
     def phase(self) -> str:

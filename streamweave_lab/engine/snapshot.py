@@ -20,8 +20,10 @@ from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.counters import Counters, EdgeCounts, NodeCounts
+from streamweave_lab.engine.diagnosis import Diagnosis
 from streamweave_lab.engine.events import reading
 from streamweave_lab.engine.execution import Execution
+from streamweave_lab.engine.in_flight import items_owed, seconds_each
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.losses import read_losses
 from streamweave_lab.engine.parts import Draining, Pausing, Reloads
@@ -31,7 +33,6 @@ from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import guarantee_under
 from streamweave_lab.operators.map import Map
 from streamweave_lab.operators.windows.window import Window
-from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import (
     STATUS_VERSION,
     AwaitedStatus,
@@ -117,22 +118,28 @@ def _checkpoint_status(run: Execution) -> CheckpointStatus | None:
     )
 
 
-def _awaited_status(run: Execution, now: float) -> AwaitedStatus | None:
+def _awaited_status(run: Execution, diagnosis: Diagnosis, now: float) -> AwaitedStatus | None:
     """Return the barrier under way, and the nodes that have not met it."""
     if run.ending is None or (found := run.awaited) is None:
         return None
-    return document(AwaitedStatus, purpose=found.purpose, seconds=max(0.0, now - found.since), nodes=found.nodes)
+    core, seconds = run.core, max(0.0, now - found.since)
+    missing = {state.index for state in core.states if not state.finished} if run.suspending else core.missing.copy()
+    ahead = run.diagnoser.before_barrier(diagnosis, missing)
+    return document(AwaitedStatus, purpose=found.purpose, seconds=seconds, nodes=found.nodes, ahead=ahead)
 
 
 def _drain_status(drain: Draining | None, now: float) -> DrainStatus | None:
     if drain is None:
         return None
+    timeout = drain.timeout if drain.timeout < inf else None
     if (report := drain.report) is None:
-        seconds = now - drain.began
-        return document(DrainStatus, phase=drain.phase(), complete=False, seconds=seconds, dropped={}, held_by=())
+        return document(
+            DrainStatus, phase=drain.phase(), complete=False, seconds=now - drain.began, dropped={}, held_by=(),
+            timeout=timeout,
+        )  # fmt: skip
     return document(
         DrainStatus, phase="over", complete=report.complete, seconds=report.seconds, dropped=report.dropped,
-        held_by=report.held_by,
+        held_by=report.held_by, timeout=timeout,
     )  # fmt: skip
 
 
@@ -184,7 +191,7 @@ def cost_of_pause(pause: Pausing) -> Iterable[Reason]:
 
 def stuck_edges(core: Core) -> list[str]:
     """Return the full edges if nothing can move: every node with input waits for room, and nothing is in flight."""
-    full = {c: c.blocked_since for c in core.channels if c.blocked_since is not None}
+    full = {c: c.blocked_since for c in core.channels if c.blocked_since is not None and c.queued >= c.capacity}
     if not full or core.current is not None or core.runnable or core.halted:
         return []
     if any(state.activity is BUSY for state in core.states):
@@ -217,41 +224,19 @@ def _holder(core: Core, state: NodeRunner) -> str:
         state = sender
 
 
-def bottleneck(core: Core) -> tuple[str, str] | None:
-    """Return a sentence about the first node that is not blocked after a blocked chain, and the full edge before it."""
-    for state in core.states:
-        if state.activity is not BLOCKED:
-            continue
-        if isinstance(state, SourceRunner) and (held_by := state.held_by):
-            edge = core.states[held_by.bit_length() - 1].ins[0]
-            return f"{state.node.name} waits until other shards have read what {edge.source} has sent", edge.name
-        full = _full_edge(state)
-        while full is not None and (further := _full_edge(core.states[full.receiver])) is not None:
-            full = further
-        if full is None:
-            return None
-        sender, state = core.states[full.sender], core.states[full.receiver]
-        said = (
-            f"{state.node.name} is the bottleneck: {sender.node.name} waits for room on {full.name} "
-            f"({full.queued:,} of {how_many(full.capacity, 'item')} queued)"
-        )
-        return said, full.name
-    return None
-
-
-def _full_edge(state: NodeRunner) -> Channel | None:
-    """Return the full edge for which a blocked node waits."""
-    if state.activity is not BLOCKED:
-        return None
-    return next((channel for channel in state.out_channels if channel.queued >= channel.capacity), None)
-
-
 _DOING: tuple[Doing, ...] = ("idle", "busy", "blocked")
 """Indexed by Activity, which is a number. Looking it up in a dict would cost a call."""
 
 
 def read_counters(run: Execution, *, each: bool = True) -> Counters:
-    """Read everything that changes while the run works; without `each`, no nodes and edges. From any thread."""
+    """Read everything that changes while the run works. From any thread.
+
+    Without `each` there are no nodes and edges, and the diagnosis may be half a second old.
+    """
+    return _read(run, each=each)[0]
+
+
+def _read(run: Execution, *, each: bool) -> tuple[Counters, Diagnosis]:
     core, now = run.core, run.core.clock.now()
     loop = LoopStatus() if run.monitor is None else run.monitor.status()
     with run.lifecycle.lock:
@@ -260,9 +245,10 @@ def read_counters(run: Execution, *, each: bool = True) -> Counters:
     failed = run.failure.node if over and run.failure is not None else None
     timed = run.started_now is not None and not over
     frontier, holder = frontier_of(core)
-    slow, full = bottleneck(core) or (None, None)
+    diagnosis = run.diagnoser.diagnose(state.value, is_fresh=each)
+    slow, full, sentence = diagnosis.bottleneck or (None, None, None)
     names, channels = (core.graph.nodes, core.channels) if each else ((), ())
-    return Counters(
+    counters = Counters(
         state=state.value,
         ready=not reasons,
         reasons=tuple([reason.said for reason in reasons]),
@@ -273,7 +259,7 @@ def read_counters(run: Execution, *, each: bool = True) -> Counters:
         uptime=0.0 if run.started_now is None else (run.ended_now if over and run.ended_now else now) - run.started_now,
         frontier=frontier,
         frontier_held_by=holder,
-        bottleneck=slow,
+        bottleneck=sentence,
         bottleneck_edge=full,
         config=config_status(run.config, run.reloads),
         nodes=tuple([_node(core.by_name[name], core, now, timed, over, name == failed) for name in names]),
@@ -284,7 +270,12 @@ def read_counters(run: Execution, *, each: bool = True) -> Counters:
         checkpoint=_checkpoint_status(run),
         losses=read_losses(core),
         progress=run.progress.read(state.value, run.reloads.version),
+        bottleneck_node=slow,
+        standstill=diagnosis.standstill,
+        to_drain=diagnosis.to_drain,
+        awaited=_awaited_status(run, diagnosis, now),
     )
+    return counters, diagnosis
 
 
 def _node(state: NodeRunner, core: Core, now: float, timed: bool, over: bool, failed: bool) -> NodeCounts:
@@ -325,7 +316,6 @@ def _held(state: NodeRunner) -> int:
 
 
 def _edge(channel: Channel, now: float) -> EdgeCounts:
-    since = channel.blocked_since  # read only once, because the run may change it in another thread
     return EdgeCounts(
         channel.queued,
         channel.capacity,
@@ -333,18 +323,19 @@ def _edge(channel: Channel, now: float) -> EdgeCounts:
         channel.sent,
         channel.received,
         channel.dropped,
-        channel.blocked_seconds + (0.0 if since is None else max(0.0, now - since)),
-        since is not None,
+        channel.seconds_blocked(now),
+        channel.blocked_since is not None,
         None if channel.watermark == -inf else channel.watermark,
     )
 
 
 def build_status(run: Execution) -> Status:
     """Return the whole Status."""
-    seen, core, now = read_counters(run), run.core, run.core.clock.now()
+    (seen, diagnosis), core, now = _read(run, each=True), run.core, run.core.clock.now()
     timed = seen.started_at is not None and seen.ended_at is None
     newest = max((node.newest for node in seen.nodes if node.newest is not None), default=None)
     states = (core.by_name[name] for name in core.graph.nodes)
+    waited: list[float | None] = [edge.waited for edge in diagnosis.edges] or [None] * len(core.channels)
     return document(
         Status,
         status_version=STATUS_VERSION,
@@ -364,25 +355,31 @@ def build_status(run: Execution) -> Status:
         bottleneck=seen.bottleneck,
         bottleneck_edge=seen.bottleneck_edge,
         config=seen.config,
-        nodes=tuple(_node_status(*each, run, now, timed) for each in zip(states, seen.nodes, strict=True)),
-        edges=tuple(_edge_status(*each) for each in zip(core.channels, seen.edges, strict=True)),
+        nodes=tuple(_node_status(*each, run, diagnosis, now, timed) for each in zip(states, seen.nodes, strict=True)),
+        edges=tuple(map(_edge_status, core.channels, seen.edges, waited)),
         events=seen.events,
         loop=seen.loop,
         drain=seen.drain,
         checkpoint=seen.checkpoint,
         pause=run.pausing.status() if run.pausing is not None and seen.state == State.PAUSED.value else None,
         epoch=core.epoch,
-        awaited=_awaited_status(run, now),
+        awaited=seen.awaited,
         shards=(),
         cluster=None,
         stale_seconds=seen.stale_seconds,
         progress=seen.progress,
+        bottleneck_node=seen.bottleneck_node,
+        standstill=seen.standstill,
+        to_drain=seen.to_drain,
     )
 
 
-def _node_status(state: NodeRunner, counts: NodeCounts, run: Execution, now: float, timed: bool) -> NodeStatus:
+def _node_status(
+    state: NodeRunner, counts: NodeCounts, run: Execution, diagnosis: Diagnosis, now: float, timed: bool
+) -> NodeStatus:
     node, source = state.node, isinstance(state, SourceRunner)
     due = run.core.restarts.due.get(state.index)
+    use, recent = diagnosis.nodes[state.index] if diagnosis.nodes else None, diagnosis.recent
     return document(
         NodeStatus,
         name=node.name,
@@ -403,6 +400,12 @@ def _node_status(state: NodeRunner, counts: NodeCounts, run: Execution, now: flo
         dropped_by=state.dropped_by.copy(),
         unfinished=run.progress.unfinished(state),
         expected=run.progress.expected(state) if isinstance(state, SourceRunner) else None,
+        slots=state.slot_count or None,
+        slots_used=(state.slots_used if timed else 0) if isinstance(state, AsyncRunner) else None,
+        load=use and use.load,
+        occupied=use and use.occupied,
+        seconds_each=None if source or recent is None else seconds_each(state, recent, now),
+        owed=0 if recent is None else items_owed(state, ends=True),
     )
 
 
@@ -413,5 +416,5 @@ def _guarantee(state: NodeRunner, run: Execution) -> str | None:
     return guarantee_under(supervision, sink.guarantee, keeps_refused=bool(state.outs.get("error")))
 
 
-def _edge_status(channel: Channel, counts: EdgeCounts) -> EdgeStatus:
-    return document(EdgeStatus, source=channel.source, target=channel.target, **counts._asdict())
+def _edge_status(channel: Channel, counts: EdgeCounts, waited: float | None) -> EdgeStatus:
+    return document(EdgeStatus, source=channel.source, target=channel.target, **counts._asdict(), waited=waited)

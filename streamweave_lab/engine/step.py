@@ -64,6 +64,7 @@ class Gate:
         source = self.source
         if not self._on_its_way():
             source.limit, self._limit = self._limit, 0
+            source.credit = max(source.credit, source.limit)  # a step brings in what was asked for
             self.waits = None
             if isinstance(source, AsyncSourceRunner):
                 return source.send_some(source.limit)

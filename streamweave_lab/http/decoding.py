@@ -16,7 +16,7 @@ from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.tap import Tapped
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RemoteError, StateError, UnreachableError
 from streamweave_lab.http.client import RefusedRequest
-from streamweave_lab.http.older import with_causes
+from streamweave_lab.http.older import with_causes, with_diagnosis
 from streamweave_lab.installation import VERSION
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import (
@@ -87,6 +87,8 @@ def status(document: Any, url: str, before: Status | None) -> Status:
         ) from None
     if "causes" not in read.model_fields_set:
         read = with_causes(read)
+    if "bottleneck_node" not in read.model_fields_set:
+        read = with_diagnosis(read)
     if before is None:
         return read
     known = {_key(event): event for event in before.events}

@@ -9,6 +9,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.status.standstill import SILENT_SECONDS, silent_source
+
 if TYPE_CHECKING:
     from streamweave_lab.status.document import EndCause, EventStatus, ReasonCause, Status
 
@@ -58,6 +60,17 @@ def with_causes(status: Status) -> Status:
     return status.model_copy(update=more)
 
 
+def with_diagnosis(status: Status) -> Status:
+    """Return the Status of an older release with the name of its bottleneck, and the source that is silent."""
+    more: dict[str, Any] = {}
+    if status.bottleneck_edge is not None:
+        more["bottleneck_node"] = status.bottleneck_edge.rpartition(" -> ")[2].rpartition(".")[0]
+    holder = next((node for node in status.nodes if node.name == status.frontier_held_by), None)
+    if holder is not None and holder.state == "idle" and (holder.quiet_seconds or 0.0) >= SILENT_SECONDS:
+        more["standstill"] = silent_source(holder.name, holder.newest)
+    return status.model_copy(update=more)
+
+
 def _cause(reason: str, status: Status) -> ReasonCause:
     found = next((cause for start, cause in _REASONS.items() if reason.startswith(start)), None)
     return found or ("pause" if status.state == "paused" and reason != status.state else "state")
@@ -84,4 +97,4 @@ def _held_by(status: Status) -> tuple[str, ...]:
     return () if found is None or found[1] == _NO_NODE else tuple(found[1].split(", "))
 
 
-__all__ = ["with_causes"]
+__all__ = ["with_causes", "with_diagnosis"]

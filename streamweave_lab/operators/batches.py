@@ -52,6 +52,8 @@ class Batches(WaitingStep[T, list[T]]):
             check_seconds(self, "seconds", seconds)
         check_function(self, "key", key)
         self._items, self._seconds, self._key = items or hold, seconds or math.inf, key
+        self._list_size = items if key is None else None
+        """After how many items a list is complete, if that is known."""
 
     def opened(self) -> None:
         """Start without items."""

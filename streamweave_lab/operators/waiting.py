@@ -142,5 +142,10 @@ class Delay(PostponingStep[T, T]):
             self._postpone(due, item, time)
         self._set_alarm()
 
+    def _seconds_left(self) -> float:
+        """Return the seconds until the last item is due; all of `seconds` if none waits. From any thread."""
+        last = getattr(self, "_waiting", ())[-1:]  # items are added in the order in which they are due
+        return max(0.0, last[0][0] - self._alarm.now()) if last else self._longest
+
     def _release(self, item: Any, time: float | None, tried: int) -> None:
         self._put_out(item, time)

@@ -49,8 +49,8 @@ def name_of(edge: EdgeStatus) -> str:
 
 
 def blocked_edges(status: Status) -> list[str]:
-    """Return the edges on which a sender is waiting for room."""
-    return [name_of(edge) for edge in status.edges if edge.blocked]
+    """Return the full edges on which a sender is waiting for room."""
+    return [name_of(edge) for edge in status.edges if edge.blocked and edge.queued >= edge.capacity]
 
 
 def stuck(status: Status) -> bool:
@@ -82,73 +82,36 @@ def _queued_before(status: Status, node: NodeStatus) -> dict[str, int]:
 
 # --- The bottleneck ---
 
-MOSTLY = 0.5
-"""A node that works for more than this share of the run is slow if items wait for it."""
-A_WHILE = 1.0
-"""A node is also slow if the items before it will take it this many seconds."""
-
 
 def bottleneck(status: Status) -> Explanation:
-    """Return which node slows the run down: the one behind a full edge, or else the slowest so far."""
+    """Return which node slows the run down."""
     if status.state in ("stopped", "failed"):
         return Explanation("bottleneck", "none: the run has ended", {"cause": "none"})
-    if status.bottleneck is None or status.bottleneck_edge is None:
-        return _slowest(status)
-    edge = _edge(status, status.bottleneck_edge)
-    facts: dict[str, Any] = {"edge": name_of(edge), **edge_facts(status, name_of(edge))}
-    if stuck(status) and status.state == "running":
-        said = f"no single node: {', '.join(blocked_edges(status))} wait for each other"
-        return Explanation("bottleneck", said, {"cause": "stuck", "edges": blocked_edges(status)} | facts)
-    node = status.node(_node_of(edge.target))
-    facts |= {"node": node.name, "waiting": _node_of(edge.source), **_work_of(status, node)}
-    said = status.bottleneck
-    if node.held:
-        said += f"; {node.name} itself holds {node.held:,}"
+    if stuck(status) and status.state == "running" and (full := blocked_edges(status)):
+        facts: dict[str, Any] = {"cause": "stuck", "edges": full, "edge": full[-1], **edge_facts(status, full[-1])}
+        return Explanation("bottleneck", f"no single node: {', '.join(full)} wait for each other", facts)
+    if status.bottleneck is None or status.bottleneck_node is None:
+        busiest = max(status.nodes, key=lambda node: (node.load or 0.0, node.run_seconds), default=None)
+        more = {} if busiest is None else {"busiest": busiest.name, **_work_of(status, busiest)}
+        return Explanation("bottleneck", "none: all nodes keep up with their input", {"cause": "none"} | more)
+    node, said = status.node(status.bottleneck_node), status.bottleneck
+    facts = {"cause": "slow node", "node": node.name, **_work_of(status, node)}
+    if (name := status.bottleneck_edge) is not None:
+        facts |= {"edge": name, "waiting": _node_of(_edge(status, name).source), **edge_facts(status, name)}
+        if node.held and facts["queued"] >= facts["capacity"]:
+            said += f"; {node.name} itself holds {node.held:,}"
     if (trouble := trouble_of(node)) is not None:
         said += f"; {node.name} {trouble[1]}"
-        facts |= {"trouble": trouble[0], "seconds": trouble[2]["seconds"]}
-    return Explanation("bottleneck", said, {"cause": "slow node"} | facts)
-
-
-def _slowest(status: Status) -> Explanation:
-    """Return the node that lags behind its input although no edge is full yet, if there is one."""
-    live = [node for node in status.nodes if node.role != "source" and node.state not in ("ended", "failed")]
-    slow = [node for node in live if trouble_of(node) is not None or _lags(status, node)]
-    if not slow or status.state in ("created", "starting", "paused"):
-        busiest = max(status.nodes, key=lambda node: node.run_seconds, default=None)
-        more = {} if busiest is None else {"busiest": busiest.name, **_work_of(status, busiest)}
-        return Explanation("bottleneck", "none: no edge is full", {"cause": "none"} | more)
-    node = max(slow, key=lambda node: (trouble_of(node) is not None, node.run_seconds))
-    queued, in_flight = sum(_queued_before(status, node).values()), _in_flight(node)
-    facts = {"cause": "slowest so far", "node": node.name, "queued": queued, "oldest_seconds": node.oldest_seconds}
-    facts |= _work_of(status, node)
-    said = f"{node.name} is the slowest so far: busy {facts['run_share']:.0%}".replace("%", " %")
-    said += f", {how_many(queued, 'item')} before it" if queued else ""
-    said += f", {in_flight:,} in flight" if in_flight else ""
-    if (trouble := trouble_of(node)) is not None:
-        said += f"; it {trouble[1]}"
         facts |= {"trouble": trouble[0], "seconds": trouble[2]["seconds"]}
     return Explanation("bottleneck", said, facts)
 
 
-def _lags(status: Status, node: NodeStatus) -> bool:
-    """Return whether a node has work waiting, and was busy most of the time or will need a while for it."""
-    queued, received = sum(_queued_before(status, node).values()), sum(node.items_in.values())
-    if not queued and not _in_flight(node):
-        return False
-    seconds_per_item = node.run_seconds / received if received else 0.0
-    return node.run_seconds >= MOSTLY * status.uptime or queued * seconds_per_item >= A_WHILE
-
-
-def _in_flight(node: NodeStatus) -> int:
-    return node.held if node.oldest_seconds is not None else 0
-
-
 def _work_of(status: Status, node: NodeStatus) -> dict[str, Any]:
-    """Return for what share of the run a node had work, and for what share it was working itself."""
+    """Return for what share of the run a node had work and was working itself, and how busy it is now."""
     whole = status.uptime or 1.0
     busy, ran = node.busy_seconds / whole, node.run_seconds / whole
-    return {"busy_share": round(busy, 4), "run_share": round(ran, 4), "held": node.held}
+    lately = {"load": node.load and round(node.load, 4), "slots": node.slots, "slots_used": node.slots_used}
+    return {"busy_share": round(busy, 4), "run_share": round(ran, 4), "held": node.held} | lately
 
 
 # --- The frontier ---
@@ -175,6 +138,8 @@ def _held_back_by(status: Status) -> Found:
     if status.loop.stalled_seconds:
         by = status.loop.blocked_by or "something"
         return "stalled loop", f"{by} blocks the event loop", {"seconds": status.loop.stalled_seconds}
+    if (found := status.standstill) is not None and (found.cause != "silent source" or not _is_slow(status)):
+        return _source(status, status.node(found.source))
     if status.frontier_held_by is None:
         return _no_holder(status)
     holder = status.node(status.frontier_held_by)
@@ -183,6 +148,11 @@ def _held_back_by(status: Status) -> Found:
     if holder.state == "blocked" and (blocked := _blocked(status, holder)):
         return blocked
     return _source(status, holder) if holder.role == "source" else _step(status, holder)
+
+
+def _is_slow(status: Status) -> bool:
+    """Return whether items that are still in flight hold the frontier back."""
+    return status.frontier_held_by is not None and status.frontier_held_by == status.bottleneck_node
 
 
 def _no_holder(status: Status) -> Found:
@@ -203,11 +173,11 @@ def _source(status: Status, node: NodeStatus) -> Found:
     if node.newest is None:
         return "missing watermark", f"{node.name} has not sent an item yet", facts
     ahead = [n.name for n in status.nodes if n.role == "source" and n.frontier is not None and _is_ahead(n, node)]
-    if node.state == "idle":
-        said = f"{node.name} has sent nothing since the item at {instant(node.newest)}"
-        if ahead:
+    if (found := status.standstill) is not None and found.source == node.name:
+        said = found.sentence
+        if ahead and found.cause == "silent source":
             said += f"; with idle_after= the run would continue with {', '.join(ahead)} alone"
-        return "silent source", said, facts | {"ahead": ahead}
+        return found.cause, said, facts | {"ahead": ahead}
     said = f"{node.name} is furthest behind, and sends items" if ahead else f"it follows {node.name}, which sends items"
     return "source at work", said, facts | {"ahead": ahead}
 
@@ -240,8 +210,11 @@ def _step(status: Status, node: NodeStatus) -> Found:
 def _blocked(status: Status, node: NodeStatus) -> Found | None:
     """Return the full edge for which a node waits, and the slow node behind it."""
     edge = _last_full_edge(status, node.name)
-    if edge is None:
-        return None
+    if edge is None or edge.queued < edge.capacity:
+        if (slowest := status.bottleneck_node) is None:
+            return None
+        said = f"{node.name} waits because {slowest} {(trouble_of(status.node(slowest)) or ('', 'is slow'))[1]}"
+        return "blocked edge", said, {"node": node.name, "edge": status.bottleneck_edge, "slow": slowest}
     name, slow = name_of(edge), status.node(_node_of(edge.target))
     facts = {"node": node.name, "edge": name, **edge_facts(status, name), "slow": slow.name, "held": slow.held}
     trouble = trouble_of(slow)

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
-from streamweave_lab.graph.shape import split_port
-from streamweave_lab.showing import how_many
+from streamweave_lab.status.combined_diagnosis import Loads, diagnosis_of
 from streamweave_lab.status.document import (
+    AwaitedStatus,
     CheckpointStatus,
     DrainStatus,
     EdgeStatus,
@@ -50,10 +50,12 @@ def combine(
     *,
     places: Mapping[str, frozenset[int]] | None = None,
     advice: Mapping[str, str] | None = None,
+    workers: Mapping[int, str] | None = None,
 ) -> Status:
     """Return the Status of a graph from those of its shards.
 
-    `places` has the shards of each node, and `advice` a sentence for each node that could use more of them.
+    `places` has the shards of each node, and `advice` a sentence for each node that could use more of them. `workers`
+    has the worker of each shard; without it they all share one event loop.
     """
     there = list(shards.values())
     state: RunState = next((state for state in _STATES if any(s.state == state for s in there)), "starting")
@@ -73,17 +75,16 @@ def combine(
         for edge in status.edges:
             edge_parts[edge.source, edge.target].append(edge)
     widths = {name: len((places or node_parts)[name]) or 1 for name in graph.nodes}
-    full = {status.bottleneck_edge for status in there}
+    loads = Loads(shards, workers or {})
     nodes = tuple(
-        _node(each, node_parts[each.name], widths[each.name], (advice or {}).get(each.name)) for each in graph
+        _node(each, node_parts[each.name], widths[each.name], (advice or {}).get(each.name), loads) for each in graph
     )
-    edges = tuple(_edge(each, edge_parts, widths[each.target.node.name], full) for each in graph.edges)
+    edges = tuple(_edge(each, edge_parts, widths[each.target.node.name]) for each in graph.edges)
     if there and all(how_ended(status) in ("finished", "drained") for status in there):
         # The rest was for nodes that needed no more. On one loop these receive such items, and ignore them.
         edges = tuple(each.model_copy(update={"queued": 0, "received": each.received + each.queued}) for each in edges)
     frontier = _least(status.frontier for status in there if status.state != "stopped" or state == "stopped")
     newest = _most(node.newest for node in nodes)
-    slow = _bottleneck(edges)
     events = _events_of_graph(event for status in there for event in status.events)
     sums = Status(
         graph=graph.name,
@@ -99,8 +100,6 @@ def combine(
         frontier=frontier,
         frontier_held_by=next((_node_name(s.frontier_held_by) for s in there if s.frontier == frontier), None),
         lag=None if frontier is None or newest is None else max(0.0, newest - frontier),
-        bottleneck=None if slow is None else slow[0],
-        bottleneck_edge=None if slow is None else slow[1],
         config=min((s.config for s in there if s.config), key=lambda config: config.version, default=None),
         nodes=nodes,
         edges=edges,
@@ -109,8 +108,9 @@ def combine(
         drain=_drain(there),
         checkpoint=_checkpoint(there),
         epoch=max((status.epoch for status in there), default=0),
-        awaited=next((status.awaited for status in there if status.awaited), None),
+        awaited=max((s.awaited for s in there if s.awaited), key=_seconds_ahead, default=None),
         pause=next((status.pause for status in there if status.pause), None),
+        **diagnosis_of(nodes, edges, there, loads),
     )
     return sums.model_copy(update={"progress": progress_of(sums)})
 
@@ -142,27 +142,18 @@ def _node_name(name: str | None) -> str | None:
     return None if name is None else name.partition(".to.")[0].rpartition(".")[0] if ".to." in name else name
 
 
-def _bottleneck(edges: Sequence[EdgeStatus]) -> tuple[str, str] | None:
-    """Return a sentence about the node behind the last full edge, and that edge."""
-    full = {split_port(edge.source)[0]: edge for edge in reversed(edges) if edge.blocked}
-    if not full:
-        return None
-    edge = next(iter(full.values()))
-    seen = set()
-    while (further := full.get(split_port(edge.target)[0])) is not None and further.target not in seen:
-        seen.add(further.target)
-        edge = further
-    sender, slow, name = split_port(edge.source)[0], split_port(edge.target)[0], f"{edge.source} -> {edge.target}"
-    queued = f"{edge.queued:,} of {how_many(edge.capacity, 'item')} queued"
-    return f"{slow} is the bottleneck: {sender} waits for room on {name} ({queued})", name
+def _seconds_ahead(awaited: AwaitedStatus) -> float:
+    return 0.0 if awaited.ahead is None else awaited.ahead.seconds
 
 
-def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | None) -> NodeStatus:
+def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | None, loads: Loads) -> NodeStatus:
     role: Any = "source" if not node.inputs else "sink" if isinstance(node, Sink) else "step"
     counts: dict[str, Any] = {field: sum(getattr(each, field) for each in found) for field in _COUNTS}
     counts |= {field: sum(getattr(each, field) for each in found) / shards for field in _TIMES}
     counts |= {field: _sum_of(getattr(each, field) for each in found) for field in _OPTIONAL_SUMS}
     counts |= {field: _most(getattr(each, field) for each in found) for field in ("resting_seconds", "oldest_seconds")}
+    measured = [each for each in found if sum(each.items_in.values()) > each.unfinished] or found
+    speeds = [each.seconds_each for each in measured if each.seconds_each]
     return NodeStatus(
         name=node.name,
         kind=node.kind,
@@ -178,8 +169,12 @@ def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | No
         unfinished=sum(each.unfinished for each in found),
         expected=_sum_of_all([each.expected for each in found], shards),
         total=_sum_of_all([each.total for each in found], shards),
+        owed=sum(each.owed for each in found),
         held=sum(each.held for each in found),
-        run_seconds=sum(each.run_seconds for each in found),
+        run_seconds=sum(each.run_seconds for each in found) / (shards if counts["slots"] else 1),
+        load=loads.of(node.name),
+        occupied=_most(each.occupied for each in found),
+        seconds_each=sum(speeds) / len(speeds) / loads.places_at_work(node.name) if speeds else None,
         advice=advice,
         detected_format=next((each.detected_format for each in found if each.detected_format), None),
         refusals=merged(refusal for each in found for refusal in each.refusals),
@@ -190,12 +185,10 @@ def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | No
 _COUNTS = ("errors", "late", "dropped", "restarts")
 _TIMES = ("busy_seconds", "blocked_seconds", "idle_seconds")
 """These are means over the shards, so that they add up to the uptime."""
-_OPTIONAL_SUMS = ("position", "backlog", "workers_lost", "partly_late")
+_OPTIONAL_SUMS = ("position", "backlog", "workers_lost", "partly_late", "slots", "slots_used")
 
 
-def _edge(
-    drawn: Edge, parts: Mapping[tuple[str, str], list[EdgeStatus]], shards: int, full: Container[str | None]
-) -> EdgeStatus:
+def _edge(drawn: Edge, parts: Mapping[tuple[str, str], list[EdgeStatus]], shards: int) -> EdgeStatus:
     """Return the sums of an edge. If it leads from shard to shard, the items between its two ends count as queued."""
     source, target = repr(drawn.source), repr(drawn.target)
     name = f"{source}.to.{target}"
@@ -205,18 +198,18 @@ def _edge(
     # Shards answer at different moments, so the receivers may seem to be ahead.
     between = max(0, sum(edge.received for edge in sent) - sum(edge.sent for edge in received))
     queued = between + sum(edge.queued for edge in every)
-    is_held = f"{source} -> {name}{SEND}.in" in full  # the receivers' speed allows no more
     return EdgeStatus(
         source=source,
         target=target,
         queued=queued,
-        capacity=max(queued, 1 if is_held else (drawn.capacity or DEFAULT_CAPACITY) * shards),
+        capacity=max(queued, (drawn.capacity or DEFAULT_CAPACITY) * shards),
         peak=max([queued, *(edge.peak for edge in every)]),
         sent=sum(edge.sent for edge in whole + sent),
         received=sum(edge.received for edge in whole + received),
         dropped=sum(edge.dropped for edge in every),
         blocked_seconds=max((edge.blocked_seconds for edge in every), default=0.0),
-        blocked=any(edge.blocked for edge in every) or is_held,
+        blocked=any(edge.blocked for edge in every),
+        waited=_most(edge.waited for edge in every),
         frontier=_least(edge.frontier for edge in whole + received),
     )
 
@@ -261,6 +254,7 @@ def _drain(shards: Sequence[Status]) -> DrainStatus | None:
         phase=next((drain.phase for drain in drains if drain.phase != "over"), "over"),
         complete=all(drain.complete for drain in drains),
         seconds=max(drain.seconds for drain in drains),
+        timeout=_most(drain.timeout for drain in drains),
         dropped=sum_counts(drain.dropped for drain in drains),
         held_by=tuple(
             dict.fromkeys(node for drain in drains for node in drain.held_by if not node.endswith((SEND, RECEIVE)))

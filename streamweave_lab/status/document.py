@@ -92,8 +92,8 @@ class NodeStatus(_Document):
     blocked_seconds: float = 0.0
     idle_seconds: float = 0.0
     run_seconds: float = 0.0
-    """Seconds in which the node itself was working: its turns on the loop, and the time in which its workers or awaited
-    calls had items. In the rest of `busy_seconds` it waited for its turn. Use this to judge how busy a node is."""
+    """Seconds in which the node itself was working: its turns on the loop, and the time in which its `slots` had items,
+    by the share of them that was in use. Use this to judge how busy a node is."""
     frontier: float | None = None
     newest: float | None = None
     """The newest event time seen."""
@@ -128,6 +128,19 @@ class NodeStatus(_Document):
     """Items that it has received and not finished with, such as calls in progress. Open windows do not count."""
     expected: int | None = None
     """Of a source: its `total`, or an estimate from the size of its files; at its end, how many items it had."""
+    slots: int | None = None
+    """Of a node that awaits its function or has workers: how many items it can work on at once."""
+    slots_used: int | None = None
+    """How many of them are in use now."""
+    load: float | None = None
+    """The share of its slots, or else of the event loop's time, that it has used in the last two seconds: 0 to 1.
+    On several shards it is the highest share of one shard's slots, or of one worker's loop."""
+    occupied: float | None = None
+    """The share of the last two seconds in which it was busy or blocked."""
+    seconds_each: float | None = None
+    """How long it has lately needed for an item, with all its slots in use; None for a source."""
+    owed: int = 0
+    """Items that it would send if its input ended now, such as the results of open windows."""
 
     @property
     def sent(self) -> int:
@@ -153,10 +166,12 @@ class EdgeStatus(_Document):
     received: int
     dropped: int = 0
     blocked_seconds: float = 0.0
-    """How long the sender has waited for room, including the current wait."""
+    """How long it was `blocked`, including the current wait."""
     blocked: bool = False
-    """Whether the sender is waiting for room now."""
+    """Whether the sender waits for room now, or a source waits because the receiver has enough work on its way."""
     frontier: float | None = None
+    waited: float | None = None
+    """The share of the last two seconds in which it was blocked."""
 
 
 class ConfigStatus(_Document):
@@ -241,6 +256,25 @@ class CheckpointStatus(_Document):
     """By source: how many of its items are in the newest checkpoint, or else in the one the run was resumed from."""
 
 
+class WorkAhead(_Document):
+    """The node that has most work before a barrier."""
+
+    node: str
+    items: int
+    """About how many items it has to finish first, including those that nodes before it will still send."""
+    seconds: float
+    """About how long that takes at its recent speed. If a call hangs, this grows with the wait."""
+
+
+class Standstill(_Document):
+    """A source whose event time does not advance."""
+
+    source: str
+    cause: Literal["silent source", "time in the future", "same time"]
+    """It sends nothing; its items are all late after one from the future; or they all have the same event time."""
+    sentence: str
+
+
 class AwaitedStatus(_Document):
     """A barrier on its way through the graph."""
 
@@ -250,6 +284,8 @@ class AwaitedStatus(_Document):
     """Time since it was sent."""
     nodes: tuple[str, ...]
     """The nodes it has not reached yet. If there are none, the checkpoint is being written."""
+    ahead: WorkAhead | None = None
+    """Where it waits longest; None if no items are before it."""
 
 
 class DrainStatus(_Document):
@@ -261,6 +297,8 @@ class DrainStatus(_Document):
     dropped: dict[str, int]
     held_by: tuple[str, ...] = ()
     """The nodes that had not finished when the time was up."""
+    timeout: float | None = None
+    """After how many `seconds` the drain stops the run and drops what is left. `Status.to_drain` has what is left."""
 
 
 class ProgressStatus(_Document):
@@ -358,9 +396,9 @@ class Status(_Document):
     lag: float | None = None
     """Newest event time seen minus frontier, in seconds."""
     bottleneck: str | None = None
-    """The node that slows the graph down, in one sentence; None if nothing waits."""
+    """The node that slows the graph down, in one sentence; None if all nodes keep up with their input."""
     bottleneck_edge: str | None = None
-    """The full edge before that node, such as "parse.out -> delays.in"."""
+    """The edge on which items wait for that node, such as "parse.out -> delays.in"; None if it is a source."""
     config: ConfigStatus | None = None
     nodes: tuple[NodeStatus, ...]
     """In topological order, sources first."""
@@ -383,6 +421,12 @@ class Status(_Document):
     document is, except `ready`, `reasons` and `causes`. None if the process answers."""
     progress: ProgressStatus | None = None
     """None in the Status of an older release."""
+    bottleneck_node: str | None = None
+    """The name of the node in `bottleneck`."""
+    standstill: Standstill | None = None
+    """None unless a source keeps event time from advancing."""
+    to_drain: WorkAhead | None = None
+    """What a drain has to wait for, whether it is under way or would begin now; None if nothing is in flight."""
 
     def __str__(self) -> str:
         return text_of(self)
@@ -415,6 +459,8 @@ def _found(name: str, there: dict[str, T]) -> T:
 
 LONG_SECONDS = 10.0
 """After this many seconds the text mentions a barrier that is still under way."""
+
+BARRIER_NAMES = {"checkpoint": "a checkpoint", "configuration": "a new configuration", "suspend": "the suspend"}
 
 _RUNNING = {"idle", "busy", "blocked"}
 
@@ -458,9 +504,8 @@ def slow_barrier(status: Status) -> str | None:
     awaited = status.awaited
     if awaited is None or awaited.seconds < LONG_SECONDS:
         return None
-    what = {"checkpoint": "a checkpoint", "configuration": "a new configuration", "suspend": "the suspend"}
     by = f"{', '.join(awaited.nodes)}, not yet at its barrier" if awaited.nodes else "the store"
-    return f"{what[awaited.purpose]} waits for {by}"
+    return f"{BARRIER_NAMES[awaited.purpose]} waits for {by}"
 
 
 def _run(status: Status) -> str:

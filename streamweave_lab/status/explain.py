@@ -21,6 +21,7 @@ from streamweave_lab.status.causes import (
 )
 from streamweave_lab.status.document import NodeStatus, ReasonCause, Status, slow_barrier
 from streamweave_lab.status.ending import error_of
+from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.status.losses import (
     total_of,
     with_advice,
@@ -42,7 +43,7 @@ QUESTIONS = {
 
 @dataclass(frozen=True)
 class Explained:
-    """The answers about one run. Their text has no clock; times are among the facts."""
+    """The answers about one run. Times are among the facts; the text has one only for a barrier that takes long."""
 
     graph: str
     explanations: tuple[Explanation, ...] = field(default=())
@@ -158,6 +159,8 @@ def _state(status: Status) -> Explanation:
         facts |= {"cause": "drain", "phase": status.drain.phase, "seconds": status.drain.seconds}
         facts |= {"held": held, "queued": queued}
         by = f", and {', '.join(held)} still {'holds' if len(held) == 1 else 'hold'} items" if held else ""
+        if (waiting := waiting_in(status)) is not None:
+            by, facts = f"; {waiting.sentence}", facts | {"ahead": waiting.ahead.model_dump()}
         return Explanation("ready", f"the run is draining (phase {status.drain.phase!r}){by}", facts)
     said = {
         "stopped": "the run has stopped",
@@ -185,6 +188,8 @@ def _checkpoint(status: Status) -> Iterator[Explanation]:
         newest = "there is no earlier one" if kept.last_id is None else f"checkpoint {kept.last_id} is the newest"
         facts = {"cause": "failed checkpoint", "failed": kept.failed, "last_id": kept.last_id, "last_at": kept.last_at}
         yield Explanation("checkpoint", f"the last one failed, {newest}: {kept.problem}", facts)
+    if status.state != "draining" and (waiting := waiting_in(status)) is not None:
+        slow = waiting.sentence
     if slow is not None and status.awaited is not None:
         yield Explanation("checkpoint", slow, {"cause": "awaited barrier"} | status.awaited.model_dump(mode="json"))
 

@@ -119,6 +119,11 @@ class Delay(Fault):
 class SlowSink(Delay):
     """The sink needs time for each item."""
 
+    def _step(self) -> int:
+        taken = super()._step()
+        self.runner.run_seconds += self.pause_after(taken)  # so that the run treats it like a sink that is really slow
+        return taken
+
     def __init__(self, run: LocalRun, runner: NodeRunner | None, seconds: float, items: int) -> None:
         super().__init__(run, runner, seconds, items)
         if not isinstance(self.runner.node, Sink):

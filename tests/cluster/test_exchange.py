@@ -14,7 +14,7 @@ from streamweave_lab.cluster.blocks import Block, End, Entry, decode_entries, en
 from streamweave_lab.cluster.exchange import Marks, Receive
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.cluster.virtual import MemoryLog, VirtualShards
-from streamweave_lab.engine.snapshot import bottleneck, stuck_edges
+from streamweave_lab.engine.snapshot import stuck_edges
 from streamweave_lab.engine.start import VirtualLoop
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, BehindTime, Watermark
@@ -63,7 +63,7 @@ def test_sources_wait_while_the_store_is_down_and_go_on_afterwards(source: sw.So
         assert first.checkpoints.failed > 30
         assert 1000 <= first["n"].position <= 1300
         assert stuck_edges(first.core) == []
-        assert "n waits until other shards have read" in bottleneck(first.core)[0]
+        assert first.status().node("n").state == "blocked"
         log.is_down = False
         await asyncio.sleep(3)
         assert counted(shards) > 2000

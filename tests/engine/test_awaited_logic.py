@@ -59,7 +59,8 @@ def test_no_more_are_in_flight_than_may_be_at_any_moment() -> None:
             return item
 
         step = MapAsync("m", work, concurrency=5)
-        run = Graph("bound", Replay("n", range(100)) >> step >> ForEach("slow", sleeping(lambda item: 3.0))).start()
+        path = Replay("n", range(100)) >> step >> ForEach("slow", sleeping(lambda item: 3.0))
+        run = Graph("bound", path.capacity(100)).start()
         await run.done()
         assert (max(counts), len(counts)) == (5, 100)
 
@@ -161,7 +162,7 @@ def test_a_stop_cancels_what_is_awaited() -> None:
                 cancelled.append(item)
                 raise
 
-        run = Graph("stop", Replay("n", range(100)) >> ForEach("m", work, concurrency=3)).start()
+        run = Graph("stop", (Replay("n", range(100)) >> ForEach("m", work, concurrency=3)).capacity(100)).start()
         await asyncio.sleep(1)
         assert (await run.stop()).dropped == {"m": 6, "n.out -> m.in": 94}
         await asyncio.sleep(0)

@@ -130,8 +130,9 @@ def test_a_turn_in_progress_counts() -> None:
 def test_a_node_that_awaits_is_at_work_while_its_items_are_awaited_and_not_while_results_wait_for_their_turn() -> None:
     async def main() -> None:
         fetch = MapAsync("fetch", lasting(0.0), concurrency=4)
-        path = Replay("n", range(10**9)) >> fetch >> Map("slow", spending(0.5)) >> Count("end")
-        status = (await after(Graph("turns", path), 99.0)).status()
+        slow = Map("slow", spending(0.5))
+        first, second = (Replay("n", range(10**9)) >> fetch).capacity(8192), (fetch >> slow).capacity(8192)
+        status = (await after(Graph("turns", first, second, slow >> Count("end")), 99.0)).status()
         assert status.node("fetch").busy_seconds > 90.0
         assert status.node("fetch").run_seconds < 20.0  # the loop keeps its items while it is with `slow`
         assert status.node("slow").run_seconds > 98.0
@@ -185,8 +186,10 @@ def test_awaited_work_is_busy_from_the_moment_its_item_was_taken() -> None:
 
 def test_the_bottleneck_is_the_first_node_that_is_not_blocked_below_a_blocked_chain() -> None:
     async def main() -> None:
-        path = (Replay("n", range(10**9)) >> Map("a", abs)).capacity(5) >> Map("b", abs)
-        graph = Graph("chain", path >> MapAsync("fetch", lasting(60.0), concurrency=1) >> Collect("all"))
+        path = ((Replay("n", range(10**9)) >> Map("a", abs)).capacity(5) >> Map("b", abs)).capacity(8192)
+        graph = Graph(
+            "chain", (path >> MapAsync("fetch", lasting(60.0), concurrency=1)).capacity(8192) >> Collect("all")
+        )
         run = await after(graph, 30.0)
         assert run.status().bottleneck == wording("fetch is the bottleneck")
         assert run.status().ready  # slow is not broken

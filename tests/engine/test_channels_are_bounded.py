@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
+from itertools import pairwise
 
 import pytest
 
@@ -118,8 +119,8 @@ def test_a_full_channel_makes_the_sender_wait() -> None:
 
 def test_the_senders_wait_travels_upstream_to_the_source() -> None:
     async def main() -> None:
-        path = Replay("numbers", iter(int, 1)) >> Map("a", abs) >> Map("b", abs) >> ForEach("hang", hang)
-        run = await settled(Graph("chain", path).start())
+        nodes = Replay("numbers", iter(int, 1)), Map("a", abs), Map("b", abs), ForEach("hang", hang)
+        run = await settled(Graph("chain", *((a >> b).capacity(8192) for a, b in pairwise(nodes))).start())
         states = {node.name: node.state for node in run.status().nodes}
         assert states == {"numbers": "blocked", "a": "blocked", "b": "blocked", "hang": "busy"}
         assert [edge.queued for edge in run.status().edges] == [8192, 8192, 8192]

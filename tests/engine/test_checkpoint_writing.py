@@ -222,7 +222,7 @@ def test_nodes_that_end_while_others_have_not_met_the_barrier_are_kept_as_they_w
 
     def drawn() -> Graph:
         source = ticks(4)
-        return Graph("g", source >> Count("n"), source >> ForEach("slow", _ten_seconds))
+        return Graph("g", source >> Count("n"), (source >> ForEach("slow", _ten_seconds)).capacity(10))
 
     async def main() -> None:
         run = drawn().start(store=store)

@@ -229,7 +229,7 @@ def test_windows_stay_open_across_a_suspend_also_where_another_input_comes_to_it
 
     def drawn() -> Graph:
         ten = Window("ten", total(float), Tumbling(seconds=10))
-        slow = Replay("few", [1, 2], time=float) >> MapAsync("slow", _ten_seconds, concurrency=1)
+        slow = (Replay("few", [1, 2], time=float) >> MapAsync("slow", _ten_seconds, concurrency=1)).capacity(10)
         return Graph("g", slow >> ten, ticks() >> ten, ten >> Collect("all"), ten.late >> Collect("late"))
 
     async def main() -> None:
@@ -412,14 +412,14 @@ def test_a_suspend_that_takes_too_long_stops_and_says_what_was_left(tmp_path: Pa
     store = SqliteStore(tmp_path / "state.db")
 
     async def main() -> None:
-        run = Graph("g", ticks() >> ForEach("hang", _hang)).start(store=store)
+        run = Graph("g", (ticks() >> ForEach("hang", _hang)).capacity(10)).start(store=store)
         await asyncio.sleep(3.2)
         report = await run.suspend(timeout=5.0)
         assert not report.committed
         assert report.problem == wording("hang had not met the barrier within 5 s")
         assert run.events[0].message == wording("stopped, not suspended", problem=report.problem)
         assert run.events[0].level == "warning"
-        assert Multiset(report.dropped) == Multiset({"hang": 1, "ticks.out -> hang.in": 3})
+        assert Multiset(report.dropped) == Multiset({"hang": 2, "ticks.out -> hang.in": 2})
         assert [info.reason for info in store.list("g")] == ["start"]
 
     run_virtual(main())

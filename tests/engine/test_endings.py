@@ -164,7 +164,7 @@ def test_the_earlier_run_of_a_name_is_drained_before_the_new_one_begins() -> Non
 
 def test_an_earlier_run_can_be_stopped_instead() -> None:
     async def main() -> None:
-        first = Graph("same", Ticking() >> ForEach("hang", hang)).start()
+        first = Graph("same", (Ticking() >> ForEach("hang", hang)).capacity(10)).start()
         await asyncio.sleep(5.5)
         second = Graph("same", Ticking() >> Count("n")).start(replace="stop")
         await asyncio.sleep(0.1)

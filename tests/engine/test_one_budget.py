@@ -52,8 +52,10 @@ def test_sources_take_turns() -> None:
 
     async def main() -> None:
         run = Graph("three", first >> Turns("step", [], 1e-4) >> sink, second >> sink, third >> sink).start()
-        await asyncio.sleep(0.05)
-        positions = [run[name].position for name in ("first", "second", "third")]
+        await asyncio.sleep(0.01)  # until the speed of the step is known
+        before = {name: run[name].position for name in ("first", "second", "third")}
+        await asyncio.sleep(0.04)
+        positions = [run[name].position - position for name, position in before.items()]
         assert min(positions) > 4096
         assert max(positions) - min(positions) <= 4096
         await run.stop()

@@ -34,7 +34,7 @@ class Strict(Step[int, int]):
 @pytest.mark.parametrize("replace", [None, "drain", "stop"])
 def test_the_earlier_run_says_that_it_was_replaced_and_what_was_dropped(replace: str | None) -> None:
     async def main() -> None:
-        first = Graph("g", Ticking() >> ForEach("hang", hang)).start()
+        first = Graph("g", (Ticking() >> ForEach("hang", hang)).capacity(10)).start()
         await asyncio.sleep(5.5)
         second = Graph("g", Ticking() >> Count("n")).start(replace=replace)
         status = await first.done()

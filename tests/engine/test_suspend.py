@@ -144,7 +144,8 @@ def test_a_drain_while_a_run_is_being_suspended_waits_for_that_and_says_that_not
 
 def test_a_drain_ends_a_suspend_that_hangs_when_its_own_time_is_up(tmp_path: Path) -> None:
     async def main() -> None:
-        run = Graph("g", Ticks("ticks") >> ForEach("hang", _hang)).start(store=SqliteStore(tmp_path / "state.db"))
+        path = (Ticks("ticks") >> ForEach("hang", _hang)).capacity(10)
+        run = Graph("g", path).start(store=SqliteStore(tmp_path / "state.db"))
         await asyncio.sleep(2.5)
         suspend = asyncio.create_task(run.suspend(timeout=1000.0))
         await asyncio.sleep(1.0)

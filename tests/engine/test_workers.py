@@ -191,7 +191,7 @@ def test_a_stop_ends_the_workers_at_once_and_counts_what_they_had(on: On) -> Non
 
     async def main() -> None:
         step = Map("m", slow(100) if on == "processes" else lambda _: gate.wait(100), workers=2, on=on)
-        run = Graph("stop", Replay("n", range(10)) >> step >> Collect("all")).start()
+        run = Graph("stop", (Replay("n", range(10)) >> step).capacity(10) >> Collect("all")).start()
         await until(lambda: len(children()) + len(worker_threads()) == (4 if on == "processes" else 2))
         await until(lambda: run["n"].position == 10)
         report = await run.stop()
@@ -251,7 +251,7 @@ def test_a_pause_begins_no_new_work() -> None:
 
     async def main() -> None:
         step = Map("m", work, workers=1, on="threads")
-        run = Graph("pause", Replay("n", range(12)) >> step >> Collect("all")).start()
+        run = Graph("pause", (Replay("n", range(12)) >> step).capacity(12) >> Collect("all")).start()
         await until(lambda: run["all"].items)
         await run.pause()
         gate.set()

@@ -126,15 +126,16 @@ def test_a_source_that_was_declared_idle_holds_nobody() -> None:
 
 
 def test_an_item_in_flight_holds_the_frontier() -> None:
-    graph = Graph("g", Ticking() >> MapAsync("fetch", slow, concurrency=3) >> Count("end"))
+    graph = Graph("g", (Ticking() >> MapAsync("fetch", slow, concurrency=3)).capacity(100) >> Count("end"))
     found = the(of(graph), "frontier")
     assert found.sentence == wording("no frontier: fetch holds items")
-    assert (found.facts["cause"], found.facts["queued"]) == (wording("item in flight"), {"ticks.out -> fetch.in": 8})
+    assert (found.facts["cause"], found.facts["queued"]) == (wording("item in flight"), {"ticks.out -> fetch.in": 5})
 
 
 def test_an_item_that_does_not_come_back_is_told_with_its_node_and_for_how_long() -> None:
-    explained = of(Graph("g", Ticking() >> MapAsync("fetch", slow, concurrency=3) >> Count("end")), seconds=42.5)
-    said = "fetch has waited more than 30 s for the result of an item (1 of 3 in flight)"
+    path = (Ticking() >> MapAsync("fetch", slow, concurrency=3)).capacity(100) >> Count("end")
+    explained = of(Graph("g", path), seconds=42.5)
+    said = "fetch has waited more than 30 s for the result of an item (1 of 6 in flight)"
     found = the(explained, "frontier")
     assert found.sentence == wording("no frontier: for a reason", said=said)
     assert (found.facts["cause"], found.facts["seconds"]) == ("hanging item", 42.5)
@@ -149,16 +150,12 @@ def test_a_node_that_hangs_is_named_also_where_there_is_no_event_time_and_no_ful
 
     graph = Graph("g", Replay("all", range(100)) >> MapAsync("fetch", fetch, concurrency=4) >> Count("end"))
     early = the(of(graph, seconds=3.5), "bottleneck")
-    assert early.sentence == wording("fetch is the slowest node")
-    assert (early.facts["cause"], early.facts["node"], early.facts["oldest_seconds"]) == (
-        wording("slowest so far"),
-        "fetch",
-        3.5,
-    )
+    assert early.sentence == wording("the slots of fetch are in use")
+    assert (early.facts["cause"], early.facts["node"], early.facts["slots_used"]) == ("slow node", "fetch", 4)
     late = of(graph, seconds=31.0)
     said = "has waited more than 30 s for the result of an item (1 of 8 in flight)"
     assert the(late, "trouble").sentence == f"fetch {said}"
-    assert the(late, "bottleneck").sentence == f"{early.sentence}; it {said}"
+    assert the(late, "bottleneck").sentence == f"{early.sentence}; fetch {said}"
     assert the(late, "bottleneck").facts["trouble"] == "hanging item"
 
 
@@ -175,7 +172,8 @@ def test_a_worker_that_hangs_is_named() -> None:
             "g", Replay("all", range(100)) >> Map("work", wait, workers=1, on="threads") >> Count("end")
         ).start()
         await asyncio.to_thread(begun.wait)
-        status = run.status()
+        while (status := run.status()).bottleneck is None:  # noqa: ASYNC110 - a Status has no event
+            await asyncio.sleep(0.01)
         released.set()
         await run.stop()
         return status
@@ -190,26 +188,14 @@ def test_a_worker_that_hangs_is_named() -> None:
     assert the(explained, "bottleneck").facts["node"] == "work"
 
 
-def test_the_node_behind_which_items_gather_is_named_before_an_edge_is_full() -> None:
+def test_a_slow_node_is_named_although_no_edge_is_full() -> None:
     async def write(item: int) -> None:
         await asyncio.sleep(5.0)
 
     graph = Graph("g", Ticking() >> Map[int, int]("parse", abs) >> ForEach("write", write))
     found = the(of(graph, seconds=200.5), "bottleneck")
-    assert found.sentence == wording("write is the slowest node")
-    assert (found.facts["cause"], found.facts["queued"]) == (wording("slowest so far"), 160)
-
-
-def test_a_node_that_keeps_up_is_no_bottleneck_and_one_that_slowed_down_lately_is(document: Document) -> None:
-    source, parse, spill = document().nodes
-    edges = tuple(edge.model_copy(update={"blocked": False}) for edge in document().edges)
-
-    def of_parse(busy: float) -> Explanation:
-        nodes = (source, parse.model_copy(update={"run_seconds": busy}), spill)
-        return the(explain(document(nodes=nodes, edges=edges)), "bottleneck")
-
-    assert of_parse(9.0).sentence == wording("there is no bottleneck")  # of 200 s; what waits takes it 0.6 s
-    assert of_parse(20.0).sentence == wording("parse is the slowest node")
+    assert found.sentence == wording("the slot of write is in use")
+    assert (found.facts["cause"], found.facts["edge"]) == ("slow node", "parse.out -> write.in")
 
 
 def odd(item: int) -> int:
@@ -323,7 +309,7 @@ def test_a_failed_node_holds_the_frontier_and_is_why_the_run_is_not_ready() -> N
 def test_a_frontier_that_moves_follows_its_source() -> None:
     explained = of(Graph("g", Ticking() >> Count("end")))
     found = the(explained, "frontier")
-    assert found.sentence == wording("the frontier: ticks is quiet")
+    assert found.sentence == wording("the frontier: it follows ticks")
     assert the(explained, "bottleneck").sentence == wording("there is no bottleneck")
     assert the(explained, "ready").sentence == wording("g is ready")
 
@@ -345,7 +331,7 @@ def test_a_drain_says_its_phase_and_who_holds_it_up() -> None:
 
     found = the(of(Graph("g", Ticking() >> ForEach("write", slow)), then=drain), "ready")
     assert found.sentence == wording("the run drains its sinks")
-    assert (found.facts["cause"], found.facts["seconds"], found.facts["held"]) == ("drain", 1.0, {"write": 1})
+    assert (found.facts["cause"], found.facts["seconds"], found.facts["held"]) == ("drain", 1.0, {"write": 2})
 
 
 def test_a_pause_that_makes_a_source_fall_behind_says_by_how_much() -> None:
@@ -466,13 +452,16 @@ def test_a_checkpoint_that_does_not_come_through_is_told_with_the_node_it_waits_
         return early, late
 
     early, late = run_virtual(main())
-    assert explain(early).of("checkpoint") == ()
+    assert the(explain(early), "checkpoint").sentence == wording("the checkpoint needs time at fetch")
+    assert str(early).splitlines()[0] == "g: running, ready"
     assert early.awaited is not None
     assert (early.awaited.purpose, early.awaited.seconds, early.awaited.nodes) == ("checkpoint", 4.0, ("fetch",))
     found = the(explain(late), "checkpoint")
-    assert found.sentence == wording("the checkpoint waits for fetch")
-    assert found.facts == {"cause": "awaited barrier", "purpose": "checkpoint", "seconds": 14.0, "nodes": ["fetch"]}
-    assert str(late).splitlines()[0] == f"g: running, ready; {found.sentence}"
+    assert found.facts == {
+        "cause": "awaited barrier", "purpose": "checkpoint", "seconds": 14.0, "nodes": ["fetch"],
+        "ahead": {"node": "fetch", "items": 2, "seconds": 30.0},
+    }  # fmt: skip
+    assert str(late).splitlines()[0].removeprefix("g: running, ready; ") == wording("the checkpoint waits for fetch")
 
 
 # How it is shown
@@ -488,7 +477,7 @@ def test_as_text_it_is_a_few_lines_without_clocks() -> None:
         == (
             "g\n"
             "  frontier    the frontier is at 10 s: the run is paused; resume or step it to continue\n"
-            "  bottleneck  none: no edge is full\n"
+            "  bottleneck  none: all nodes keep up with their input\n"
             "  ready       the run is paused; resume or step it to continue\n"
             "  pause       ticks falls behind: 20 items wait outside, 20 more than when the pause began"
         )

@@ -80,7 +80,7 @@ def decided(status: Status) -> dict[str, Any]:
             for each in explain(status).explanations
         ],
         "healthy": [health.ready(status).ok, health.startup(status).ok, health.flow(status).ok],
-        "console": {name: summary(status)[name] for name in ("causes", "full_edge")},
+        "console": {name: summary(status)[name] for name in ("causes", "slow_edge")},
     }
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from itertools import groupby
+from itertools import groupby, takewhile
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.contained_exits import contain_exits, is_loop_ending
@@ -43,9 +43,12 @@ class AsyncRunner(NodeRunner):
         """In order of arrival: everything that was taken in and has not been sent."""
         self.todo: deque[_Slot] = deque()
         self.in_flight = 0
-        self.bound = 2 * node.concurrency
+        self.slot_count, self.bound = node.concurrency, 2 * node.concurrency
         self.closing = self._cancelled = False
-        self._at_work = False
+        self._calls_done = self._light_marks = 0
+        """The latter counts the watermarks in `slots` that take no room."""
+        self._in_use = 0
+        """The slots that count as in use since `_work_since`."""
         self._work_since = 0.0
         self.process = self.hand_out
         self._finished_slots: list[_Slot] = []
@@ -59,13 +62,39 @@ class AsyncRunner(NodeRunner):
             activity = BUSY if self.has_room() else BLOCKED
         else:
             activity = super().assess()
-        if self._at_work is not (with_workers and activity is BUSY):
+        in_use = self.slots_used if activity is BUSY else 0
+        if in_use != self._in_use:
             self.clock_work(self.core.clock.now())
-            self._at_work = not self._at_work
+            self._in_use = in_use
         return activity
 
+    @property
+    def slots_used(self) -> int:
+        """How many slots have an item. All count if results that wait for an earlier one keep new items out."""
+        used = self.in_flight + len(self.todo)
+        return self.slot_count if used >= self.slot_count or (used and self.room() <= 0) else used
+
+    @property
+    def unfinished(self) -> int:
+        """Items in calls, or waiting for a slot."""
+        return self.in_flight + len(self.todo)
+
+    @property
+    def done(self) -> int:
+        """Calls that have ended."""
+        return self._calls_done
+
+    def latency(self, each: float | None) -> float | None:
+        """Return how long a call takes."""
+        return None if each is None else each * self.slot_count
+
+    def under_way(self, since: float) -> int:
+        """Return how many items in `slots` came from `since` on."""
+        overdue = takewhile(lambda slot: slot.came < since, self.slots)
+        return len(self.slots) - self._light_marks - sum(slot.mark is None for slot in overdue)
+
     def clock_work(self, now: float) -> None:
-        """Account for the time in which the workers had items.
+        """Account for the time in which the workers had items, by the share of the slots that were in use.
 
         Time in which the run is paused or results have no room does not count.
         """
@@ -76,7 +105,7 @@ class AsyncRunner(NodeRunner):
         return super().seconds_run(now) + self._worked(now)
 
     def _worked(self, now: float) -> float:
-        return max(0.0, now - self._work_since) if self._at_work and not self.core.paused else 0.0
+        return 0.0 if self.core.paused else max(0.0, now - self._work_since) * self._in_use / self.slot_count
 
     def can_run(self) -> bool:
         """Return whether a result can leave or an item can be taken in."""
@@ -111,9 +140,9 @@ class AsyncRunner(NodeRunner):
 
     def step(self) -> int:
         """Send the results that are there, or else take in as many items as may be in flight."""
-        if self._at_work:  # the time of this turn is counted separately
+        if self._in_use:  # the time of this turn is counted separately
             self.clock_work(self.core.turn_began)
-            self._at_work = False
+            self._in_use = 0
         if self.finished or any(channel.waiting for channel in self.out_channels):
             return super().step()
         if self._can_flush():
@@ -124,7 +153,7 @@ class AsyncRunner(NodeRunner):
 
     def room(self) -> int:
         """Return how many more items may be taken in."""
-        return self.bound - len(self.slots)
+        return self.bound - len(self.slots) + self._light_marks
 
     def hand_out(self, port: str, batch: Batch) -> None:
         """Give the items to the workers."""
@@ -146,7 +175,24 @@ class AsyncRunner(NodeRunner):
             super().mark(channel, mark)
             return
         self.closing = self.closing or isinstance(mark, Barrier)
-        self.slots.append(_Slot(None, None, (channel, mark)))
+        self._append_mark(_Slot(None, None, (channel, mark)))
+
+    def _append_mark(self, slot: _Slot) -> None:
+        """Add a mark to `slots`, in the place of a watermark that it makes needless."""
+        if self._is_light(slot):
+            if self.slots and self._is_light(last := self.slots[-1]) and last.mark[0] is slot.mark[0]:  # type: ignore[index]  # both are marks
+                self.slots.pop()
+            else:
+                self._light_marks += 1
+        self.slots.append(slot)
+
+    def _is_light(self, slot: _Slot) -> bool:
+        """Return whether this is a watermark that takes no room.
+
+        Where batches adapt, a slow node gets its items one by one, each with a watermark.
+        """
+        mark = slot.mark and slot.mark[1]
+        return type(mark) is Watermark and mark.time is not None and self.core.batch_size is None
 
     def wake(self) -> None:
         """Start waiting work again after a pause."""
@@ -188,6 +234,7 @@ class AsyncRunner(NodeRunner):
                     raise  # the loop has ended, and this coroutine is being closed
                 slot.error = error
             self.in_flight -= 1
+            self._calls_done += 1
             slot.done = True
             self._finished_slots.append(slot)
             self.core.mark_changed(self.bit)
@@ -213,14 +260,23 @@ class AsyncRunner(NodeRunner):
             ready = self._finished_slots
             gone = set(map(id, ready))
             self.slots = slots = deque(slot for slot in slots if id(slot) not in gone)
+            if self._light_marks > 1:
+                slots = self._merge_marks()
         self._finished_slots = []
         self._send(ready)
         while slots and (waiting := slots[0].mark) is not None:
-            slots.popleft()
+            self._light_marks -= self._is_light(slots.popleft())
             self.closing = any(isinstance(s.mark[1], Barrier) for s in slots if s.mark)
             self.marking = True
             super().mark(*waiting)
             self.marking = False
+
+    def _merge_marks(self) -> deque[_Slot]:
+        """Merge the watermarks between which no items are left, and return the new `slots`."""
+        before, self.slots, self._light_marks = self.slots, deque(), 0
+        for slot in before:
+            self.slots.append(slot) if slot.mark is None else self._append_mark(slot)
+        return self.slots
 
     def _send(self, ready: list[_Slot]) -> None:
         refused = [slot for slot in ready if slot.error is not None]
@@ -284,6 +340,10 @@ class SelectiveRunner(NodeRunner):
         self._turns.remove(channel)
         self._turns.append(channel)
         return channel
+
+    def refuses(self, channel: Channel) -> bool:
+        """Return whether the node leaves the items of an input waiting."""
+        return bool(channel.queue) and not self._must_take() and not self.node.accepts(channel.port)
 
     def _would_take(self, channel: Channel) -> bool:
         if not channel.queue or channel.held:

@@ -25,7 +25,9 @@ class Channel:
         "dropped",
         "ended",
         "held",
+        "holds_up",
         "idle",
+        "is_sized",
         "peak",
         "port",
         "queue",
@@ -58,6 +60,10 @@ class Channel:
         self.watermark = -inf
         self.blocked_since: float | None = None
         self.blocked_seconds = 0.0
+        self.is_sized = False
+        """Whether the edge was drawn with a capacity of its own."""
+        self.holds_up = 0
+        """How many sources wait because the receiver has enough work on its way."""
 
     @property
     def name(self) -> str:
@@ -68,6 +74,20 @@ class Channel:
     def left(self) -> int:
         """Items that have not reached the receiver, queued or waiting for room. From any thread."""
         return self.queued + sum(len(entry) for entry in tuple(self.waiting) if isinstance(entry, Batch))
+
+    def account_blocked(self, now: float, *, is_sender_blocked: bool) -> None:
+        """Count the time in which the sender waits for room here, or a source waits for the receiver."""
+        if self.holds_up or (is_sender_blocked and self.queued >= self.capacity):
+            if self.blocked_since is None:
+                self.blocked_since = now
+        elif self.blocked_since is not None:
+            self.blocked_seconds += now - self.blocked_since
+            self.blocked_since = None
+
+    def seconds_blocked(self, now: float) -> float:
+        """Return `blocked_seconds` with the present wait. From any thread."""
+        since = self.blocked_since  # read only once, because the run may change it in another thread
+        return self.blocked_seconds if since is None else self.blocked_seconds + max(0.0, now - since)
 
     def put(self, entry: Entry) -> None:
         """Add an entry to the queue, or to `waiting` if there is no room."""

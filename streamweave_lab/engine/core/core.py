@@ -10,6 +10,7 @@ from random import Random
 from typing import Any
 
 from streamweave_lab.clock import Clock, HeldClock
+from streamweave_lab.engine.core.admission import Admission
 from streamweave_lab.engine.core.async_node import AsyncRunner
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.error_kinds import ErrorKind
@@ -33,6 +34,7 @@ from streamweave_lab.engine.core.interfaces import (
 from streamweave_lab.engine.core.node import NodeFailed, NodeRunner
 from streamweave_lab.engine.core.node_snapshot import capture
 from streamweave_lab.engine.core.opening import create_channel, create_runner
+from streamweave_lab.engine.core.recent import Recent
 from streamweave_lab.engine.core.restarts import Failing, Restarts, Supervisor
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.core.watermarks import Frontier, judge_by_row
@@ -100,6 +102,7 @@ class Core:
         """Bits of nodes with one input that take turns only for what comes by it."""
         self._gathering, self._gathering_until = 0, 0.0
         """Bits of nodes whose turns are expensive even for few items. Until that time the other nodes go first."""
+        self.admission, self.recent = Admission(self), Recent(self)
         self._in_turn = False
         self.failing: list[Failing] = []
         """Nodes that failed in this turn. Supervision decides about them when the turn is over."""
@@ -131,6 +134,8 @@ class Core:
         for source in self.sources:
             if not source.finished:
                 source.opened()
+        self.admission.begin()
+        self.recent.begin()
         self.mark_changed((1 << len(self.states)) - 1)
 
     # Turns
@@ -170,6 +175,8 @@ class Core:
             self.current = None
         if self.changed:
             self.update_activity(self.changed, now)
+        if now >= self.recent.due:
+            self.recent.note(now)
         return self.take_facts() if self.facts else ()
 
     def run_downstream_now(self, source: SourceRunner) -> None:
@@ -212,7 +219,13 @@ class Core:
         self.update_activity(self.changed | reached, now)
 
     def update_activity(self, changed: int, now: float) -> None:
-        """Assess again what these nodes are doing, and account for the time until now."""
+        """Assess again what these nodes are doing, account for the time until now, and give the sources credit."""
+        self._assess(changed, now)
+        if now >= self.admission.due and self.runnable & ~self._gathering <= self._source_mask and not self.halted:
+            self.admission.review(now)
+            self._assess(self.changed, now)
+
+    def _assess(self, changed: int, now: float) -> None:
         self.changed = 0
         if self.halted:
             return
@@ -228,7 +241,8 @@ class Core:
                 state.since = now
                 state.activity = activity
             if activity is BLOCKED or was is BLOCKED:
-                _account_blocked(state, now)
+                for channel in state.out_channels:
+                    channel.account_blocked(now, is_sender_blocked=activity is BLOCKED)
             if (
                 activity is BUSY
                 and not low & (self.restarting | self.held_by_drill)
@@ -329,6 +343,7 @@ class Core:
         self.halted, self.runnable = True, 0
         if self.restarts.rests:
             self.restarts.cancel()
+        self.admission.cancel()
         self._account()
         now = self.clock.now()
         dropped: dict[str, int] = {}
@@ -340,9 +355,8 @@ class Core:
                 state.drop("end", left)
             state.close()
         for channel in self.channels:
-            if channel.blocked_since is not None:
-                channel.blocked_seconds += now - channel.blocked_since
-                channel.blocked_since = None
+            channel.holds_up = 0
+            channel.account_blocked(now, is_sender_blocked=False)
             if (channel.queue or channel.waiting) and (left := channel.drop_all()):
                 dropped[channel.name] = left
         return dropped
@@ -501,13 +515,3 @@ def _held_by(state: NodeRunner) -> int:
         return int(state.node.holds)
     except user_failure():
         return 0
-
-
-def _account_blocked(state: NodeRunner, now: float) -> None:
-    for channel in state.out_channels:
-        full = state.activity is BLOCKED and channel.queued >= channel.capacity
-        if full and channel.blocked_since is None:
-            channel.blocked_since = now
-        elif not full and channel.blocked_since is not None:
-            channel.blocked_seconds += now - channel.blocked_since
-            channel.blocked_since = None

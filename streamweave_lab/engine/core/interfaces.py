@@ -143,6 +143,12 @@ class Supervising(Protocol):
         """Restart the nodes that have failed, or do what else supervision decides."""
 
 
+class Admitting(Protocol):
+    """What sources need of admission."""
+
+    due: float
+
+
 class Turns(Protocol):
     """What a node needs of the core. `Core` documents each member."""
 
@@ -173,6 +179,10 @@ class Turns(Protocol):
     @property
     def restarts(self) -> Supervising:
         """Supervision."""
+
+    @property
+    def admission(self) -> Admitting:
+        """What gives the sources their credit."""
 
     def mark_changed(self, bits: int, *, at_once: bool = False) -> None:
         """Assess these nodes again."""

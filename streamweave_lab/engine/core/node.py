@@ -82,6 +82,9 @@ class NodeRunner:
     is_complete = False
     """Whether the node has met a last barrier that was not that of a suspend."""
 
+    slot_count = 0
+    """How many items the node works on at once, apart from its turns; 0 if it works only in its turns."""
+
     copied_state: tuple[Any] | None = None
     """The copy of the node's snapshot, from when it is complete until its barrier passes."""
 
@@ -181,6 +184,30 @@ class NodeRunner:
         if core.current is not self or (self.chain is not None and self.chain.running):
             return seconds
         return seconds + max(0.0, now - core.turn_began)
+
+    # What admission asks
+
+    @property
+    def unfinished(self) -> int:
+        """Items that were taken in, and whose work is not done."""
+        return self.taken
+
+    @property
+    def done(self) -> int:
+        """Items whose work is done."""
+        return sum(self.items_in.values()) - self.taken
+
+    def latency(self, each: float | None) -> float | None:
+        """Return the seconds until an item leaves, if the node needs `each` for one; None if that is not known yet."""
+        return 0.0
+
+    def under_way(self, since: float) -> int:
+        """Return how many items are about to leave. Calls that began before `since` may hang, and do not count."""
+        return 0
+
+    def needs_for(self, port: str, items: float, gain: float) -> float:
+        """Return how many items the node must take to send `items` on a port, which has this gain."""
+        return items / gain
 
     # Its turn
 

@@ -65,6 +65,7 @@ def create_channel(states: Mapping[str, NodeRunner], edge: Edge) -> Channel:
     sender, receiver = states[edge.source.node.name], states[edge.target.node.name]
     capacity = edge.capacity or DEFAULT_CAPACITY
     channel = Channel(repr(edge.source), repr(edge.target), capacity, sender.index, receiver.index, edge.target.name)
+    channel.is_sized = edge.capacity is not None
     sender.outs[edge.source.name].append(channel)
     receiver.ins.append(channel)
     return channel

@@ -9,6 +9,7 @@ from typing import Any
 
 from streamweave_lab.actor import clear_actor
 from streamweave_lab.engine.core.batch_size import LARGEST_BATCH
+from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.contained_exits import contain_exits, is_loop_ending
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE, Activity, NodeSnapshot, Timer, Turns
 from streamweave_lab.engine.core.node import NodeFailed, NodeRunner
@@ -27,6 +28,8 @@ _SHORTEST_WAIT = 1e-6
 _EMPTY_SECONDS = 0.001
 """Seconds until a source that answered with an empty list is polled again. Without a wait virtual time would not move.
 """
+_LONGEST_LEAD = 0.5
+"""Seconds. A stream that takes longer for its items is probably waiting for them."""
 
 
 class SourceRunner(NodeRunner):
@@ -46,17 +49,54 @@ class SourceRunner(NodeRunner):
         self._alarms: dict[str, Timer] = {}
         self._warned_of_unit = False
         self._is_needed = True
-        self.held_by = 0
-        """Bits of the sinks for which the source waits, because other shards have not read what they sent."""
+        self.credit = inf
+        """How many more items admission lets the source bring in."""
+        self._review_below = -inf
+        self._limited_by: Channel | None = None
+        self.held_by: Channel | None = None
+        """While the source waits for credit: the edge before the node that has enough work. Barriers still pass."""
+        self.is_flowing = False
+        """Whether the source has sent items since it last had none. Only then is it held, so that silence counts."""
+        self.advanced_at, self.sent_when_advanced = self.quiet_since, 0
+        """When `newest` last rose, and how many items had been sent by then."""
+        self.latest = -inf
+        """The event time of the last item."""
+        self.first_sent_at: float | None = None
+        self.deliveries = 0
+        self.waited = 0.0
+        """How long an awaited source took for its last items. It is asked so much earlier for the next."""
         polled = next(cls for cls in type(node).__mro__ if "poll" in vars(cls))
         self._copies = not (declares(polled, "makes_lists") and node.makes_lists)
         """Whether to copy the lists that the source returns, because it may fill them again."""
 
-    def hold(self, sink: int, is_held: bool) -> None:
-        """Begin or cease to wait for the sink with this bit. Barriers still pass meanwhile."""
-        self.held_by = self.held_by | sink if is_held else self.held_by & ~sink
-        self.quiet_since = self.core.clock.now()  # a source that must wait is not idle
-        self.core.changed |= self.bit
+    def grant(self, credit: float, edge: Channel | None) -> None:
+        """Let the source bring in `credit` items, in view of the receiver of `edge`. Any fraction is one item."""
+        self.credit, self._review_below, self._limited_by = credit, credit / 2 if credit < inf else -inf, edge
+        self._hold(edge if credit <= 0 and self.is_flowing else None)
+
+    def _spend(self, items: int) -> None:
+        """Note that items are being sent, and wait if that uses up the credit."""
+        self.quiet_since, self.is_flowing = self.core.clock.now(), True
+        if not self.deliveries:
+            self.first_sent_at = self.quiet_since
+        self.deliveries += 1
+        self.credit -= items
+        if self.credit <= self._review_below or self.credit < 1:
+            self.core.admission.due = -inf
+            if self.credit < 1:
+                self._hold(self._limited_by)
+
+    def _hold(self, edge: Channel | None) -> None:
+        before, core = self.held_by, self.core
+        if edge is before:
+            return
+        self.held_by = edge
+        self.quiet_since = now = core.clock.now()  # a source that must wait is not idle
+        core.changed |= self.bit
+        for channel, more in ((before, -1), (edge, 1)):
+            if channel is not None:
+                channel.holds_up += more
+                channel.account_blocked(now, is_sender_blocked=core.states[channel.sender].activity is BLOCKED)
 
     def assess(self) -> Activity:
         """Return what the source is doing: BLOCKED also while it is held."""
@@ -89,11 +129,14 @@ class SourceRunner(NodeRunner):
             self._end()
             return 0
         room = min((channel.capacity - channel.queued for channel in self.out_channels), default=_LARGEST_POLL)
+        if self.credit < room:
+            room = max(1, int(self.credit))
         answer = self.source.poll(min(self.limit, room, _LARGEST_POLL))
         if isinstance(answer, list) and len(answer):
             self.deliver(answer[:] if self._copies else answer)
             return len(answer)
         if isinstance(answer, Wait | list):
+            self.is_flowing = False
             self._wait(answer.seconds if isinstance(answer, Wait) else _EMPTY_SECONDS)
             self._look_for_idleness()
             if self.silence is not None and self.silence.is_due:
@@ -110,7 +153,8 @@ class SourceRunner(NodeRunner):
         if not items:
             return
         core, out = self.core, self.outs["out"]
-        self.quiet_since, self.taken = core.clock.now(), len(items)
+        self.taken = len(items)
+        self._spend(len(items))
         if self.idle:
             # Sent before the items. Otherwise they would be late if the frontier has moved on without this source.
             self.idle = False
@@ -136,8 +180,11 @@ class SourceRunner(NodeRunner):
                 if self.watermarker.rows_behind:
                     self._tell_of_rows_behind()
                 self.items_out["out"] += len(entry)
+                self.latest = entry.times[-1] if entry.times else self.latest
                 for channel in self.outs["out"]:
                     channel.put(entry)
+        if self.watermarker.newest > self.newest:
+            self.advanced_at, self.sent_when_advanced = self.quiet_since, self.items_out["out"]
         self.newest = self.watermarker.newest
         if self.newest >= DATES_END and not self._warned_of_unit:
             self._warn_of_unit()
@@ -172,6 +219,7 @@ class SourceRunner(NodeRunner):
                 self.core.keep_final(self)
             self._mark_all(barrier)
             self.finished = True
+            self._hold(None)
         else:
             if barrier.config is not None:
                 self.node.configure(barrier.config)
@@ -359,15 +407,16 @@ class AsyncSourceRunner(SourceRunner):
         self._ask_for_more()
         return len(items)
 
-    def hold(self, sink: int, is_held: bool) -> None:
-        """Begin or cease to wait for the sink with this bit. The task waits too, also if a barrier took its items."""
-        super().hold(sink, is_held)
-        if not self._in_hand:
+    def _hold(self, edge: Channel | None) -> None:
+        """Begin or cease to wait for credit. The task waits too, also if a barrier took its items."""
+        super()._hold(edge)
+        if not self._in_hand and not self.finished:
             self._ask_for_more()
 
     def _ask_for_more(self) -> None:
         if self._asked is not None and not self._asked.done() and not self.held_by:
             self._asked.set_result(None)
+            self.is_flowing = False
 
     def send_some(self, limit: int) -> int:
         """Send at most `limit` of the items that are ready. The task waits until the rest has been sent too."""
@@ -383,7 +432,7 @@ class AsyncSourceRunner(SourceRunner):
         core = self.core
         if core.runnable or core.paused or core.halted or core.watched or core.host.occupied:
             return False
-        if self.activity is not IDLE:
+        if self.activity is not IDLE or self.held_by:
             return False
         for channel in self.out_channels:
             if channel.queued + len(self._in_hand) > channel.capacity:  # only a turn sends what did not fit
@@ -430,7 +479,11 @@ class AsyncSourceRunner(SourceRunner):
                     raise TypeError(f"{self.node.kind}.stream must yield lists of items, not {show(items)}")
                 if items:
                     self._in_hand = items[:]  # the source may fill its list again
-                    if not self._send_at_once():
+                    self.is_flowing = True
+                    self.waited = min(self.core.clock.now() - self.quiet_since, _LONGEST_LEAD)
+                    if self._send_at_once() and not self.held_by:
+                        self.is_flowing = False
+                    elif not self._is_over():
                         self._asked = asyncio.get_running_loop().create_future()
                         self.core.mark_changed(self.bit)
                         await self._asked

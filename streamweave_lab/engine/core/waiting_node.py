@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from math import ceil, inf
 from typing import Any
 
 from streamweave_lab.engine.core.async_node import AsyncRunner, SelectiveRunner, _Slot
 from streamweave_lab.graph.batch import Barrier, Batch
+from streamweave_lab.operators.batches import Batches
 from streamweave_lab.operators.retry import Retry
+from streamweave_lab.operators.waiting import Delay
 
 
 class WaitingRunner(SelectiveRunner):
@@ -32,6 +35,21 @@ class WaitingRunner(SelectiveRunner):
             self._last = barrier
         else:
             super().meet(barrier)
+
+    def latency(self, each: float | None) -> float | None:
+        """Return the seconds of a Delay."""
+        return self.node._longest if isinstance(self.node, Delay) else 0.0
+
+    def under_way(self, since: float) -> int:
+        """Return the items in a Delay."""
+        return self.node.holds if isinstance(self.node, Delay) else 0
+
+    def needs_for(self, port: str, items: float, gain: float) -> float:
+        """Return as many items as make whole lists. If the source waited before, the clock would cut a list short."""
+        node = self.node
+        if isinstance(node, Batches) and port == "out" and 0 < items < inf and (size := node._list_size):
+            return ceil(items) * size - node.holds
+        return items / gain
 
     def _has_items(self) -> bool:
         return self.node.holds > 0

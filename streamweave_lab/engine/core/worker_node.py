@@ -46,13 +46,14 @@ class WorkersRunner(AsyncRunner):
         super().__init__(core, index, node)
         node.awaits = True  # the run's copy only: run_to_end() of the drawn node needs no event loop
         assert node.workers is not None  # noqa: S101 - or this would be a plain NodeState
-        self.map, self.count = node, node.workers
+        self.map, self.count, self.slot_count = node, node.workers, node.workers
         node.concurrency = BATCHES_PER_WORKER * self.count * LARGEST_WORK_BATCH
         self.queues: list[WorkerQueue] = []
         self.size = 1
         """Items in a batch: as many as take BATCH_SECONDS."""
         self.inside = 0
         """Items taken in and not sent on."""
+        self._handed_out = 0
         self._program: Program | None = None
         self._told_at: float | None = None
         self._leaving = False
@@ -65,6 +66,15 @@ class WorkersRunner(AsyncRunner):
 
     def in_slots(self) -> int:
         """Return how many items were taken in and neither left nor wait for room. From any thread."""
+        return self.inside
+
+    @property
+    def unfinished(self) -> int:
+        """Items that are with a worker, or wait for one."""
+        return self._handed_out - self._calls_done
+
+    def under_way(self, since: float) -> int:
+        """Return how many items were taken in and have not left. Workers never wait for later items."""
         return self.inside
 
     def can_run(self) -> bool:
@@ -83,6 +93,7 @@ class WorkersRunner(AsyncRunner):
         self.slots.append(slot)
         self.todo.append(slot)
         self.inside += len(batch.items)
+        self._handed_out += len(batch.items)
         self._dispatch()
 
     def wake(self) -> None:
@@ -104,6 +115,7 @@ class WorkersRunner(AsyncRunner):
         """Take the results of a batch."""
         queue.given -= 1
         self.in_flight -= 1
+        self._calls_done += len(work.items)
         if work.seconds is not None:
             fits = int(BATCH_SECONDS * len(work.items) / work.seconds) if work.seconds > 0 else LARGEST_WORK_BATCH
             self.size = max(1, min(LARGEST_WORK_BATCH, fits, self.size * 2))

@@ -104,7 +104,11 @@ class CountingState(WindowState):
         """Send the panes that are left, with fewer items."""
         panes, firsts = self._panes, self._firsts
         self._panes, self._firsts, self._changed = {}, [], {}
-        self.send_in_turns(self._closing(panes, firsts))
+        self.send_in_turns(self._closing(panes, firsts), len(panes))
+
+    def open_panes(self) -> int:
+        """Return how many panes are not full yet."""
+        return len(self._panes)
 
     def _closing(self, panes: dict[Any, _OpenPane], firsts: list[Any]) -> Iterator[DuePane | None]:
         for key, pane in panes.items():

@@ -46,11 +46,16 @@ class EventTimeState(WindowState):
         """Send the panes of the windows that end by `frontier`."""
         due = self.windows.advance(frontier)
         if due or self.windows.closed:
-            self.send_in_turns(self._closing(due))
+            self.send_in_turns(self._closing(due), _panes_in(due))
 
     def finished(self) -> None:
         """Send every pane that was not sent yet."""
-        self.send_in_turns(self._closing(self.windows.close()))
+        due = self.windows.close()
+        self.send_in_turns(self._closing(due), _panes_in(due))
+
+    def open_panes(self) -> int:
+        """Return how many panes were not sent yet."""
+        return _panes_in(window for window in self.windows.all() if not window.sent)
 
     def _closing(self, due: list[OpenWindow]) -> Iterator[DuePane | None]:
         """Yield the panes of the windows that are due, and then free the closed ones."""
@@ -73,7 +78,7 @@ class EventTimeState(WindowState):
             assert isinstance(window.panes, TrackedAccumulators)  # noqa: S101 - they are if early results are wanted
             changed, window.panes.changed = window.panes.changed, {}
             if changed:
-                self.send_in_turns(panes_of(window, changed))
+                self.send_in_turns(panes_of(window, changed), len(changed))
 
     def resend(self, window: OpenWindow, keys: Iterable[Any]) -> None:
         """Send the panes of a few `keys` again."""
@@ -145,6 +150,10 @@ class OpenWindow:
     def nowhere(cls) -> OpenWindow:
         """Return a window that no instant belongs to."""
         return cls(math.inf, -math.inf, True, {})
+
+
+def _panes_in(windows: Iterable[OpenWindow]) -> int:
+    return sum([len(window.panes) for window in windows])
 
 
 def panes_of(window: OpenWindow, keys: Iterable[Any]) -> Iterator[DuePane]:
@@ -222,6 +231,10 @@ class OpenWindows:
             else:
                 self._watch(window)
         return due
+
+    def all(self) -> tuple[OpenWindow, ...]:
+        """Return the open windows. From any thread."""
+        return tuple(self._windows.values())
 
     def unsent(self) -> list[OpenWindow]:
         """Return the windows that were not sent yet, the earliest first."""

@@ -75,6 +75,10 @@ class ProcessingTimeState(WindowState):
         """Send the window as far as it has come."""
         self._send_all()
 
+    def open_panes(self) -> int:
+        """Return how many keys the open window has."""
+        return len(self._panes)
+
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier, or the latest event time in the open window, which its results will have at least."""
         held = self._latest if self._panes and self._latest > -inf else inf
@@ -120,7 +124,7 @@ class ProcessingTimeState(WindowState):
         panes = self._panes
         due = self.counting_down(panes, self._start, self._end, self._time_of_results(), self._items)
         self._open(-inf, -inf)
-        self.send_in_turns(chain(due, free(panes)))
+        self.send_in_turns(chain(due, free(panes)), len(panes))
 
     def _time_of_results(self) -> float | None:
         return None if self._latest == -inf else self._latest

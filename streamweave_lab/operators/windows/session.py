@@ -236,7 +236,11 @@ class SessionState(WindowState):
         """Send every session that was not sent yet."""
         sessions, next_change, changes = self._sessions, self._next_change, self._changes
         self._sessions, self._long, self._next_change, self._changes = {}, {}, {}, []
-        self.send_in_turns(chain(self._sending_due(_unsent(sessions)), free(next_change, changes)))
+        self.send_in_turns(chain(self._sending_due(_unsent(sessions)), free(next_change, changes)), len(sessions))
+
+    def open_panes(self) -> int:
+        """Return how many keys have sessions. Most have one."""
+        return len(self._sessions)
 
     def _sending_due(self, due: Iterable[_KeySession | None]) -> Iterator[DuePane | None]:
         """Yield these sessions as panes to send, the earliest first, and count them as sent."""

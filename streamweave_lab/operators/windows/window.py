@@ -200,6 +200,11 @@ class Window(Step[I_contra, O_co]):
         state: WindowState | None = getattr(self, "_state", None)  # missing in a drawing, and while a run starts
         return self._partly_late_elsewhere + (0 if state is None else state.partly_late)
 
+    def _results_owed(self, *, ends: bool) -> int:
+        """Return about how many results are due and not sent yet; if the input `ends`, with those of open windows."""
+        state: WindowState | None = getattr(self, "_state", None)
+        return 0 if state is None else max(0, state.due) + (state.open_panes() if ends else 0)
+
     def gathered(self, parts: Sequence[Any]) -> Any:
         """Return a node with the counts of several shards."""
         whole = super().gathered(parts)

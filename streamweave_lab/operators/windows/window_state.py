@@ -69,6 +69,8 @@ class WindowState:
         self.node, self.options = node, options
         self.fold, self.make_result = self.choose_fold(options.how)
         node.holds = 0
+        self.due = 0
+        """How many of the panes that are being sent in turns are left, as far as they were counted."""
 
     def choose_fold(self, how: Any) -> tuple[Fold[Any, Any], MakeResult]:
         """Return the fold that accumulates items, and the function that makes the results."""
@@ -102,6 +104,10 @@ class WindowState:
     def is_empty(self) -> bool:
         """Return whether no window is open, so that a snapshot contains nothing that depends on `how` and `key`."""
         return False
+
+    def open_panes(self) -> int:
+        """Return about how many results `finished` would send. From any thread."""
+        raise NotImplementedError
 
     def prepare_snapshot(self) -> Iterator[None]:
         """Call the fold's `save` piece by piece. The next snapshot follows at once and uses the copies."""
@@ -140,8 +146,12 @@ class WindowState:
             pass
         self.node.flush()
 
-    def send_in_turns(self, panes: Iterable[DuePane | None]) -> None:
-        """Send any number of panes, over as many turns as it takes. None among them stands for other work done."""
+    def send_in_turns(self, panes: Iterable[DuePane | None], count: int = 0) -> None:
+        """Send any number of panes, over as many turns as it takes. None among them stands for other work done.
+
+        `count` is their number, if that is known.
+        """
+        self.due = max(0, self.due) + count
         do_in_turns(self.node, self._sending(panes))
 
     def counting_down(
@@ -163,6 +173,7 @@ class WindowState:
         for pane in panes:
             if pane is not None:
                 key, start, end, value, time = pane
+                self.due -= 1
                 try:
                     result = make_result(key, start, end, value)
                     if type(result) is CoroutineType or type(value) is CoroutineType:

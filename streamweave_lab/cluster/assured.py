@@ -1,0 +1,40 @@
+"""Tell the senders between shards how many items they may safely have on their way, from the speed of all nodes.
+
+A sender also finds that out by itself, but only from commits, and so needs seconds to get from a dozen to thousands.
+"""
+
+from __future__ import annotations
+
+from math import inf
+
+from streamweave_lab.cluster.shards import exchange_name
+from streamweave_lab.cluster.spread import SpreadPlan
+from streamweave_lab.graph.port import DEFAULT_CAPACITY
+from streamweave_lab.graph.shape import split_port
+from streamweave_lab.status.document import EdgeStatus, Status
+
+_SECONDS = 1.0
+_TRUST_PASSED, _TRUST_UNREACHED = 1000, 30
+"""How many more items one item vouches for: at a node that it has passed, and at one that none has reached yet."""
+
+
+def assured_items(plan: SpreadPlan, status: Status) -> dict[str, int]:
+    """Return by edge between shards how many items the nodes after it work off in a second, as far as that is known."""
+    if not plan.exchanged:
+        return {}
+    outs: dict[str, list[EdgeStatus]] = {}
+    for edge in status.edges:
+        outs.setdefault(split_port(edge.source)[0], []).append(edge)
+    takes: dict[str, float] = {}
+    for node in reversed(status.nodes):
+        done = sum(node.items_in.values()) - node.unfinished
+        if done <= 0:
+            takes[node.name] = inf if node.kind in ("Count", "Collect") else 0.0
+            continue
+        items = min(_SECONDS / node.seconds_each if node.seconds_each else inf, _TRUST_PASSED * done)
+        for edge in outs.get(node.name, ()):
+            after = takes[split_port(edge.target)[0]]
+            items = min(items, after * done / edge.sent if edge.sent else inf if after else _TRUST_UNREACHED * done)
+        takes[node.name] = items
+    edges = (each.edge for each in plan.exchanged)
+    return {exchange_name(edge): int(min(takes[edge.target.node.name], DEFAULT_CAPACITY)) for edge in edges}

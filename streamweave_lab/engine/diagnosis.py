@@ -1,0 +1,122 @@
+"""Diagnose a run from its last seconds: the bottleneck, a standstill of event time, and the work before barriers."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from math import inf
+from typing import NamedTuple
+
+from streamweave_lab.engine.core.core import Core
+from streamweave_lab.engine.core.interfaces import IDLE
+from streamweave_lab.engine.core.node import NodeRunner
+from streamweave_lab.engine.core.recent import SECONDS_BETWEEN_READINGS, Reading
+from streamweave_lab.engine.core.source import AsyncSourceRunner, SourceRunner
+from streamweave_lab.engine.events import reading
+from streamweave_lab.engine.in_flight import workloads
+from streamweave_lab.status.bottleneck import Bottleneck, EdgeUse, NodeUse, find_bottleneck
+from streamweave_lab.status.document import Standstill, WorkAhead
+from streamweave_lab.status.in_flight import work_ahead
+from streamweave_lab.status.standstill import SILENT_SECONDS, first_of, future_time, same_time, silent_source
+
+_SHORTEST_LOOK = 0.2
+"""Seconds. In the first moments of a run, any node may seem to be the busiest."""
+_USUAL_GAPS = 3
+"""A source is silent after so many of its usual gaps between items."""
+_STUCK_SECONDS, _STUCK_ITEMS = 1.5, 3
+"""Event time stands still if it has not advanced for so long, although so many items came."""
+
+
+class Diagnosis(NamedTuple):
+    """What the last seconds say about a run. The lists are in the order of the core's."""
+
+    nodes: list[NodeUse]
+    edges: list[EdgeUse]
+    recent: Reading | None = None
+    bottleneck: Bottleneck | None = None
+    standstill: Standstill | None = None
+    to_drain: WorkAhead | None = None
+
+
+class Diagnoser:
+    """Diagnoses one run. From any thread."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self._last: tuple[float, object, Diagnosis] | None = None
+
+    def diagnose(self, state: str, *, is_fresh: bool) -> Diagnosis:
+        """Return the diagnosis of the run, which is in `state`. Unless it `is_fresh`, it may be half a second old."""
+        core, last = self._core, self._last
+        now = core.clock.now()
+        if not is_fresh and last is not None and last[1] == state and now - last[0] < SECONDS_BETWEEN_READINGS:
+            return last[2]
+        found = self._diagnosis(state, now) if core.begun and not core.halted else Diagnosis([], [])
+        self._last = now, state, found
+        return found
+
+    def before_barrier(self, diagnosis: Diagnosis, missing: Container[int]) -> WorkAhead | None:
+        """Return the work before the barrier under way, which the nodes in `missing` have not met."""
+        return diagnosis.recent and work_ahead(workloads(self._core, diagnosis.recent, missing))
+
+    def _diagnosis(self, state: str, now: float) -> Diagnosis:
+        core = self._core
+        recent = core.recent.growth()
+        # Without time to look back on, only the edges that are blocked now can tell.
+        per_second = 1 / recent.seconds if recent.seconds >= _SHORTEST_LOOK and state != "paused" else 0.0
+        nodes = [
+            NodeUse(
+                each.node.name, each.slot_count or None, 0.0 if each.ended else min(1.0, worked * per_second),
+                0.0 if each.ended else min(1.0, occupied * per_second), bool(per_second) and _is_late_source(each),
+            )
+            for each, worked, occupied in zip(core.states, recent.worked, recent.occupied, strict=True)
+        ]  # fmt: skip
+        edges = [
+            EdgeUse(
+                each.name, nodes[each.sender].name, nodes[each.receiver].name,
+                min(1.0, waited * per_second) if per_second else float(each.blocked_since is not None),
+                each.queued, each.capacity,
+            )
+            for each, waited in zip(core.channels, recent.waited, strict=True)
+        ]  # fmt: skip
+        bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes if node.slots is None))
+        standstill = _standstill(core, now) if state == "running" else None
+        return Diagnosis(nodes, edges, recent, bottleneck, standstill, work_ahead(workloads(core, recent, None)))
+
+
+def _is_late_source(state: NodeRunner) -> bool:
+    """Return whether this source awaits items that exist already. Others may just have none."""
+    if not isinstance(state, AsyncSourceRunner) or state.finished or state.source.pauses:
+        return False
+    total, position = reading(state.source, "total"), reading(state.source, "position")
+    return bool(reading(state.source, "backlog")) or (total is not None and total > (position or 0))
+
+
+def _standstill(core: Core, now: float) -> Standstill | None:
+    """Return the source that keeps event time from advancing."""
+    timed = [each for each in core.sources if each.source.time is not None and not each.finished and not each.idle]
+    lowest = min((each.promised for each in timed), default=inf)
+    found = (_standstill_of(each, now, is_lowest=each.promised <= lowest) for each in timed)
+    return first_of(each for each in found if each is not None)
+
+
+def _standstill_of(source: SourceRunner, now: float, *, is_lowest: bool) -> Standstill | None:
+    name, newest = source.node.name, None if source.newest == -inf else source.newest
+    since = source.items_out["out"] - source.sent_when_advanced
+    is_stuck = since >= _STUCK_ITEMS and source.quiet_since - source.advanced_at >= _STUCK_SECONDS
+    if is_stuck and source.latest < source.newest - source.source.lag:
+        return future_time(name, source.newest)
+    if not is_lowest:
+        return None
+    if _is_silent(source, now):
+        return silent_source(name, newest)
+    return same_time(name, source.newest) if is_stuck and source.latest == source.newest else None
+
+
+def _is_silent(source: SourceRunner, now: float) -> bool:
+    if source.silence is not None and source.newest > -inf:  # its event time advances with the clock
+        return False
+    if source.activity is not IDLE and source.is_flowing:
+        return False
+    first = source.first_sent_at
+    gap = 0.0 if first is None else (source.quiet_since - first) / max(1, source.deliveries - 1)
+    return now - source.quiet_since >= max(SILENT_SECONDS, _USUAL_GAPS * gap)

@@ -1,0 +1,87 @@
+"""Diagnose a graph that runs on several shards, from what each shard says about its last seconds."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from streamweave_lab.graph.shape import split_port
+from streamweave_lab.status.bottleneck import EdgeUse, NodeUse, find_bottleneck
+from streamweave_lab.status.document import EdgeStatus, NodeStatus, Standstill, Status
+from streamweave_lab.status.in_flight import Workload, gain_of, work_ahead
+from streamweave_lab.status.standstill import first_of
+
+
+class Loads:
+    """How busy the nodes and the event loops of all shards are. `workers` has the worker of each shard."""
+
+    def __init__(self, shards: Mapping[int, Status], workers: Mapping[int, str]) -> None:
+        loops = defaultdict[str, float](float)
+        self._loads = defaultdict[str, defaultdict[int | str, float]](lambda: defaultdict(float))
+        """By node and place. Each shard has slots of its own, but the shards of a worker share its loop."""
+        for shard, status in shards.items():
+            worker = workers.get(shard, "")
+            for node in status.nodes:
+                if node.load is not None:
+                    self._loads[node.name][shard if node.slots else worker] += node.load
+                    loops[worker] += 0.0 if node.slots else node.load
+        self.busiest_loop = min(1.0, max(loops.values(), default=0.0))
+
+    def of(self, node: str) -> float | None:
+        """Return `NodeStatus.load`."""
+        return min(1.0, max(loads.values())) if (loads := self._loads.get(node)) else None
+
+    def places_at_work(self, node: str) -> float:
+        """Return how many times as fast a node works in all places together as in its busiest."""
+        loads = self._loads.get(node, {}).values()
+        return sum(loads) / max(loads) if any(loads) else 1.0
+
+
+def diagnosis_of(
+    nodes: Sequence[NodeStatus], edges: Sequence[EdgeStatus], shards: Sequence[Status], loads: Loads
+) -> dict[str, Any]:
+    """Return the fields of a Status that diagnose the run. `nodes` and `edges` are the sums over `shards`."""
+    late = {each.bottleneck_node for each in shards if each.bottleneck_edge is None}
+    node_uses = [
+        NodeUse(node.name, node.slots, node.load or 0.0, node.occupied or 0.0, node.name in late) for node in nodes
+    ]
+    edge_uses = [
+        EdgeUse(
+            f"{edge.source} -> {edge.target}", split_port(edge.source)[0], split_port(edge.target)[0],
+            edge.waited or 0.0, edge.queued, edge.capacity,
+        )
+        for edge in edges
+    ]  # fmt: skip
+    node, edge, sentence = find_bottleneck(node_uses, edge_uses, loads.busiest_loop) or (None, None, None)
+    return {
+        "bottleneck": sentence,
+        "bottleneck_node": node,
+        "bottleneck_edge": edge,
+        "standstill": first_of(_standstills(nodes, shards)),
+        "to_drain": work_ahead(_workloads(nodes, edges)),
+    }
+
+
+def _standstills(nodes: Sequence[NodeStatus], shards: Sequence[Status]) -> Iterator[Standstill]:
+    """Yield what the shards have found, without sources that wait for others which are further behind."""
+    live = [node for node in nodes if node.role == "source" and node.state != "ended" and node.frontier is not None]
+    lowest = min((node.frontier for node in live if node.frontier is not None), default=None)
+    for status in shards:
+        if (found := status.standstill) is not None:
+            own = status.node(found.source).frontier
+            if found.cause == "time in the future" or own is None or lowest is None or own <= lowest:
+                yield found
+
+
+def _workloads(nodes: Sequence[NodeStatus], edges: Sequence[EdgeStatus]) -> Iterator[Workload]:
+    queued, outs = Counter[str](), dict[str, list[tuple[str, str]]]()
+    for edge in edges:
+        (sender, port), (receiver, _) = split_port(edge.source), split_port(edge.target)
+        queued[receiver] += edge.queued
+        outs.setdefault(sender, []).append((port, receiver))
+    for node in nodes:
+        calls = node.unfinished if node.slots else 0
+        done = sum(node.items_in.values()) - calls
+        receivers = [(port, to, gain_of(port, node.items_out[port], done)) for port, to in outs.get(node.name, ())]
+        yield Workload(node.name, queued[node.name] + calls, node.seconds_each or 0.0, node.owed, receivers)

@@ -1,0 +1,42 @@
+"""Say why the event time of a source does not advance."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.showing import instant
+from streamweave_lab.status.document import Standstill
+
+SILENT_SECONDS = 2.0
+"""A source that has sent an item within this time is not silent."""
+
+_ORDER = ("time in the future", "silent source", "same time")
+"""The first loses items, and the others only delay results."""
+
+
+def silent_source(source: str, newest: float | None) -> Standstill:
+    """Return the standstill of a source that sends nothing. `newest` is None if it never has."""
+    said = "has not sent an item yet" if newest is None else f"has sent nothing since the item at {instant(newest)}"
+    return Standstill(source=source, cause="silent source", sentence=f"{source} {said}")
+
+
+def future_time(source: str, newest: float) -> Standstill:
+    """Return the standstill of a source whose items are all far behind one that it sent earlier."""
+    remedy = "give the source ahead=" if newest > SYSTEM_CLOCK.wall() else "let its time= raise an error"
+    said = (
+        f"{source} sends items, but event time does not advance: one item had the time {instant(newest)}, which is in "
+        f"the future of those after it, so these are late; {remedy} to refuse such items, and start the run again"
+    )
+    return Standstill(source=source, cause="time in the future", sentence=said)
+
+
+def same_time(source: str, newest: float) -> Standstill:
+    """Return the standstill of a source whose items all have one event time."""
+    said = f"{source} sends items, but event time does not advance: they all have the time {instant(newest)}"
+    return Standstill(source=source, cause="same time", sentence=said)
+
+
+def first_of(found: Iterable[Standstill]) -> Standstill | None:
+    """Return the standstill to deal with first."""
+    return min(found, key=lambda each: _ORDER.index(each.cause), default=None)
