@@ -17,9 +17,12 @@ from streamweave_lab.cli.options import json_option, process_options, remote_run
 from streamweave_lab.cli.outcome import Exit
 from streamweave_lab.cli.output import on_terminal, put_document, put_json, say
 from streamweave_lab.cli.shards import framed_shards
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.jupyter.findings import drain_warning, findings, marks, slots_text
 from streamweave_lab.showing import printable, printable_line
 from streamweave_lab.status.document import shards_text, slow_barrier
 from streamweave_lab.status.explain import explain as explain_status
+from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.status.losses import (
     Loss,
     advice_of,
@@ -94,13 +97,17 @@ def _show(status: Status, as_json: bool) -> None:
 
         Console().print(_as_table(status))
     else:
-        say(str(status))
+        say(_as_text(status))
+
+
+def _as_text(status: Status) -> str:
+    return "\n".join([str(status), *map(printable_line, findings(status))])
 
 
 def _follow(run: RemoteRun, interval: float, as_json: bool) -> None:
     before = ""
     for each in _statuses(run, interval):
-        text = each.model_dump_json() if as_json else str(each)
+        text = each.model_dump_json() if as_json else _as_text(each)
         if text != before:
             (put_document if as_json else say)(text)
         before = text
@@ -129,14 +136,21 @@ def _as_table(status: Status) -> RenderableType:
     from rich.table import Table
     from rich.text import Text
 
+    from streamweave_lab.cli.top.view import FOUND_STYLE
+
     table = Table()
     for head in ("node", "kind", "state"):
         table.add_column(head)
     for head in ("in", "out", "errors", "late", "held", "busy", "blocked"):
         table.add_column(head, justify="right")
+    marked = marks(status)
     for node in status.nodes:
-        table.add_row(*(Text(printable_line(cell)) for cell in _row(node)))
+        cells = _row(node, marked.get(node.name, node.state))
+        table.add_row(
+            *(Text(printable_line(cell)) for cell in cells), style=FOUND_STYLE if node.name in marked else None
+        )
     lines = [Text(printable(line)) for line in _headlines(status)]
+    lines += [Text(printable(line), FOUND_STYLE) for line in findings(status)]
     return Group(*lines, table, *([framed_shards(status)] if status.shards else []))
 
 
@@ -148,8 +162,6 @@ def _headlines(status: Status) -> Iterator[str]:
     yield facts(status)
     if losses := status.losses:
         yield with_advice(losses)
-    if status.bottleneck:
-        yield status.bottleneck
     if status.shards:
         yield shards_text(status)
         yield from (said for _, said, _ in shard_troubles(status))
@@ -160,13 +172,13 @@ def _headlines(status: Status) -> Iterator[str]:
             yield status.checkpoint.problem
 
 
-def _row(node: NodeStatus) -> list[str]:
+def _row(node: NodeStatus, state: str) -> list[str]:
     counts: list[Any] = [sum(node.items_in.values()), node.sent, node.errors, node.late, node.held]
     seconds = node.busy_seconds + node.idle_seconds + node.blocked_seconds
-    shares = [part / seconds if seconds else 0.0 for part in (node.run_seconds, node.blocked_seconds)]
+    busy, blocked = [f"{part / seconds if seconds else 0:.0%}" for part in (node.run_seconds, node.blocked_seconds)]
     return [
-        node.name, node.kind, node.state, *(f"{count:,}" if count else "" for count in counts),
-        *(f"{share:.0%}" for share in shares),
+        node.name, node.kind, state, *(f"{count:,}" if count else "" for count in counts),
+        slots_text(node) or busy, blocked,
     ]  # fmt: skip
 
 
@@ -174,6 +186,8 @@ def _row(node: NodeStatus) -> list[str]:
 
 WAIT_SECONDS = 0.5
 """How often to look why a request is not finished yet."""
+REPEAT_SECONDS = 10.0
+"""How often to print a new estimate while a request waits at the same node."""
 Result = Callable[[Any], tuple[str, Exit]]
 """Turns a report into a sentence and an exit code."""
 
@@ -195,7 +209,10 @@ def drain(
 
     Exit codes: 0 everything was finished, 3 the drain dropped items: its time was up, or a pipe had more.
     """
-    request(remote_run(url, token_file, ca), "drain", as_json, _drain_result, why=why, timeout=timeout)
+    run = remote_run(url, token_file, ca)
+    if warning := drain_warning(run.status(), timeout):
+        say(f"{run.name}: {warning}", err=True)
+    request(run, "drain", as_json, _drain_result, why=why, timeout=timeout)
 
 
 @click.command()
@@ -282,30 +299,35 @@ def request(run: RemoteRun, verb: Verb, as_json: bool, result: Result, **argumen
 
 def _wait_for(run: RemoteRun, answer: Future[Any]) -> Any:
     """Return the report of a request. Meanwhile, print what holds it up and, in a terminal, the phases of a drain."""
-    printed: str | None = None
+    printed: object = None
+    began = SYSTEM_CLOCK.now()
     while True:
         try:
             return answer.result(WAIT_SECONDS)
         except TimeoutError:
             if answer.done():
                 raise
-            news = _news(run.status())
-            if news not in (None, printed):
+            news, topic = _news(run.status(), SYSTEM_CLOCK.now() - began)
+            if news is not None and topic != printed:
                 say(f"{run.name}: {news}", err=True)
-            printed = news
+            printed = topic
         except KeyboardInterrupt:
             fail(f"{run.name} still carries out the request; use `status` to see its progress", Exit.FAILED)
 
 
-def _news(status: Status) -> str | None:
-    """Return what the run is waiting for, without times, so that it only changes when something happens."""
+def _news(status: Status, waited: float) -> tuple[str | None, object]:
+    """Return what the run is waiting for, and a value that changes only when that is worth printing again."""
     if status.stale_seconds is not None:
-        return status.reasons[0]
-    if status.loop.stalled_seconds:
-        return explain_status(status).of("ready")[-1].sentence
-    if status.drain is not None:
-        return status.drain.phase if sys.stderr.isatty() else None
-    return slow_barrier(status)
+        said: str | None = status.reasons[0]
+    elif status.loop.stalled_seconds:
+        said = explain_status(status).of("ready")[-1].sentence
+    elif waiting := waiting_in(status):
+        return waiting.sentence, (waiting.ahead.node, waiting.will_drop, waited // REPEAT_SECONDS)
+    elif status.drain is not None:
+        said = status.drain.phase if sys.stderr.isatty() else None
+    else:
+        said = slow_barrier(status)
+    return said, said
 
 
 def reload_result(report: Reloaded) -> tuple[str, Exit]:

@@ -46,6 +46,8 @@ FAREWELL_SECONDS = 1.0
 
 _PRINTED_EVENTS = ("config.", "server.", "tls.", "token.", "scheduler.", "shard.", "worker.")
 """Events whose names begin like this are printed."""
+_ALWAYS_PRINTED = ("checkpoint.failed", "run.drain_late")
+"""These are printed even if a signal has caused them."""
 
 
 @dataclass(frozen=True)
@@ -178,7 +180,7 @@ def _is_printed(event: EventStatus) -> bool:
     if event.event in LOSS_WARNINGS or (event.event.startswith("source.") and event.level == "warning"):
         return True
     by_signal = (event.by or "").startswith("signal ")
-    return event.event == "checkpoint.failed" or (event.event.startswith(_PRINTED_EVENTS) and not by_signal)
+    return event.event in _ALWAYS_PRINTED or (event.event.startswith(_PRINTED_EVENTS) and not by_signal)
 
 
 def _sentence(event: EventStatus) -> str:

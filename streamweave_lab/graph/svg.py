@@ -17,8 +17,8 @@ from typing import Literal
 from streamweave_lab.graph.layout import Box, Layout, Link, Point, layout
 from streamweave_lab.graph.shape import EdgeShape, GraphShape, NodeShape, describe, split_port
 
-Tone = Literal["neutral", "ok", "busy-low", "busy-high", "blocked-low", "blocked-high", "ended", "failed"]
-"""The state of a node in a run, as its colour shows it."""
+Tone = Literal["neutral", "ok", "busy-low", "busy-high", "blocked-low", "blocked-high", "ended", "failed", "marked"]
+"""The state of a node in a run, as its colour shows it. A node is marked if it holds the run up."""
 
 MARGIN = 10.0
 TITLE, NOTE = 13.0, 11.0
@@ -36,11 +36,13 @@ _TONES: Mapping[str, tuple[str, str]] = {
     "blocked-high": ("#3a3e47", "#8d94a3"),
     "ended": ("#5b6675", "#8793a3"),
     "failed": ("#b3261e", "#e5635b"),
+    "marked": ("#a84a00", "#e06f00"),
 }
 _SIGNS = {
     "busy-low": "m-4 3l4 -4l4 4",
     "busy-high": "m-4 0l4 -4l4 4m-8 5l4 -4l4 4",
     "ended": "m-3 -3h6v6h-6z",
+    "marked": "m0 -5v6m0 2v2",
     "failed": "m-3 -3l6 6m0 -6l-6 6",
 }
 _SPECIAL_LINES = {"error": ("#e0474c", "6 4"), "late": ("#c07a0c", "0.1 5")}
@@ -187,10 +189,11 @@ def _curve(route: tuple[Point, ...]) -> str:
 
 def _node(node: NodeShape, box: Box, look: NodeLook) -> str:
     fill, outline = _TONES[look.tone] if look.tone else _ROLES[node.role]
+    rim = 4 if look.tone == "marked" else 1.5
     middle, y = _n(box.x + box.width / 2), box.y + box.height / 2 - (11 if look.caption else 3)
     parts = [
         f"<g><title>{_text(f'{node.name}, a {node.role} of kind {node.kind}')}</title>",
-        f'<path d="{_outline(box, node.role)}" fill="{fill}" stroke="{outline}" stroke-width="1.5"/>',
+        f'<path d="{_outline(box, node.role)}" fill="{fill}" stroke="{outline}" stroke-width="{rim}"/>',
         _mark(box, look),
         f'<g fill="#fff" text-anchor="middle" font-size="{NOTE:g}">',
         f'<text x="{middle}" y="{_n(y)}" font-size="{TITLE:g}" font-weight="600">{_text(_cut(node.name))}</text>',

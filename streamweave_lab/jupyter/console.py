@@ -19,6 +19,7 @@ from streamweave_lab.engine.snapshot import read_counters
 from streamweave_lab.errors import ConfigError, IllegalMoveError, StreamweaveError
 from streamweave_lab.jupyter import assets, frames
 from streamweave_lab.jupyter.drawer import DrawerService
+from streamweave_lab.jupyter.findings import USUAL_TIMEOUT
 from streamweave_lab.jupyter.frames import Feed, text
 from streamweave_lab.jupyter.report_service import Reports
 from streamweave_lab.jupyter.settings import Settings
@@ -255,7 +256,7 @@ class Controls:
         self._answer({"answer": press, "verb": verb, "stage": "queued"})
         match verb:
             case "drain" | "suspend":
-                self._ask(press, verb, self._tell, timeout=_seconds(message.get("timeout", 30.0)))
+                self._ask(press, verb, self._tell, timeout=max(0.0, float(message.get("timeout", USUAL_TIMEOUT))))
             case "step":
                 self._ask(press, verb, self._tell, items=1)
             case "stop" | "pause" | "resume" | "checkpoint":
@@ -331,7 +332,3 @@ def to_jsonable(report: Any) -> Any:
 
 def _change(change: Change) -> dict[str, Any]:
     return {"field": change.field, "old": text(change.old), "new": text(change.new), "live": change.live}
-
-
-def _seconds(asked: Any) -> float:
-    return min(max(float(asked), 0.0), 3600.0)

@@ -9,24 +9,26 @@ from __future__ import annotations
 
 import json
 from dataclasses import asdict
-from math import nan
+from math import ceil, nan
 from struct import Struct
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.counters import Counters
 from streamweave_lab.engine.numbers import NODE_STATES, Numbers, or_nan
+from streamweave_lab.jupyter.findings import enough_seconds
 from streamweave_lab.jupyter.history import History
 from streamweave_lab.jupyter.shard_rows import Row, ShardNews, settled, shard_rows
 from streamweave_lab.showing import show
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ENDED, ending
+from streamweave_lab.status.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
 from streamweave_lab.status.progress import ProgressMeter, progress_of
 from streamweave_lab.status.shards import shard_troubles
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from streamweave_lab.status.document import ConfigStatus, EventStatus, Status
+    from streamweave_lab.status.document import ConfigStatus, EventStatus, Status, WorkAhead
 
 
 # --- A Status as messages ---
@@ -96,7 +98,11 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "causes": list(status.causes),
         "stale": None if status.stale_seconds is None else int(status.stale_seconds),
         "bottleneck": status.bottleneck,
-        "full_edge": status.bottleneck_edge,
+        "slow_edge": status.bottleneck_edge,
+        "slowest": status.bottleneck_node,
+        "standstill": status.standstill and status.standstill.model_dump(),
+        "waiting": _waiting(waiting_in(status)),
+        "to_drain": _to_drain(status.to_drain),
         "holder": status.frontier_held_by,
         "started": status.started_at,
         "ended": status.ended_at,
@@ -107,6 +113,19 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "losses": [{"cause": loss.cause, "place": loss.place, "advice": loss.advice} for loss in status.losses],
         "drain": drain and {"phase": drain.phase, "complete": drain.complete, "dropped": drain.dropped},
     }
+
+
+def _waiting(waiting: Waiting | None) -> dict[str, Any] | None:
+    if waiting is None:
+        return None
+    ahead = waiting.ahead
+    return {"node": ahead.node, "seconds": round(ahead.seconds), "text": waiting.sentence, "drops": waiting.will_drop}
+
+
+def _to_drain(ahead: WorkAhead | None) -> dict[str, Any] | None:
+    if ahead is None or ahead.seconds < NOTABLE_SECONDS:  # it changes all the time, and nobody needs to know
+        return None
+    return {"node": ahead.node, "items": ahead.items, "seconds": ceil(ahead.seconds), "enough": enough_seconds(ahead)}
 
 
 def settings(config: ConfigStatus | None) -> dict[str, Any] | None:
@@ -244,6 +263,8 @@ class Feed:
         self._resumed: EventStatus | None = None
         self._resumed_at: float | None = None
         """The uptime at which the run was last resumed."""
+        self._slots: list[tuple[str, int]] = []
+        """Of the last whole Status. They change only when shards come or go."""
         self._is_over = False
 
     def interval(self, now: float) -> float:
@@ -294,14 +315,16 @@ class Feed:
         }
 
     def _note_run(self, status: Status | Counters) -> None:
-        """Forget the frames of an earlier run, and note when this one is resumed.
+        """Forget the frames of an earlier run, and note the slots of this one and when it is resumed.
 
-        That is noted as an uptime, as in frames, because the wall clock of events may be set back.
+        That moment is noted as an uptime, as in frames, because the wall clock of events may be set back.
         """
         if status.started_at != self._started:  # the process was restarted and has a new run
             self._started, self._resumed, self._resumed_at = status.started_at, None, None
             self.history.clear()
             self._shards.forget()
+        if not isinstance(status, Counters):
+            self._slots = [(node.name, node.slots) for node in status.nodes if node.slots]
         resumed = next((event for event in status.events if event.event == "run.resumed"), None)
         if resumed != self._resumed:
             self._resumed, self._resumed_at = resumed, None if resumed is None else status.uptime
@@ -320,12 +343,16 @@ class Feed:
             status.reasons,
             status.stale_seconds is None,
             status.events[:1],
+            status.bottleneck_node,
+            status.standstill,
+            waiting_in(status),
+            _to_drain(status.to_drain),
         )
         if change != self._last_change:
             self._last_change, self._changed_at = change, now
 
     def _summary_of(self, status: Status | Counters) -> dict[str, Any]:
-        return {**summary(status), "resumed": self._resumed_at}
+        return {**summary(status), "resumed": self._resumed_at, "slots": self._slots}
 
     def _news(self, status: Status | Counters) -> dict[str, Any]:
         """Return everything besides numbers that has changed since the last frame."""

@@ -21,6 +21,7 @@ from streamweave_lab.engine.registry import runs
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.attached import attached
+from streamweave_lab.jupyter.findings import USUAL_TIMEOUT, drain_warning, findings, marks
 from streamweave_lab.showing import how_many, printable, printable_line
 from streamweave_lab.status.document import NodeStatus, Status, shards_text
 from streamweave_lab.status.ending import ENDED, ended_text
@@ -42,7 +43,7 @@ class WeaveMagics(Magics):
         """Look at the runs of this kernel and control them.
 
             %weave runs                           list the runs of this kernel, and those it is attached to
-            %weave status [name]                  show the state of a run
+            %weave status [name]                  show the state of a run, its bottleneck, and what it waits for
             %weave explain [name]                 say what holds its frontier, what slows it, why it is not ready
             %weave drain  [name] [--timeout 30]   take in nothing new, finish the items in flight, and end
             %weave suspend [name] [--timeout 30]  finish the items in flight, save the rest in a checkpoint, and end
@@ -75,8 +76,9 @@ def _carry_out(command: Command) -> Asked | Explained | Table:
     if why := _why_not(command.verb, run):
         raise NotUnderstoodError(f"run {run.name!r} cannot {command.verb}: {why}")
     options = {} if command.timeout is None else {"timeout": command.timeout}
+    warning = drain_warning(run.status(), options.get("timeout", USUAL_TIMEOUT)) if command.verb == "drain" else None
     with acting("magic"):
-        return Asked(command.verb, run.name, run.ask(command.verb, **options))  # type: ignore[arg-type]
+        return Asked(command.verb, run.name, run.ask(command.verb, **options), warning)  # type: ignore[arg-type]
 
 
 def _find_run(command: Command) -> LocalRun | AttachedRun:
@@ -226,9 +228,9 @@ class Asked:
     It looks the same before and after the run has answered, so that a saved notebook does not depend on timing.
     """
 
-    def __init__(self, verb: str, run: str, future: Future[Any]) -> None:
+    def __init__(self, verb: str, run: str, future: Future[Any], warning: str | None = None) -> None:
         self.verb, self.run = verb, run
-        self._future = future
+        self._future, self._warning = future, warning
 
     def __await__(self) -> Generator[Any, None, Any]:
         # Interrupting the cell that waits must not cancel the request.
@@ -245,18 +247,22 @@ class Asked:
         return self._future.result() if self._future.done() else None
 
     def __repr__(self) -> str:
-        return f"run {self.run!r} was asked to {self.verb}; await this for its report"
+        first = "" if self._warning is None else f"{printable_line(self._warning)}\n"
+        return f"{first}run {self.run!r} was asked to {self.verb}; await this for its report"
 
     def _repr_html_(self) -> str:
         said = f"Run <b>{escape(self.run)}</b> was asked to {escape(self.verb)}."
-        return f"<p>{said} <code>await _</code> gives its report.</p>"
+        first = "" if self._warning is None else f"<p><b>Warning: {escape(self._warning)}.</b></p>"
+        return f"{first}<p>{said} <code>await _</code> gives its report.</p>"
 
 
 class Table:
-    """Some sentences, one a line, and below them a table of text."""
+    """Some sentences, one a line, and below them a table of text. Rows whose first cell is in `bold` stand out."""
 
-    def __init__(self, sentence: str, headings: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-        self.sentence, self.headings, self.rows = sentence, headings, rows
+    def __init__(
+        self, sentence: str, headings: Sequence[str], rows: Sequence[Sequence[str]], bold: Collection[str] = ()
+    ) -> None:
+        self.sentence, self.headings, self.rows, self._bold = sentence, headings, rows, bold
 
     def __repr__(self) -> str:
         if not self.rows:
@@ -270,9 +276,13 @@ class Table:
 
     def _repr_html_(self) -> str:
         head = "".join(f"<th>{escape(cell)}</th>" for cell in self.headings)
-        body = "".join("<tr>" + "".join(f"<td>{escape(cell)}</td>" for cell in row) + "</tr>" for row in self.rows)
+        body = "".join(map(self._html_row, self.rows))
         table = f"<table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table>" if self.rows else ""
         return f"<p>{'<br>'.join(map(escape, self.sentence.splitlines()))}</p>{table}"
+
+    def _html_row(self, row: Sequence[str]) -> str:
+        style = ' style="font-weight:bold"' if row[0] in self._bold else ""
+        return f"<tr{style}>{''.join(f'<td>{escape(cell)}</td>' for cell in row)}</tr>"
 
 
 class StatusTable(Table):
@@ -281,8 +291,12 @@ class StatusTable(Table):
     def __init__(self, status: Status) -> None:
         self.status = status
         headings = ("node", "kind", "state", "in", "out", "errors", "late")
-        rows = [(n.name, n.kind, n.state, *_counts(n), f"{n.errors:,}", f"{n.late:,}") for n in status.nodes]
-        super().__init__("\n".join([sentence(status), *_shards(status)]), headings, rows)
+        marked = marks(status)
+        rows = [
+            (n.name, n.kind, marked.get(n.name, n.state), *_counts(n), f"{n.errors:,}", f"{n.late:,}")
+            for n in status.nodes
+        ]
+        super().__init__("\n".join([sentence(status), *findings(status), *_shards(status)]), headings, rows, marked)
 
 
 def _shards(status: Status) -> list[str]:

@@ -64,7 +64,7 @@ def _totals(status: Status) -> Iterator[tuple[str, Any]]:
         "Items of each node": {node.name: items_of(node) for node in status.nodes},
         _PEAKS: {f"{edge.source} → {edge.target}": 100 * edge.peak / max(edge.capacity, 1) for edge in status.edges},
         "Seconds of work": {node.name: node.run_seconds for node in status.nodes},
-        "Seconds blocked by a full queue": {node.name: node.blocked_seconds for node in status.nodes},
+        "Seconds blocked by later nodes": {node.name: node.blocked_seconds for node in status.nodes},
     }
     for i, (title, values) in enumerate(every.items()):
         if i == 0 or max(values.values(), default=0) > (1 if title == _PEAKS else 0):

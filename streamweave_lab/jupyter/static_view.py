@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.graph.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.svg import GraphLook, NodeLook, Tone, draw_html_image
+from streamweave_lab.jupyter.findings import findings, marks
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ENDED, ending
@@ -44,7 +45,7 @@ def static_view(status: Status) -> str:
 
 
 def picture(status: Status) -> str:
-    """Return a run as HTML without scripts, with its numbers and their time even if it has not ended."""
+    """Return a run as HTML without scripts, with its numbers, their time and its diagnosis even if it has not ended."""
     if end := ending(status):
         return _view(status, _title(status, end), calm_drawing(status), numbers=True)
     said = f"was {status.state} at {instant(status.taken_at)}, up {duration(status.uptime)}"
@@ -52,7 +53,9 @@ def picture(status: Status) -> str:
         said += f", and not ready: {'; '.join(status.reasons)}"
     if losses := status.losses:
         said += f"; {with_advice(losses)}"
-    return _view(status, f"<strong>{escape(status.graph)}</strong> {escape(said)}", calm_drawing(status), numbers=True)
+    found = "".join(f"<div>{escape(sentence)}</div>" for sentence in findings(status))
+    title = f"<strong>{escape(status.graph)}</strong> {escape(said)}{found}"
+    return _view(status, title, calm_drawing(status), numbers=True)
 
 
 def _view(status: Status, title: str, image: str, *, numbers: bool) -> str:
@@ -72,14 +75,16 @@ def drawing(status: Status, *, counts: bool = True) -> str:
 
 def calm_drawing(status: Status) -> str:
     """Return the graph with its counts as an HTML image in which, as in the console, only trouble has a colour."""
-    looks = {
-        node.name: NodeLook(
-            "failed" if node.state == "failed" else "neutral",
-            f"{_caption(node)} {'out' if node.role == 'source' else 'in'}",
-        )
-        for node in status.nodes
-    }
+    marked = marks(status)
+    looks = {node.name: _calm_look(node, marked.get(node.name)) for node in status.nodes}
     return draw_html_image(_shape(status), GraphLook(looks, calm=True))
+
+
+def _calm_look(node: NodeStatus, mark: str | None) -> NodeLook:
+    caption = f"{_caption(node)} {'out' if node.role == 'source' else 'in'}"
+    if node.state == "failed":
+        return NodeLook("failed", caption)
+    return NodeLook("neutral", caption) if mark is None else NodeLook("marked", f"{mark} · {_caption(node)}")
 
 
 def _shape(status: Status) -> GraphShape:

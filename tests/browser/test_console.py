@@ -204,11 +204,12 @@ def test_of_a_slow_map_the_console_names_that_node_and_no_other(lab: Lab) -> Non
     book.run(0)
     console = live(book)
     tile = console.locator(".sw-tile").nth(1)
-    tile.get_by_text("the slowest so far").wait_for(timeout=120_000)
+    tile.get_by_text("more of the event loop's time").wait_for(timeout=120_000)
     assert tile.locator(".sw-big").inner_text() == "m"
-    open_tab(console, "Backpressure").get_by_text("No edge is full; m is the slowest so far.").wait_for()
+    open_tab(console, "Backpressure").get_by_text("m is the bottleneck").wait_for()
     console.locator(".sw-node[data-tone='busy-high']").wait_for()
     assert console.locator(".sw-node[data-tone='busy-high'] .sw-name").all_text_contents() == ["m"]
+    assert console.locator(".sw-node[data-trouble] .sw-name").all_text_contents() == ["m"]
     assert console.locator(".sw-node .sw-word").last.text_content() == "<1\u202f% busy"  # items flow: it is not idle
     book.screenshot("console-slow", of=console)
     console.evaluate("element => { element.style.width = '700px'; }")

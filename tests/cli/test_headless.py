@@ -13,7 +13,8 @@ from time import sleep
 
 import pytest
 
-from tests.cli.conftest import ROOT, Start
+from streamweave_lab.installation import VERSION
+from tests.cli.conftest import Start
 from tests.messages import mentions, wording
 
 Command = subprocess.Popen[str]
@@ -216,12 +217,7 @@ def test_settings_without_headless_are_refused_rather_than_ignored(start: Start)
 
 def test_the_command_knows_its_version_and_explains_itself(start: Start) -> None:
     version, _ = start("--version").communicate(timeout=120)
-    assert version == f"streamweave-lab, version {_version()}\n"
+    assert version == f"streamweave-lab, version {VERSION}\n"
     told, _ = start("quickstart", "--help").communicate(timeout=120)
     for word in ("--headless", "--no-browser", "--port", "--allow-root", "Exit codes"):
         assert word in told
-
-
-def _version() -> str:
-    line = next(line for line in (ROOT / "pyproject.toml").read_text().splitlines() if line.startswith("version"))
-    return line.split('"')[1]

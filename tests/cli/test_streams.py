@@ -92,7 +92,7 @@ def test_lost_lines_of_a_pipe_are_reported_without_a_log(start: Start, tmp_path:
         writer.write(b"whole\nhal")
         _, said = start("run", "flow.py:graph").communicate(timeout=120)
     assert "were not sent" in said
-    assert "was drained; a source has warned of lost lines" in said
+    assert "was drained; at least 1 item dropped (1 from the pipe of lines)" in said
 
 
 def test_a_full_disk_behind_a_node_that_prints_fails_the_run(ask: Callable[..., Ended]) -> None:

@@ -68,7 +68,7 @@ def test_each_node_is_followed_by_its_ports_in_the_order_of_the_topology() -> No
 
 def test_a_node_tells_its_state_and_how_long_it_was_at_work_and_blocked() -> None:
     shown = status([node("a", state="blocked", busy_seconds=7.0, run_seconds=1.5, blocked_seconds=0.25)])
-    assert numbers_of(shown)[-3:] == [2, 1.5, 0.25]
+    assert numbers_of(shown)[-7:-4] == [2, 1.5, 0.25]  # the progress follows
 
 
 def test_an_edge_tells_what_waits_and_who_waits() -> None:
@@ -76,7 +76,7 @@ def test_an_edge_tells_what_waits_and_who_waits() -> None:
         source="a.out", target="b.in", queued=3, capacity=8, peak=5, sent=9, received=6, dropped=1,
         blocked_seconds=0.125, blocked=True,
     )  # fmt: skip
-    assert numbers_of(status([node("a")], [edge]))[-9:] == [3, 8, 5, 1, 1, 0, 0, 0, 0.125]
+    assert numbers_of(status([node("a")], [edge]))[-13:-4] == [3, 8, 5, 1, 1, 0, 0, 0, 0.125]
 
 
 def test_only_the_passing_of_time_is_no_motion() -> None:
@@ -95,7 +95,7 @@ def test_only_the_passing_of_time_is_no_motion() -> None:
 def test_twenty_ports_fit_in_a_kilobyte_and_a_half() -> None:
     nodes = [node(f"n{i}") for i in range(10)]
     edges = [EdgeStatus(source="a.out", target="b.in", queued=0, capacity=1, peak=0, sent=0, received=0)] * 10
-    assert len(frames.frame(status(nodes, edges))) == 1480
+    assert len(frames.frame(status(nodes, edges))) == 1512
 
 
 def test_everything_that_is_said_is_json() -> None:

@@ -30,7 +30,8 @@ async def forever(item: int) -> int:
 
 def held() -> sw.Graph:
     """A graph whose items never come through."""
-    return sw.Graph("held", sw.Replay("n", [1, 2, 3]) >> sw.MapAsync("db", forever, concurrency=2) >> sw.Count("c"))
+    path = (sw.Replay("n", [1, 2, 3]) >> sw.MapAsync("db", forever, concurrency=2)).capacity(8)
+    return sw.Graph("held", path >> sw.Count("c"))
 
 
 def said(status: Status) -> Ending:

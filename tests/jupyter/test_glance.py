@@ -114,7 +114,8 @@ def test_of_nodes_on_one_loop_the_one_that_works_is_busy_and_not_those_that_wait
         assert busy["m"] > 0.99
         assert busy["nums"] < 0.01
         assert busy["c"] < 0.01
-        assert run.status().node("nums").busy_seconds > 9.9  # it has room, and waits for its turn
+        nums = run.status().node("nums")
+        assert nums.busy_seconds + nums.blocked_seconds > 9.9  # it has items, and waits for its turn or for m
         assert mentions(run.explain().of("bottleneck")[0].sentence, "m is the slowest node")
         await run.stop()
 

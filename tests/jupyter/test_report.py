@@ -49,7 +49,7 @@ def test_without_bokeh_a_report_has_everything_but_charts(tmp_path, monkeypatch)
 
     monkeypatch.setattr(sys, "meta_path", [Missing(), *sys.meta_path])
     report = finished().report(tmp_path / "run.html").read_text(encoding="utf-8")
-    assert [text in report for text in ("[console]", "check refused 10 items", "<script")] == [True, True, False]
+    assert [text in report for text in ("pip install", "check refused 10 items", "<script")] == [True, True, False]
 
 
 def test_a_path_that_cannot_be_a_file_is_named(tmp_path):

@@ -83,7 +83,8 @@ def test_a_drain_that_takes_too_long_is_cut_off_in_time_and_counted(kernel: Kern
         f"{IMPORTS}\n"
         'log = sw.log_to("events.jsonl")\n'
         "async def forever(item): await asyncio.sleep(3600)\n"
-        'stuck = sw.Graph("stuck", sw.Replay("ones", [1, 2, 3]) >> sw.ForEach("forever", forever)).start()\n'
+        'path = sw.Replay("ones", [1, 2, 3]) >> sw.ForEach("forever", forever)\n'
+        'stuck = sw.Graph("stuck", path.capacity(8)).start()\n'
         'while stuck.status().node("ones").items_out["out"] < 3: await asyncio.sleep(0.01)'
     )
     kernel.restart()

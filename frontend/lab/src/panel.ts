@@ -90,6 +90,7 @@ export class RunsPanel extends Widget {
   }
 
   private runView(kernel: string, { key, name, series }: Run): View<Run> {
+    let late: Run["late"];
     const [title, state] = [element("strong", "name", name), element("span", "state")];
     const [facts, why, note] = [element("p", "quiet"), element("p", "why"), element("p", "note")];
     title.title = name;
@@ -110,7 +111,7 @@ export class RunsPanel extends Widget {
       (verb) => (verb === "resume" ? "pause" : verb),
       (first) => {
         let verb = first;
-        const node = button("", () => this.press(kernel, key, name, verb));
+        const node = button("", () => this.press(kernel, key, name, verb, verb === "drain" ? late : null));
         return {
           node,
           update: (now) => {
@@ -123,6 +124,7 @@ export class RunsPanel extends Widget {
     return {
       node: element("li", "run", element("div", "head", title, state), facts, why, buttons, note),
       update: (run) => {
+        late = run.late;
         state.dataset.tone = run.tone;
         dismiss.hidden = !run.ended;
         why.title = run.why;
@@ -135,14 +137,20 @@ export class RunsPanel extends Widget {
     };
   }
 
-  private async press(kernel: string, run: string, name: string, verb: Verb): Promise<void> {
+  private async press(kernel: string, run: string, name: string, verb: Verb, late: Run["late"]): Promise<void> {
     const { label, warning } = VERBS[verb];
+    let timeout: number | undefined;
     if (warning) {
-      const buttons = [Dialog.cancelButton(), Dialog.warnButton({ label })];
-      const chosen = await showDialog({ title: `${label} ${name}?`, body: warning, buttons, defaultButton: 0 });
-      if (!chosen.button.accept) return;
+      const patient = late && Dialog.okButton({ label: `${label}, and allow ${late.enough} seconds` });
+      const hasty = Dialog.warnButton({ label: late ? `${label}, and drop items` : label });
+      const buttons = [Dialog.cancelButton(), hasty, ...(patient ? [patient] : [])];
+      const body = new Widget({ node: element("div", "question", element("p", "said", warning)) });
+      if (late) body.node.prepend(element("p", "warning", late.text));
+      const { button: chosen } = await showDialog({ title: `${label} ${name}?`, body, buttons, defaultButton: 0 });
+      if (!chosen.accept) return;
+      if (chosen.label === patient?.label) timeout = late?.enough;
     }
-    await this.ask(kernel, `${label} ${name}`, { do: "press", run, verb });
+    await this.ask(kernel, `${label} ${name}`, { do: "press", run, verb, timeout });
   }
 
   private async ask(kernel: string, title: string, question: object): Promise<void> {

@@ -19,6 +19,8 @@ export interface Run {
   facts: string;
   note: string;
   verbs: Verb[];
+  /** Why a drain with the usual time limit would drop items, and the seconds that are enough. */
+  late?: { text: string; enough: number } | null;
 }
 
 export interface KernelRuns {

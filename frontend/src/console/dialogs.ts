@@ -3,6 +3,7 @@
 import { button, type Child, h, setAttribute, setText } from "./dom.js";
 import { count, counted, duration } from "./format.js";
 import { sum } from "./frames.js";
+import { timeLimit } from "./limit.js";
 import type { Link } from "./link.js";
 import type { Answer, Fields } from "./messages.js";
 import { type Account, accountOf, type Checkpoint, changesOf, type Plan, type Reload, refusalsOf } from "./reports.js";
@@ -98,6 +99,9 @@ export class Dialogs {
         ? `${TITLES[verb]}: queued, the kernel is busy.`
         : `Queued: the kernel is busy. It will ${WORDS[verb]} as soon as the cell that blocks it ends.`;
     }
+    const { waiting } = this.store.live; // the strip has the numbers, which change too often to be read out
+    if (waiting?.drops) return `The time will be up before ${waiting.node} has finished: items will be dropped.`;
+    if (waiting) return `Waiting for ${waiting.node} to finish the items in flight.`;
     return verb === "drain"
       ? "Draining: items in flight are being finished."
       : `Queued: the run is about to ${WORDS[verb]}.`;
@@ -105,14 +109,7 @@ export class Dialogs {
 
   askToDrain() {
     const lost = h("p", {});
-    const seconds = h("input", {
-      type: "number",
-      class: "sw-input",
-      min: 1,
-      max: 3600,
-      value: 30,
-      "aria-label": "seconds",
-    });
+    const limit = timeLimit(this.store, "With this limit, items would be dropped.");
     const { dialog, close } = this.open(
       `Drain ${this.store.topology.graph}?`,
       h(
@@ -120,30 +117,31 @@ export class Dialogs {
         {},
         "Sources stop. Items in flight are finished, open windows close and sinks flush; then the run ends. It cannot be resumed.",
       ),
-      h("p", { class: "sw-row" }, h("label", {}, "At most ", seconds, " seconds")),
+      limit.element,
       lost,
     );
     const now = button(
       "Drain",
       "drain-now",
-      () =>
-        this.request("drain", { timeout: Math.max(1, Number(seconds.value) || 30) }, ({ report }) =>
-          this.account("Drained", report),
-        ),
+      () => this.request("drain", { timeout: limit.seconds() }, ({ report }) => this.account("Drained", report)),
       "sw-danger",
     );
     const cancel = button("Cancel", "cancel", close);
     dialog.append(h("p", { class: "sw-row" }, now, cancel));
-    this.live = () =>
+    this.live = () => {
+      limit.update();
       setText(
         lost,
         `If that is not enough time, the run stops, and what is left is dropped and counted for each edge. ${inFlight(this.store)}`,
       );
+    };
     this.live();
     cancel.focus();
   }
 
   askToSuspend() {
+    // Only "may": the estimate is that of a drain, which also sends the results of open windows.
+    const limit = timeLimit(this.store, "With this limit, the run may stop without a checkpoint.");
     const { dialog, close } = this.open(
       `Suspend ${this.store.topology.graph}?`,
       h(
@@ -151,15 +149,18 @@ export class Dialogs {
         {},
         "Sources stop and items in flight are finished. Open windows are saved in a checkpoint, and the run ends. To continue from there, start the graph with resume=True.",
       ),
+      limit.element,
     );
     const now = button(
       "Suspend",
       "suspend-now",
-      () => this.request("suspend", {}, ({ report }) => this.kept(report)),
+      () => this.request("suspend", { timeout: limit.seconds() }, ({ report }) => this.kept(report)),
       "sw-primary",
     );
     const cancel = button("Cancel", "cancel", close);
     dialog.append(h("p", { class: "sw-row" }, now, cancel));
+    this.live = limit.update;
+    this.live();
     cancel.focus();
   }
 

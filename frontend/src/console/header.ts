@@ -20,6 +20,7 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
   const [doing, rest] = [h("span", { role: "status", "aria-live": "polite" }), h("span", {})];
   const facts = h("span", { class: "sw-facts sw-short" }, doing, rest);
   const reasons = h("p", { class: "sw-reasons", tabindex: 0, role: "status", "aria-live": "polite" });
+  const waits = h("p", { class: "sw-waiting", hidden: true }); // not announced, because it changes with every frame
   const past = h("span", { class: "sw-past", hidden: true });
   const element = h(
     "div",
@@ -35,6 +36,7 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
     ),
     buttons,
     reasons,
+    waits,
   );
   const update = () => {
     const { tone, word } = healthOf(store);
@@ -46,11 +48,14 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
     setAttribute(facts, "title", facts.textContent);
     setVisible(past, store.moment !== null);
     if (store.moment !== null && store.last) setText(past, `as at ${clock(store.last.clock)}`);
-    const { ending, kept, losses } = store.summary;
+    const { ending, kept, losses, waiting } = store.summary;
     const shown = store.over ? (ending?.sentence ?? "") : reasonsOf(store).join(" · ");
     setText(reasons, sentence(shown, store.topology.nodes));
     setAttribute(reasons, "data-tone", !store.over && (kept?.problem || losses?.length) ? "warning" : tone);
     setVisible(reasons, shown !== "" && !isUnknown(store)); // the notice says why there is no news
+    setText(waits, waiting ? `${capital(waiting.text)}.` : "");
+    setAttribute(waits, "data-tone", waiting?.drops ? "short" : "warning");
+    setVisible(waits, Boolean(waiting) && !isUnknown(store));
   };
   return { element, update };
 }

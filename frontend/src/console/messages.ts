@@ -23,14 +23,29 @@ export interface Topology {
   edges: GraphEdge[];
 }
 
+export interface Standstill {
+  source: string;
+  cause: "silent source" | "time in the future" | "same time";
+  sentence: string;
+}
+
 export interface Summary {
   state: string;
   ready: boolean;
   reasons: string[];
   causes?: string[];
   stale?: number | null;
+  /** The sentence about the bottleneck, the edge on which items wait for it, and its name. */
   bottleneck?: string | null;
-  full_edge?: string | null;
+  slow_edge?: string | null;
+  slowest?: string | null;
+  standstill?: Standstill | null;
+  /** A barrier that takes long. `drops`: it is that of a drain whose time will be up first. */
+  waiting?: { node: string; seconds: number; text: string; drops: boolean } | null;
+  /** What a drain would wait for, if that takes long. `enough` is a time limit for it. */
+  to_drain?: { node: string; items: number; seconds: number; enough: number } | null;
+  /** Of the nodes that await calls or have workers: how many items they can work on at once. */
+  slots?: [node: string, slots: number][];
   holder?: string | null;
   started?: number | null;
   /** The uptime at which the run was last resumed. */

@@ -1,4 +1,4 @@
-// The tab Backpressure: how full each edge is, how long its sender waits, and the bottleneck.
+// The tab Backpressure: what is on each edge, how long others wait for its receiver, and the bottleneck.
 
 import { barCell, Table } from "../shared/table.js";
 import { h, type Part, setLongText } from "./dom.js";
@@ -14,6 +14,7 @@ export function pressurePanel(store: Store, selection: Selection): Part {
   const ends = (edge: number) => [edges[edge].source, edges[edge].target];
   const filled = (edge: number) => (store.last?.queued[edge] ?? 0) / store.capacity(edge);
   const blocked = (edge: number) => store.share("waited", edge);
+  const isSlow = (edge: number) => ends(edge).join(" -> ") === store.summary.slow_edge;
   const dropped = (edge: number) => store.last?.dropped[edge] || null;
   const table = new Table<number>({
     label: "Backpressure",
@@ -35,13 +36,13 @@ export function pressurePanel(store: Store, selection: Selection): Part {
       { title: "Capacity", numeric: true, width: 76, value: (edge) => store.capacity(edge) },
       { title: "Filled", numeric: true, width: 100, value: filled, cell: barCell(filled) },
       {
-        title: "Sender blocked",
-        hint: "share of the last seconds in which the sender waited for room",
+        title: "Blocked",
+        hint: "share of the last seconds in which the edge was full, or sources waited for its receiver",
         numeric: true,
         width: 116,
         value: blocked,
         text: (edge) => `${percent(blocked(edge))} ${band(blocked(edge))}`,
-        trouble: (edge) => !store.over && band(blocked(edge)) === "HIGH",
+        trouble: isSlow,
       },
       { title: "Peak", numeric: true, width: 68, value: (edge) => store.last?.peak[edge] },
       { title: "Dropped", numeric: true, width: 76, value: dropped, trouble: (edge) => dropped(edge) !== null },
@@ -55,9 +56,12 @@ export function pressurePanel(store: Store, selection: Selection): Part {
 }
 
 function bottleneckIn(store: Store): string {
-  const found = store.bottleneck();
-  if (found) return `${found.text.replaceAll(" -> ", " → ")}.`;
+  const { bottleneck, slow_edge: slow, state } = store.summary;
   if (store.over) return "The run has ended.";
-  const { name, slow } = store.busiest();
-  return `No edge is full${slow && store.summary.state !== "paused" ? `; ${name} is the slowest so far` : ""}.`;
+  if (!bottleneck) return state === "paused" ? "The run is paused." : "All nodes keep up with their input.";
+  const edge = store.topology.edges.findIndex(({ source, target }) => `${source} -> ${target}` === slow);
+  // Without this, an edge that is blocked and almost empty looks like a mistake.
+  const isPaced = edge >= 0 && store.share("waited", edge) > 0.1 && !bottleneck.includes("waits for room");
+  const paced = isPaced ? " Sources wait for it, and bring in only what it can soon finish." : "";
+  return `${bottleneck.replaceAll(" -> ", " → ")}.${paced}`;
 }

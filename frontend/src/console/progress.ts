@@ -57,7 +57,8 @@ export function progressPanel(store: Store, selection: Selection): Part {
   const update = () => {
     most = Math.max(0, ...rows.map(lag).filter(Number.isFinite));
     table.update(rows);
-    setLongText(note, heldBy(store));
+    const { standstill } = store.summary;
+    setLongText(note, standstill ? `${standstill.sentence}.` : heldBy(store));
   };
   return { element: table.element, update };
 }

@@ -1,9 +1,9 @@
 // Everything that a page knows about one run. `Link` fills the store, and the parts read it.
 // After `goTo`, numbers, summary and events are those of that moment; `live`, `config` and `shards` stay the present.
 
-import { type Column, Decoder, type Port, portsOf, stateName, sum } from "./frames.js";
-import { nodeOf } from "./layout.js";
-import type { Config, Fields, GraphEdge, News, Present, RunEvent, Shard, Summary, Topology } from "./messages.js";
+import { markOf } from "./findings.js";
+import { type Column, Decoder, type Port, portsOf, stateName } from "./frames.js";
+import type { Config, Fields, News, Present, RunEvent, Shard, Summary, Topology } from "./messages.js";
 import { growth, lastOf, type Moment, SECONDS_KEPT, SMOOTH, Timeline, withEvents } from "./timeline.js";
 
 const SHARE_WINDOW = 2.3; // seconds
@@ -20,8 +20,12 @@ export interface NodeState {
   flows: boolean;
   over: boolean;
   cut: boolean;
+  /** The share of its slots, if it has some; otherwise of the time. */
   busy: number;
+  slots: number | null;
   blocked: number;
+  /** Such as "bottleneck"; empty for most nodes. */
+  mark: string;
 }
 
 export class Store {
@@ -238,6 +242,7 @@ export class Store {
   }
 
   node(index: number): NodeState {
+    const { name } = this.topology.nodes[index];
     return {
       state: stateName(this.last?.states[index] ?? 0),
       paused: this.summary.state === "paused",
@@ -245,7 +250,9 @@ export class Store {
       over: this.over,
       cut: this.isCut(index),
       busy: this.share("busy", index),
+      slots: this.summary.slots?.find(([node]) => node === name)?.[1] ?? null,
       blocked: this.share("blocked", index),
+      mark: markOf(this.summary, name),
     };
   }
 
@@ -253,28 +260,6 @@ export class Store {
   isCut(index: number): boolean {
     const { ending } = this.summary;
     return Boolean(ending?.cut && !ending.finished.includes(this.topology.nodes[index].name));
-  }
-
-  /** The bottleneck. It is shown a moment longer than the run reports it, because a fast edge has room now and then. */
-  bottleneck(): { text: string; edge: GraphEdge | undefined } | null {
-    const earlier = this.summary.state === "paused" ? [] : this.recent.map(({ summary }) => summary);
-    const found = [...earlier, this.summary].findLast(({ bottleneck }) => bottleneck);
-    return found?.bottleneck && !this.over ? { text: found.bottleneck, edge: this.edgeNamed(found.full_edge) } : null;
-  }
-
-  edgeNamed(name: string | null | undefined): GraphEdge | undefined {
-    return this.topology.edges.find(({ source, target }) => `${source} -> ${target}` === name);
-  }
-
-  /** The node that works most. It counts as slow if it works most of the time and items have waited for it. */
-  busiest() {
-    const { nodes, edges } = this.topology;
-    const shares = nodes.map((_, index) => this.share("busy", index));
-    const busy = Math.max(...shares);
-    const node = nodes[Math.max(0, shares.indexOf(busy))];
-    const into = edges.flatMap(({ target }, i) => (nodeOf(target) === node.name ? [i] : []));
-    const waiting = this.recent.map(({ queued }) => sum(into.map((edge) => queued[edge])));
-    return { ...node, busy, waits: waiting.at(-1) ?? 0, slow: !this.over && busy >= 0.5 && sum(waiting) > 0 };
   }
 
   uptime(): number {

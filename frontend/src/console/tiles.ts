@@ -1,18 +1,19 @@
 // The figures of the strip: how fast is the run, what slows it, how far is it, and what has it refused?
 
 import { button, h, type Part, setAttribute, setLongText, setStyle, setText, setVisible } from "./dom.js";
+import { causeOf, findingsAt } from "./findings.js";
 import { about, count, counted, duration, eventTime, isDate, percent, rate } from "./format.js";
 import { sum } from "./frames.js";
-import { nodeOf } from "./layout.js";
 import type { Selection } from "./selection.js";
 import { sparkline } from "./sparkline.js";
 import type { Store } from "./store.js";
+import { workOf } from "./tones.js";
 
 export function tiles(store: Store, selection: Selection): Part {
   const all = [
     throughputTile(store),
     bottleneckTile(store),
-    frontierTile(store),
+    frontierTile(store, selection),
     inputTile(store),
     refusedTile(store, selection),
   ];
@@ -69,36 +70,38 @@ function throughputTile(store: Store): Part {
   return { element, update };
 }
 
-/** The bottleneck; if there is none, the slowest node so far, as in run.explain(), or else the busiest one. */
 function bottleneckTile(store: Store): Part {
   const { element, set } = tile("Bottleneck");
   const update = () => {
-    const [full, busiest] = [store.bottleneck()?.edge, store.busiest()];
-    if (full) {
-      const name = nodeOf(full.target);
-      const index = store.topology.nodes.findIndex((node) => node.name === name);
-      set(name, `${percent(store.share("busy", index))} busy`, `${nodeOf(full.source)} waits for room`);
-    } else if (store.summary.state === "paused") set("none", "", "the run is paused");
-    else if (busiest.slow)
-      set(
-        busiest.name,
-        `${percent(busiest.busy)} busy`,
-        `the slowest so far${busiest.waits ? `: ${waiting(busiest.waits)} before it` : ""}`,
-      );
-    else if (!(busiest.busy >= 0.005)) set("none", "", store.over ? "nothing had to wait" : "all nodes wait for items");
-    else set("none", "", `busiest: ${busiest.name}, ${percent(busiest.busy)} busy`);
+    const { slowest, bottleneck, state } = store.summary;
+    const index = store.topology.nodes.findIndex(({ name }) => name === slowest);
+    setAttribute(element, "data-found", index >= 0);
+    if (slowest && index >= 0) {
+      const why = bottleneck?.replace(`${slowest} is the bottleneck: `, "").replaceAll(" -> ", " → ") ?? "";
+      set(slowest, workOf(store.node(index)), why, findingsAt(store.summary, slowest).join(" "));
+    } else if (store.over) set("none", "", "the run has ended");
+    else set("none", "", state === "paused" ? "the run is paused" : "all nodes keep up");
   };
   return { element, update };
 }
 
-function frontierTile(store: Store): Part {
-  const { element, label, set } = tile("Frontier");
+function frontierTile(store: Store, selection: Selection): Part {
+  const why = button("Why?", "why-standstill", () => {
+    const { standstill } = store.summary;
+    if (standstill) selection.select({ kind: "node", name: standstill.source });
+  });
+  const { element, label, set } = tile("Frontier", why);
   const update = () => {
     const { frontier = NaN, newest = NaN } = store.last ?? {};
+    const { standstill, holder } = store.summary;
+    const time = eventTime(frontier).replace(/:\d\d UTC$/, "");
     setText(label, isDate(newest) ? "Frontier, UTC" : "Frontier");
+    setVisible(why, Boolean(standstill));
+    setAttribute(why, "title", standstill?.sentence);
+    setAttribute(element, "data-found", Boolean(standstill));
+    if (standstill) return set(time, "", `${standstill.source}: ${causeOf(standstill)}`, standstill.sentence);
     if (Number.isNaN(frontier))
       return set("–", "", Number.isFinite(newest) ? "not yet at the sinks" : "items have no event time");
-    const { holder } = store.summary;
     const held = !store.over && holder ? `, held by ${holder}` : "";
     const note =
       newest > frontier
@@ -106,7 +109,7 @@ function frontierTile(store: Store): Part {
         : store.over
           ? "complete"
           : "up to the newest item";
-    set(eventTime(frontier).replace(/:\d\d UTC$/, ""), "", note, `complete up to ${eventTime(frontier)}`);
+    set(time, "", note, `complete up to ${eventTime(frontier)}`);
   };
   return { element, update };
 }

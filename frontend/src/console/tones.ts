@@ -1,24 +1,32 @@
 // How busy or blocked a node is, in Flink's bands: up to 10 % OK, up to 50 % LOW, above HIGH.
-// Each tone has a word and an icon; only those that mean trouble have a colour.
+// Each tone has a word and an icon; only those that mean trouble have a colour. To be blocked is no trouble of a node.
 
 import { setAttribute, svg } from "./dom.js";
-import { percent } from "./format.js";
+import { count, counted, percent } from "./format.js";
 import type { NodeState } from "./store.js";
 
 export function band(share: number): string {
   return share <= 0.1 ? "OK" : share <= 0.5 ? "LOW" : "HIGH";
 }
 
-export function toneOf({ state, busy, blocked, paused, over, cut, flows }: NodeState): { tone: string; word: string } {
+/** Return how much a node works, such as "37 % busy" or "4 of 100 slots". */
+export function workOf({ busy, slots, flows }: NodeState): string {
+  if (slots === null) return `${percent(flows ? Math.max(busy, 1e-9) : busy)} busy`;
+  const used = busy * slots;
+  return `${used < 0.5 && (flows || used > 0) ? "<1" : count(used)} of ${counted(slots, "slot")}`;
+}
+
+export function toneOf(node: NodeState): { tone: string; word: string } {
+  const { state, busy, slots, blocked, paused, over, cut, flows, mark } = node;
   if (state === "failed") return { tone: "failed", word: "failed" };
   if (over && cut) return { tone: "ended", word: "cut off" }; // the run ended before this node had finished
   if (state === "ended") return { tone: "ended", word: "ended" };
   if (paused) return { tone: "paused", word: "paused" };
-  if (blocked > 0.1)
+  if (blocked > 0.1 && !mark)
     return { tone: blocked > 0.5 ? "blocked-high" : "blocked-low", word: `${percent(blocked)} blocked` };
-  if (busy > 0.1) return { tone: busy > 0.5 ? "busy-high" : "busy-low", word: `${percent(busy)} busy` };
+  if (busy > 0.1) return { tone: busy > 0.5 ? "busy-high" : "busy-low", word: workOf(node) };
   if (state === "blocked") return { tone: "ok", word: "blocked" };
-  if (flows || busy >= 0.005) return { tone: "ok", word: `${percent(Math.max(busy, 1e-9))} busy` };
+  if (flows || busy * (slots ?? 1) >= 0.005) return { tone: "ok", word: workOf(node) };
   return { tone: "ok", word: state === "busy" ? "waits its turn" : "idle" };
 }
 

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from threading import Event
 from typing import TYPE_CHECKING, Any
@@ -20,6 +21,7 @@ from streamweave_lab.cli.top.rates import RatedStatus
 from streamweave_lab.cli.top.view import frame
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded
+from streamweave_lab.jupyter.findings import drain_warning, enough_seconds
 from streamweave_lab.showing import printable_line
 from streamweave_lab.status.ending import ENDED, ending
 from streamweave_lab.status.losses import (
@@ -53,7 +55,8 @@ def top(
     """Watch a run in another process: health, throughput, bottlenecks and progress, live.
 
     Keys: d drain, p pause or resume, r reload the configuration, c checkpoint, q or Esc quit. Quitting leaves the run
-    as it is. Drain, pause and reload ask first: press y for yes, any other key for no.
+    as it is. Drain, pause and reload ask first: press y for yes, any other key for no. If a drain would drop items,
+    w gives it the time that it needs.
     """
     from rich.console import Console
 
@@ -110,15 +113,16 @@ class Controls:
 
     def __init__(self, run: Run, drain_timeout: float) -> None:
         self._run, self._drain_timeout = run, drain_timeout
-        self._question, self._on_yes = "", _nothing
+        self._question = ""
+        self._choices: dict[str, Callable[[], None]] = {}
         self._answer, self._is_bad, self._answered_at = "", False, 0.0
         self._requests = 0
 
     def press(self, key: str) -> bool:
         """Carry out a key. Returns False if the user quits."""
         if self._question:
-            act, self._question = self._on_yes, ""
-            if key in ("y", "Y"):
+            self._question = ""
+            if act := self._choices.get(key.lower()):
                 self._show("")
                 act()
             else:
@@ -131,7 +135,7 @@ class Controls:
     def footer(self) -> Text:
         """Return the last line: a question, or how the run ended, or the keys with the answer to the last one."""
         if self._question:
-            return _line(f" y: yes  {printable_line(self._question)} ", "bold black on yellow")
+            return _line(f" {printable_line(self._question)} ", "bold black on yellow")
         status = self._run.status()
         if status.state in ENDED:
             return _keys([("q", "quit")]).append(*_end(status))
@@ -142,9 +146,17 @@ class Controls:
         return _keys([(key, "resume" if paused and what == "pause" else what) for key, what in KEYS])
 
     def _drain(self) -> None:
-        if not self._has_ended():
-            question = f"Drain and end {self._run.name}? Items left after {self._drain_timeout:g} s are dropped."
-            self._ask(question, lambda: self._request("drain", "draining", timeout=self._drain_timeout))
+        if self._has_ended():
+            return
+        status, timeout = self._run.status(), self._drain_timeout
+        drain = partial(self._request, "drain", "draining")
+        if (warning := drain_warning(status, timeout)) and status.to_drain:
+            enough = enough_seconds(status.to_drain)
+            self._question = f"w: allow {enough} s  y: drain now  {warning}"
+            self._choices = {"w": partial(drain, timeout=enough), "y": partial(drain, timeout=timeout)}
+        else:
+            question = f"Drain and end {self._run.name}? Items left after {timeout:g} s are dropped."
+            self._ask(question, partial(drain, timeout=timeout))
 
     def _pause(self) -> None:
         if self._run.status().state == "paused":
@@ -178,7 +190,7 @@ class Controls:
         return ended
 
     def _ask(self, question: str, on_yes: Callable[[], None]) -> None:
-        self._question, self._on_yes = question, on_yes
+        self._question, self._choices = f"y: yes  {question}", {"y": on_yes}
 
     def _request(self, verb: Verb, meanwhile: str, then: Callable[[Any], None] | None = None, **arguments: Any) -> None:
         self._show(f"{meanwhile} …")

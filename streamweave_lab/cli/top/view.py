@@ -5,7 +5,7 @@ All functions here are pure, so they are tested without a terminal.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from datetime import UTC, datetime
 from typing import Any, TypeVar
 
@@ -15,6 +15,7 @@ from rich.text import Text
 
 from streamweave_lab.cli.shards import LEFT, RIGHT, shard_cells
 from streamweave_lab.cli.top.rates import RatedStatus, edge_name
+from streamweave_lab.jupyter.findings import marks, slots_text
 from streamweave_lab.showing import duration, how_many, instant, printable_line
 from streamweave_lab.status.document import (
     EdgeStatus,
@@ -26,6 +27,7 @@ from streamweave_lab.status.document import (
     why_not_ready,
 )
 from streamweave_lab.status.ending import ENDED
+from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.status.losses import (
     with_advice,
 )
@@ -48,8 +50,10 @@ ROOM_FOR_SHARDS = 12
 LEAST_EVENTS, LEAST_EDGES = 3, 4
 """How many lines, with the heading, these tables keep when there are many nodes."""
 
+FOUND_STYLE = "bold yellow"
+"""For the bottleneck and other causes. The nodes that wait for them have no colour."""
 STATE_STYLES = {
-    "busy": "cyan", "blocked": "yellow", "failed": "bold red", "ended": "bright_black", "idle": "bright_black"
+    "busy": "cyan", "blocked": "default", "failed": "bold red", "ended": "bright_black", "idle": "bright_black"
 }  # fmt: skip
 SHARD_STYLES = {"running": "", "stopped": "bright_black", "failed": "bold red", "missing": "bold red"}
 LEVEL_MARKS = {"info": ("·", "bright_black"), "warning": ("!", "yellow"), "error": ("✗", "red")}
@@ -95,10 +99,8 @@ def share_lines(room: int, nodes: int, edges: int, events: int) -> tuple[int, in
 
 
 def header(status: Status, width: int, most: int = 1) -> list[Text]:
-    """Draw health, progress, bottleneck and checkpoint, each in at most `most` lines."""
-    lines = [_headline(status), *_reasons(status), _progress(status), *_done(status)]
-    if status.bottleneck:
-        lines.append(_labelled("bottleneck", printable_line(status.bottleneck)))
+    """Draw health, diagnosis, progress and checkpoint, each in at most `most` lines."""
+    lines = [_headline(status), *_reasons(status), *_findings(status), _progress(status), *_done(status)]
     if losses := status.losses:
         lines.append(_labelled("losses", printable_line(with_advice(losses)), "red"))
     lines += [*_checkpoint(status), *_shards(status)]
@@ -131,6 +133,19 @@ def _reasons(status: Status) -> list[Text]:
     if status.drain is not None and status.state == "draining":
         phase = f"{status.drain.phase}, {duration(status.drain.seconds)} so far"
         lines.append(_labelled("drain", phase, "yellow"))
+    return lines
+
+
+def _findings(status: Status) -> list[Text]:
+    lines = []
+    if waiting := waiting_in(status):
+        if waiting.will_drop:  # on a line of its own, because a narrow screen cuts off the end of the sentence
+            lines.append(_labelled("warning", "the drain will run out of time and drop items", "bold red"))
+        lines.append(_labelled("waiting", printable_line(waiting.sentence), FOUND_STYLE))
+    if status.bottleneck:
+        lines.append(_labelled("bottleneck", printable_line(status.bottleneck), FOUND_STYLE))
+    if status.standstill:
+        lines.append(_labelled("standstill", printable_line(status.standstill.sentence), FOUND_STYLE))
     return lines
 
 
@@ -204,19 +219,21 @@ def nodes_table(rated: RatedStatus, width: int, lines: int) -> Table:
         ("BUSY", {"width": 4, "justify": "right"}), ("BLKD", {"width": 4, "justify": "right"}),
         ("", {"ratio": 2, "no_wrap": True, "overflow": "ellipsis"}),
     )  # fmt: skip
-    shown, more = most_urgent(rated.status.nodes, lines - 1, lambda node: _node_urgency(rated, node))
+    marked = marks(rated.status)
+    shown, more = most_urgent(rated.status.nodes, lines - 1, lambda node: _node_urgency(rated, node, marked))
     for node in shown:
-        rates = rated.node(node.name)
+        rates, mark = rated.node(node.name), marked.get(node.name, "")
         table.add_row(
-            Text(printable_line(node.name), "bold"), Text(node.state, STATE_STYLES[node.state]),
-            rate(rates.items_in), rate(rates.items_out), time_bar(rates.busy, rates.blocked, bar),
-            percent(rates.busy), Text(percent(rates.blocked), blocked_style(rates.blocked)), _remarks(node),
+            Text(printable_line(node.name), f"{FOUND_STYLE} reverse" if mark else "bold"),
+            Text(node.state, STATE_STYLES[node.state]), rate(rates.items_in), rate(rates.items_out),
+            time_bar(rates.busy, rates.blocked, bar), percent(rates.busy), percent(rates.blocked),
+            _remarks(node, mark), style=FOUND_STYLE if mark else None,
         )  # fmt: skip
     return _with_rest(table, more, "node")
 
 
 def edges_table(rated: RatedStatus, width: int, lines: int) -> Table:
-    """Draw a line for each edge: how many items wait in it, and how long its sender waited for room."""
+    """Draw a line for each edge: how many items wait in it, and how long it was blocked."""
     bar = 24 if width >= WIDE_SCREEN else 10
     table = _table(
         ("EDGE", {"ratio": 3, "no_wrap": True, "overflow": "ellipsis"}), ("", {"width": bar}),
@@ -228,8 +245,9 @@ def edges_table(rated: RatedStatus, width: int, lines: int) -> Table:
         fill, waited = _fill(edge), rated.edges.get(edge_name(edge), 0.0)
         table.add_row(
             Text(printable_line(f"{edge.source} → {edge.target}")), fill_bar(fill, bar, _fill_style(fill)),
-            f"{edge.queued:,}", f"{edge.capacity:,}", Text(percent(waited), blocked_style(waited)),
+            f"{edge.queued:,}", f"{edge.capacity:,}", percent(waited),
             Text(f"{edge.dropped:,} dropped" if edge.dropped else "", "red"),
+            style=FOUND_STYLE if edge_name(edge) == rated.status.bottleneck_edge else None,
         )  # fmt: skip
     return _with_rest(table, more, "edge")
 
@@ -280,20 +298,22 @@ def most_urgent(things: Sequence[T], lines: int, urgency: Callable[[T], Any]) ->
     return [things[n] for n in sorted(best)], len(things) - shown if lines > 1 else 0
 
 
-def _node_urgency(rated: RatedStatus, node: NodeStatus) -> tuple[bool, bool, float, float]:
+def _node_urgency(rated: RatedStatus, node: NodeStatus, marked: Container[str]) -> tuple[float, ...]:
     rates = rated.node(node.name)
     holds_frontier = node.name == rated.status.frontier_held_by
-    return node.state == "failed", holds_frontier or node.errors > 0, rates.blocked, rates.busy
+    return node.state == "failed", node.name in marked, holds_frontier or node.errors > 0, rates.blocked, rates.busy
 
 
-def _edge_urgency(rated: RatedStatus, edge: EdgeStatus) -> tuple[bool, bool, float, float]:
-    return edge.blocked, edge.dropped > 0, rated.edges.get(edge_name(edge), 0.0), _fill(edge)
+def _edge_urgency(rated: RatedStatus, edge: EdgeStatus) -> tuple[float, ...]:
+    is_slow = edge_name(edge) == rated.status.bottleneck_edge
+    return is_slow, edge.blocked, edge.dropped > 0, rated.edges.get(edge_name(edge), 0.0), _fill(edge)
 
 
-def _remarks(node: NodeStatus) -> Text:
-    """List what is unusual about a node."""
-    said = Text()
+def _remarks(node: NodeStatus, mark: str) -> Text:
+    """List the mark of a node, its slots, and what is unusual about it."""
+    said = Text(mark)
     counts = (
+        (node.slots, slots_text(node), ""),
         (node.errors, how_many(node.errors, "error"), "red"),
         (node.restarts, how_many(node.restarts, "restart"), "yellow"),
         (node.late, f"{node.late:,} late", "yellow"), (node.dropped, f"{node.dropped:,} dropped", "red"),
@@ -329,11 +349,6 @@ def _with_rest(table: Table, more: int, what: str) -> Table:
 # --- Bars and numbers ---
 
 
-def blocked_style(share: float) -> str:
-    """Return the colour for a share of time spent waiting for room. The limits, 10 % and 50 %, are those of Flink."""
-    return "green" if share <= 0.1 else "yellow" if share <= 0.5 else "red"
-
-
 def fill_bar(share: float, width: int, style: str) -> Text:
     """Draw how full something is, to an eighth of a character."""
     eighths = round(min(1.0, max(0.0, share)) * width * 8)
@@ -349,7 +364,7 @@ def time_bar(busy: float, blocked: float, width: int) -> Text:
     active = round(min(1.0, busy + blocked) * width)
     working = min(round(busy * width), active)
     bar = Text("█" * working, "cyan")
-    bar.append("▒" * (active - working), blocked_style(blocked))
+    bar.append("▒" * (active - working), "default")
     return bar.append("·" * (width - active), "bright_black")
 
 

@@ -70,7 +70,7 @@ def _answer(question: Message) -> Message:
         case {"do": "list"}:
             return {"runs": runs.rows()}
         case {"do": "press", "run": str(key), "verb": verb}:
-            runs.press(key, verb)
+            runs.press(key, verb, question.get("timeout"))
         case {"do": "dismiss", "run": str(key)}:
             runs.dismiss(key)
         case {"do": "draw", "models": list(models)}:

@@ -14,9 +14,11 @@ from streamweave_lab.engine.registry import runs
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.attached import attached
+from streamweave_lab.jupyter.findings import USUAL_TIMEOUT, drain_warning, enough_seconds
 from streamweave_lab.showing import duration, how_many, show_error, show_text
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED, ending
+from streamweave_lab.status.in_flight import waiting_in
 
 _BUTTONS: dict[str, tuple[Verb, ...]] = {
     "created": ("stop",),
@@ -58,8 +60,8 @@ def find(key: str) -> Run:
     raise StreamweaveError("This run was replaced or released. Choose a run in the side panel.")
 
 
-def press(key: str, verb: Verb) -> None:
-    """Ask a run for a verb without waiting; its row shows the outcome.
+def press(key: str, verb: Verb, timeout: float | None = None) -> None:
+    """Ask a run for a verb without waiting; its row shows the outcome. `timeout` is the time limit of a drain.
 
     Raises: StreamweaveError if the run is gone, or does not have this button now.
     """
@@ -73,7 +75,7 @@ def press(key: str, verb: Verb) -> None:
         entry.note = "" if error is None else f"Could not {verb}: {show_text(error) or show_error(error)}"
 
     with acting("button"):
-        asked = run.ask(verb)
+        asked = run.ask(verb) if timeout is None else run.ask(verb, timeout=timeout)
     entry.note = f"Asked to {verb}."
     asked.add_done_callback(note)
 
@@ -117,7 +119,20 @@ def _row(run: Run, entry: _Entry, status: Status) -> dict[str, Any]:
         "facts": " · ".join(filter(None, facts)),
         "note": entry.note,
         "verbs": _buttons(status),
+        "late": _late(status),
     }
+
+
+def _late(status: Status) -> dict[str, Any] | None:
+    """Return the warning for a drain that would drop items, and a time limit that is long enough."""
+    warning = drain_warning(status, USUAL_TIMEOUT)
+    if warning is None or status.to_drain is None:
+        return None
+    return {"text": _sentence(warning), "enough": enough_seconds(status.to_drain)}
+
+
+def _sentence(said: str) -> str:
+    return f"{said[0].upper()}{said[1:]}."
 
 
 def _state(status: Status) -> tuple[str, str, str]:
@@ -126,9 +141,13 @@ def _state(status: Status) -> tuple[str, str, str]:
         return end.word, {"failed": "failed", "short": "trouble"}.get(end.tone, "ended"), end.sentence
     if status.stale_seconds is not None:
         return "No answer", "trouble", "; ".join(status.reasons)
+    waiting = waiting_in(status)
+    waits = "" if waiting is None else _sentence(waiting.sentence)
+    if waiting is not None and waiting.will_drop:
+        return status.state.capitalize(), "trouble", waits
     if status.state != "running":
-        return status.state.capitalize(), "paused" if status.state == "paused" else "running", ""
-    return ("Running", "running", "") if status.ready else ("Not ready", "trouble", "; ".join(status.reasons))
+        return status.state.capitalize(), "paused" if status.state == "paused" else "running", waits
+    return ("Running", "running", waits) if status.ready else ("Not ready", "trouble", "; ".join(status.reasons))
 
 
 def _place(run: Run, status: Status) -> str:

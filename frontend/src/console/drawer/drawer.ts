@@ -3,12 +3,14 @@
 import "./drawer.css";
 import { MOST_LINES, rateChart } from "../../shared/chart.js";
 import { button, h, type Part, setText, setVisible } from "../dom.js";
+import { findingsAt } from "../findings.js";
 import { count, counted, rate } from "../format.js";
 import type { Link } from "../link.js";
 import type { Selection } from "../selection.js";
 import { nodeShards } from "../shards.js";
 import type { Store } from "../store.js";
 import { tabs } from "../tabs.js";
+import { workOf } from "../tones.js";
 import { frontierText } from "./frontier.js";
 import { itemsTab } from "./items.js";
 import { refusedBy, refusedTab } from "./refused.js";
@@ -105,6 +107,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
   }
   const title = subject.name.replace(" -> ", " → ");
   const facts = h("p", { class: "sw-drawer-note" });
+  const found = h("p", { class: "sw-drawer-found" });
   const head = h(
     "div",
     { class: "sw-drawer-head" },
@@ -112,9 +115,13 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
     h("span", { class: "sw-soft sw-short" }, subject.kind === "node" ? node.kind : subject.kind),
     button("Close", "close-drawer", shut),
     facts,
+    found,
   );
   const update = () => {
     setText(facts, factsOf(store, subject, ports));
+    const sentences = subject.kind === "node" ? findingsAt(store.summary, node.name) : [];
+    setText(found, sentences.join(" "));
+    setVisible(found, sentences.length > 0);
     body.update();
   };
   return { element: h("div", { class: "sw-drawer-sheet" }, head, body.element), update, close: body.close };
@@ -123,6 +130,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
 function factsOf(store: Store, { kind, node, edge }: Subject, ports: number[]): string {
   const frame = store.last;
   if (!frame) return "";
+  const state = store.node(node);
   const some = (n: number, what: string) => n > 0 && `${count(n)} ${what}`;
   const items = (way: string) =>
     ports
@@ -136,6 +144,7 @@ function factsOf(store: Store, { kind, node, edge }: Subject, ports: number[]): 
           some(frame.errors[node], "refused"),
           some(frame.late[node], "late"),
           some(frame.held[node], "kept"),
+          state.slots !== null && !store.over && workOf(state),
         ]
       : [counted(frame.items[ports[0]], "item"), !store.over && `${rate(store.rate(ports[0]))}/s`];
   if (edge >= 0)

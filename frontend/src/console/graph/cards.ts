@@ -1,10 +1,11 @@
 // The card of a node, or of collapsed branches.
 
 import { setAttribute, setText, svg } from "../dom.js";
+import { findingsAt } from "../findings.js";
 import { count, counted, percent, rate } from "../format.js";
 import { sum } from "../frames.js";
 import type { NodeState, Store } from "../store.js";
-import { toneOf } from "../tones.js";
+import { toneOf, workOf } from "../tones.js";
 import type { Figure, Setting } from "./figure.js";
 import { type Lettering, NAME, NOTE } from "./lettering.js";
 import { type Box, CARD_HEIGHT, type Size } from "./place.js";
@@ -44,6 +45,7 @@ export function cardFigure(
     right("sw-refusals", 32),
     right("sw-word", 47),
   ];
+  const tag = svg("rect", { class: "sw-tag", x: PADDING - 4, y: top + 21.5, height: 14, rx: 4 });
   const element = svg(
     "g",
     {
@@ -55,6 +57,7 @@ export function cardFigure(
     group && svg("path", { class: "sw-card", d: outline(role, box), transform: "translate(4 4)" }),
     svg("path", { class: "sw-card", d: outline(role, box) }),
     left("sw-name", 18, lettering.fitted(name, NAME, room)),
+    tag,
     note,
     refusals,
     speed,
@@ -64,16 +67,20 @@ export function cardFigure(
   const refusedBy = (some: number[]) => sum(some.map((node) => store.last?.errors[node] ?? 0));
   const unguarded = nodes.filter((node) => !store.isConnected(`${named(node)}.error`));
   const amount = () => sum(heads.map((head) => flow.atNode(head)));
-  let refusedLetters = -1;
-  const write = (said: string) => {
+  let fittedFor = "";
+  const write = (said: string, mark: string) => {
     const refused = refusedBy(nodes);
     const [text, moved] = [
       refused ? `${refused < 1e4 ? count(refused) : rate(refused)} refused` : "",
       flow.short(amount()),
     ];
-    if (text.length !== refusedLetters)
-      setText(note, lettering.fitted(kind, NOTE, room - 4 - lettering.width(text, NOTE)));
-    refusedLetters = text.length;
+    if (fittedFor !== `${text.length} ${mark}`) {
+      fittedFor = `${text.length} ${mark}`;
+      setText(note, mark || lettering.fitted(kind, NOTE, room - 4 - lettering.width(text, NOTE)));
+      const width = lettering.width(mark, `600 ${NOTE}`);
+      setAttribute(tag, "width", (mark && width + 8) || 0);
+      setAttribute(refusals, "visibility", mark && width + 8 + lettering.width(text, NOTE) > room ? "hidden" : null);
+    }
     setText(refusals, text);
     setText(speed, moved);
     setText(word, said);
@@ -89,12 +96,17 @@ export function cardFigure(
     trouble: null,
     press: () => (group ? fold(group) : selection.toggle(nodes[0])),
     hint() {
-      const { busy, blocked } = worst();
-      return `${what}: ${flow.long(amount())}, ${percent(busy)} busy, ${percent(blocked)} blocked${group ? ". Click to expand." : ""}`;
+      const state = worst();
+      const numbers = `${flow.long(amount())}, ${workOf(state)}, ${percent(state.blocked)} blocked`;
+      const found = nodes.flatMap((node) => findingsAt(store.summary, named(node)));
+      return [`${what}: ${numbers}${group ? ". Click to expand." : ""}`, ...found].join("\n");
     },
     update(numbers) {
-      const { tone, word: said } = toneOf(worst());
-      figure.trouble = tone === "failed" ? "high" : tone === "blocked-high" || refusedBy(unguarded) > 0 ? "low" : null;
+      const state = worst();
+      const { tone, word: said } = toneOf(state);
+      const mark = tone === "failed" ? "" : state.mark;
+      figure.trouble = tone === "failed" ? "high" : mark || refusedBy(unguarded) > 0 ? "low" : null;
+      setAttribute(element, "data-marked", mark !== "");
       setAttribute(element, "data-tone", tone);
       setAttribute(element, "data-trouble", figure.trouble);
       setAttribute(
@@ -102,9 +114,9 @@ export function cardFigure(
         "data-step",
         nodes.some((node) => flow.way.has(named(node))),
       );
-      setAttribute(element, "aria-description", numbers && `${kind}, ${said}`);
+      setAttribute(element, "aria-description", numbers && [kind, mark, said].filter(Boolean).join(", "));
       if (!group) setAttribute(element, "aria-pressed", String(selection.is("node", name)));
-      if (numbers) write(said);
+      if (numbers) write(said, mark);
     },
   };
   return figure;
@@ -127,8 +139,9 @@ export function foldHandle(group: Group, { x, y, width }: Box, fold: Setting["fo
 }
 
 // Collapsed branches show the node that needs attention most.
-function urgency({ state, cut, blocked, busy }: NodeState): number {
+function urgency({ state, cut, blocked, busy, mark }: NodeState): number {
   if (state === "failed") return Infinity;
+  if (mark) return 3;
   return state === "ended" && !cut ? -1 : blocked > 0.1 ? 1 + blocked : busy;
 }
 

@@ -10,9 +10,10 @@ const CLEARLY = 1.15;
 
 export class Flow {
   readonly names: string[];
-  /** The edge that is full, or else the one that carries most; -1 if nothing flows. */
+  /** The edge that carries most; -1 if nothing flows, or if there is a bottleneck, which matters more. */
   busiest = -1;
-  isFull = false;
+  /** The edge on which items wait for the bottleneck; -1 if there is none. */
+  slow = -1;
   /** What the edge that carries most carries. */
   most = 0;
   /** The items of the last step by edge; null if no step is shown. */
@@ -41,11 +42,9 @@ export class Flow {
     this.totals = store.over || store.summary.state === "paused";
     this.ports = store.ports.map((_, port) => (this.totals ? (store.last?.items[port] ?? 0) : store.rate(port)));
     const amounts = this.names.map((_, edge) => this.onEdge(edge));
-    const full = store.bottleneck()?.edge;
     this.most = Math.max(0, ...amounts);
-    this.isFull = full !== undefined;
-    if (full) this.busiest = store.topology.edges.indexOf(full);
-    else if (this.most === 0) this.busiest = -1;
+    this.slow = this.names.indexOf(store.summary.slow_edge ?? "");
+    if (this.most === 0 || store.summary.slowest) this.busiest = -1;
     else if (this.totals || this.most > CLEARLY * (amounts[this.busiest] ?? 0))
       this.busiest = amounts.indexOf(this.most);
     const step = (store.moment === null ? (store.step?.flowed ?? null) : null) as Flow["step"];
@@ -73,9 +72,10 @@ export class Flow {
   caption(): string {
     if (this.step)
       return this.way.size ? `The step went through ${[...this.way.keys()].join(", ")}` : "The step moved nothing.";
+    if (this.store.summary.slowest) return `Bottleneck: ${this.store.summary.slowest}`;
     if (this.busiest < 0) return this.totals ? "No item has moved." : "No items flow now.";
     const { source, target } = this.store.topology.edges[this.busiest];
-    return `${this.isFull ? "Full" : "Busiest"} edge: ${nodeOf(source)} → ${nodeOf(target)}, ${this.long(this.onEdge(this.busiest))}`;
+    return `Busiest edge: ${nodeOf(source)} → ${nodeOf(target)}, ${this.long(this.onEdge(this.busiest))}`;
   }
 
   private wayOf(step: Record<string, number>): Map<string, number> {

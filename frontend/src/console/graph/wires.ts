@@ -53,12 +53,12 @@ export function wireFigure({ store, selection, flow, shape, placed, fold }: Sett
       if (Math.abs(wanted - weight) > 0.4) weight = wanted; // smaller changes would make lines flicker
       setAttribute(line, "stroke-width", weight);
       setAttribute(element, "data-busiest", busiest);
-      setAttribute(element, "data-level", busiest && flow.isFull ? "high" : "ok");
+      setAttribute(element, "data-level", !flow.step && edges.includes(flow.slow) ? "high" : "ok");
       setAttribute(element, "data-step", stepped > 0);
       if (!bundle) setAttribute(element, "aria-pressed", String(selection.is("edge", name)));
       if (numbers) {
         const queued = waiting();
-        setText(tag, stepped ? `+${few(stepped)}` : busiest && !flow.isFull ? "busiest" : queued ? few(queued) : "");
+        setText(tag, stepped ? `+${few(stepped)}` : busiest ? "busiest" : queued ? few(queued) : "");
         if (stepped && step !== flow.step)
           travel(element, path, flow.way.get(nodeOf(store.topology.edges[edges[0]].source)) ?? 0);
       }

@@ -1,4 +1,4 @@
-// The tab Settings: a form made from the graph's Config. A frame redraws nothing in it but the progress bar.
+// The tab Settings: a form made from the graph's Config. A frame redraws nothing in it but the progress of a change.
 
 import "./settings.css";
 import { h, type Part, setText, setVisible } from "../dom.js";
@@ -39,6 +39,7 @@ export function settingsPanel(link: Link, store: Store): Part {
       draw();
     }
     side.tick();
+    side.wait(store.live.waiting?.text);
   };
   const close = link.onContent((content) => {
     outdated ||= "settings_changed" in content;

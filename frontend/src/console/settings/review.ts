@@ -1,6 +1,7 @@
 // Next to the fields: the difference, the reason, the buttons, and how the last change went.
 
 import { h, setAttribute, setText, setVisible } from "../dom.js";
+import { capital } from "../format.js";
 import type { Editor } from "./editor.js";
 import { type Form, shown } from "./form.js";
 import { differenceLine, historyList } from "./history.js";
@@ -33,6 +34,7 @@ export function review(editor: Editor, changed: () => void) {
   const [differences, hint, title, lines] = [h("div"), h("p", { class: "sw-set-hint" }), h("strong"), h("p")];
   const outcome = h("div", { class: "sw-set-outcome", role: "status" }, title, lines);
   const progress = h("progress", { "aria-label": "Verification", hidden: true });
+  const waits = h("p", { class: "sw-set-hint", hidden: true });
   const history = historyList(restore);
   const element = h(
     "div",
@@ -50,6 +52,7 @@ export function review(editor: Editor, changed: () => void) {
       ),
       h("div", { class: "sw-set-inputs" }, apply, discard, undo),
       outcome,
+      waits,
       progress,
     ),
     h("h3", {}, "History"),
@@ -60,6 +63,12 @@ export function review(editor: Editor, changed: () => void) {
     const { since, verify: seconds = 0 } = editor.pending ?? {};
     setVisible(progress, since !== undefined && seconds > 0);
     if (since !== undefined && seconds) progress.value = (performance.now() - since) / 1000 / seconds;
+  };
+
+  // The strip says so too, but may be out of sight.
+  const wait = (sentence = "") => {
+    setVisible(waits, sentence !== "" && editor.pending !== null);
+    setText(waits, sentence && `${capital(sentence)}.`);
   };
 
   // `obstacle` says why the run takes no change now.
@@ -84,7 +93,7 @@ export function review(editor: Editor, changed: () => void) {
     history.show(form, !canRestore);
     tick();
   };
-  return { element, show, tick };
+  return { element, show, tick, wait };
 }
 
 function button(name: string, press: () => void): HTMLElement {

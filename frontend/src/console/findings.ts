@@ -1,0 +1,27 @@
+// The words for what the run has found out about itself. The page judges nothing: it shows the summary of its moment.
+
+import { about, capital } from "./format.js";
+import type { Standstill, Summary } from "./messages.js";
+
+/** As in jupyter/findings.py. */
+export function causeOf({ cause }: Standstill): string {
+  return cause === "silent source" ? "silent" : cause;
+}
+
+/** Return the words that mark a node in the drawing; "" if nothing was found there. */
+export function markOf({ slowest, standstill, waiting }: Summary, node: string): string {
+  if (standstill?.source === node) return causeOf(standstill);
+  const needs = waiting?.node === node ? about(waiting.seconds) : "";
+  if (slowest === node) return needs ? `bottleneck · ${needs}` : "bottleneck";
+  return needs && `needs ${needs}`;
+}
+
+/** Return the whole sentences about a node. */
+export function findingsAt({ slowest, bottleneck, standstill, waiting }: Summary, node: string): string[] {
+  const found = [
+    standstill?.source === node && standstill.sentence,
+    slowest === node && bottleneck?.replaceAll(" -> ", " → "),
+    waiting?.node === node && capital(waiting.text),
+  ];
+  return found.flatMap((sentence) => (sentence ? [`${sentence}.`] : []));
+}

@@ -1,0 +1,43 @@
+"""Statuses of runs that are slow, with a known cause."""
+
+from __future__ import annotations
+
+import asyncio
+from itertools import count
+
+import streamweave_lab as sw
+from streamweave_lab.status.standstill import silent_source
+from streamweave_lab.testing.loop import run_virtual
+
+
+async def call(item: int) -> int:
+    await asyncio.sleep(0.4)
+    return item
+
+
+def shop(capacity: int | None = None) -> sw.Graph:
+    """An endless source before a step `api` that has 4 slots and does 10 items a second."""
+    path = sw.Replay("orders", count()) >> sw.Map("clean", int) >> sw.MapAsync("api", call, concurrency=4)
+    return sw.Graph("shop", (path if capacity is None else path.capacity(capacity)) >> sw.Count("priced"))
+
+
+def slow(capacity: int | None = None, *, drain: float | None = None) -> list[sw.Status]:
+    """The Status of `shop` after each of 6 seconds. With `drain`, a drain with this limit begins after the fourth."""
+
+    async def main() -> list[sw.Status]:
+        run, seen = shop(capacity).start(), []
+        for second in range(6):
+            if second == 4 and drain is not None:
+                run.ask("drain", timeout=drain)
+            await asyncio.sleep(1.0)
+            seen.append(run.status())
+        await run.stop()
+        return seen
+
+    return run_virtual(main())
+
+
+def silent(status: sw.Status) -> sw.Status:
+    """The same Status without a bottleneck, and with a source that has never sent an item."""
+    nothing = dict.fromkeys(("bottleneck", "bottleneck_node", "bottleneck_edge"))
+    return status.model_copy(update={**nothing, "standstill": silent_source("orders", None)})
