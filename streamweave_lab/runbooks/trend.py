@@ -7,10 +7,11 @@ from dataclasses import dataclass
 
 from streamweave_lab.runbooks.incident import Incident
 from streamweave_lab.runbooks.waiting import PATIENCE
+from streamweave_lab.status.bottleneck import EdgeUse, NodeUse, find_bottleneck
+from streamweave_lab.status.causes import name_of
 from streamweave_lab.status.document import NodeStatus, Status
 
-# The thresholds of the alerts StreamweaveBackpressure and StreamweaveErrors.
-_BLOCKED, _REFUSED = 0.5, 0.01
+_REFUSED = 0.01  # the threshold of the alert StreamweaveErrors
 _QUIET_SECONDS = 15
 
 
@@ -37,13 +38,34 @@ class Trend:
         return {name: share for name, share in shares.items() if share > _REFUSED}
 
     def bottlenecks(self) -> list[str]:
-        """Return the nodes whose senders have waited more than half of the time, without those that waited too."""
-        full = [
-            edge
+        """Return the node that slows the run down at the later moment; an empty list if all nodes keep up."""
+        after = self.after
+        is_older = after.state == "running" and all(node.load is None for node in after.nodes)
+        name = self._older_bottleneck() if is_older and self.seconds > 0 else after.bottleneck_node
+        return [] if name is None else [name]
+
+    def _older_bottleneck(self) -> str | None:
+        """Apply the engine's rule to the counters of an older release, whose own verdict misses blocking nodes."""
+        edges = [
+            EdgeUse(
+                name_of(edge), _node_of(edge.source), _node_of(edge.target),
+                self._share(edge.blocked_seconds - old.blocked_seconds), min(old.queued, edge.queued), edge.capacity,
+            )
             for old, edge in zip(self.before.edges, self.after.edges, strict=True)
-            if edge.blocked_seconds - old.blocked_seconds > _BLOCKED * self.seconds
-        ]
-        return sorted({_node_of(edge.target) for edge in full} - {_node_of(edge.source) for edge in full})
+        ]  # fmt: skip
+        # Such a release counts a node as working while any one slot is in use. Only a queue shows that none is free.
+        behind = {edge.receiver for edge in edges if edge.queued}
+        nodes = []
+        for old, node in zip(self.before.nodes, self.after.nodes, strict=True):
+            is_pressed = node.role == "source" or node.name in behind
+            load = self._share(node.run_seconds - old.run_seconds) if is_pressed else 0.0
+            occupied = 1 - self._share(node.idle_seconds - old.idle_seconds) if is_pressed else 0.0
+            nodes.append(NodeUse(node.name, None, load, occupied))
+        found = find_bottleneck(nodes, edges, sum(node.load for node in nodes))
+        return None if found is None else found.node
+
+    def _share(self, seconds: float) -> float:
+        return min(1.0, seconds / self.seconds)
 
 
 class Over:

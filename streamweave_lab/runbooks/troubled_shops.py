@@ -36,7 +36,7 @@ async def _audit(order: int, config: ShopConfig) -> int:
 def audited() -> Graph:
     """Return a shop that awaits an audit of its orders. Audits are slow while the file `audits-are-slow` exists."""
     audit = MapAsync("audit", _audit, config=ShopConfig, concurrency=1)
-    return Graph("shop", numbered_rows((Orders("orders") >> audit).capacity(20)))
+    return Graph("shop", numbered_rows(Orders("orders") >> audit))
 
 
 def _check_price(order: int, config: ShopConfig) -> int:

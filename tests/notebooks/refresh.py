@@ -19,7 +19,9 @@ WIDGET_VIEW = "application/vnd.jupyter.widget-view+json"
 
 def refresh(path: Path) -> None:
     notebook = nbformat.read(path, as_version=4)
-    NotebookClient(notebook, resources={"metadata": {"path": path.parent}}, store_widget_state=False, coalesce_streams=True).execute()
+    NotebookClient(
+        notebook, resources={"metadata": {"path": path.parent}}, store_widget_state=False, coalesce_streams=True
+    ).execute()
     notebook.metadata.pop("widgets", None)
     for cell in notebook.cells:
         cell.metadata.pop("execution", None)

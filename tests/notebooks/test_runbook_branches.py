@@ -3,7 +3,9 @@
 import ast
 import asyncio
 import inspect
+import itertools
 import socket
+import time
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -14,7 +16,7 @@ import streamweave_lab as sw
 from streamweave_lab.errors import UnreachableError
 from streamweave_lab.runbooks import Incident, orders, troubled_shops
 from streamweave_lab.runbooks.questions import folded_nodes, obstacle
-from streamweave_lab.runbooks.trend import Over, watch
+from streamweave_lab.runbooks.trend import Over, Trend
 
 RUNBOOKS = Path(__file__).parents[2] / "notebooks" / "runbooks"
 
@@ -113,8 +115,9 @@ def test_errors_that_outlast_a_rollback_do_not_lead_to_a_second_one():
 
 @pytest.mark.parametrize(("idle_after", "wanted"), [(None, ["repair_command"]), (0.1, [])])
 def test_a_silent_source_is_blamed_only_if_the_run_waits_for_it(idle_after, wanted):
+    Path("payments").write_text("100\n")
+
     async def main():
-        Path("payments").write_text("100\n")
         busy, silent = orders.Orders("orders"), troubled_shops.Payments("payments")
         busy.time, silent.idle_after = (lambda order: 100_000 + order / 1000), idle_after
         days = sw.Window("days", sw.count(), sw.Tumbling(seconds=86400))
@@ -125,18 +128,79 @@ def test_a_silent_source_is_blamed_only_if_the_run_waits_for_it(idle_after, want
     asyncio.run(main())
 
 
-def test_the_bottleneck_is_the_last_node_of_a_blocked_chain():
-    async def slow(item):
-        return await asyncio.sleep(0.2, item)
+def test_a_time_in_the_future_is_named_and_a_resume_from_before_it_is_the_remedy(capsys):
+    def shop(**options):
+        times = (4e9 if number == 20 else 1e9 + number for number in itertools.count())
+        source = sw.Replay("times", times, time=float, every=0.02, **options)
+        seconds = sw.Window("seconds", sw.count(), sw.Tumbling(seconds=1))
+        return sw.Graph("shop", source >> seconds >> sw.Count("closed"), source.error >> sw.Count("refused"))
 
     async def main():
-        path = (sw.Replay("numbers", range(100_000)) >> sw.Map("quick", abs)).capacity(2)
-        graph = sw.Graph("chain", (path >> sw.MapAsync("slow", slow, concurrency=1)).capacity(2) >> sw.Count("count"))
-        async with served(graph) as (_, incident):
-            await incident.until("all wait", lambda status: all(edge.blocked for edge in status.edges[:2]))
-            assert (await watch(incident, 2)).bottlenecks() == ["slow"]
+        store = sw.FolderStore("store")
+        async with served(shop(), store=store) as (run, incident):
+            await incident.until(
+                "it is stuck", lambda status: status.standstill and "future" in status.standstill.cause
+            )
+            await run.checkpoint()
+            assert await proposed("the_frontier_stands_still", incident) == ["deploy_command"]
+            assert "at times: time in the future" in capsys.readouterr().out
+        async with served(shop(ahead=60), store=store, resume=1) as (_, incident):
+            status = await incident.until("it has passed that item", lambda status: (status.frontier or 0) > 1e9 + 20)
+            assert status.frontier < 2e9
 
     asyncio.run(main())
+
+
+def blocking(item):
+    time.sleep(0.01)
+    return item
+
+
+async def awaiting(item):
+    return await asyncio.sleep(0.1, item)
+
+
+def chain(items=range(10**9), step=None, sink=None, **options):
+    path = sw.Replay("numbers", items, **options) >> sw.Map("quick", abs)
+    return sw.Graph("chain", path >> (step or sw.Map("step", abs)) >> (sink or sw.Count("sink")))
+
+
+SLOW = {
+    "blocking step": ("step", lambda: chain(step=sw.Map("step", blocking))),
+    "awaiting step": ("step", lambda: chain(step=sw.MapAsync("step", awaiting, concurrency=2))),
+    "process step": ("step", lambda: chain(itertools.repeat(0.02), step=sw.Map("step", time.sleep, workers=1))),
+    "source": ("numbers", lambda: chain(map(blocking, itertools.count()))),
+    "sink": ("sink", lambda: chain(sink=sw.ForEach("sink", blocking))),
+}
+
+
+@pytest.mark.parametrize("kind", SLOW)
+def test_a_trend_names_the_slow_node_behind_default_edges(kind):
+    async def main():
+        name, graph = SLOW[kind]
+        async with served(graph()) as (_, incident):
+            await incident.until(f"a Trend names {name}", Over(1, lambda trend: trend.bottlenecks() == [name]), 60)
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("working", "queued", "wanted"),
+    [("step", 5000, ["step"]), ("numbers", 0, ["numbers"]), ("step", 0, [])],
+    ids=["a blocking step", "a blocking source", "an awaiting step with free slots"],
+)
+def test_a_trend_of_an_older_release_goes_by_its_counters_and_not_by_its_wrong_verdict(working, queued, wanted):
+    ended = chain(range(1)).run_to_end().status()
+
+    def older(seconds):
+        spent = {node.name: "run_seconds" if node.name == working else "idle_seconds" for node in ended.nodes}
+        nothing = {"load": None, "run_seconds": 0.0, "idle_seconds": 0.0}
+        nodes = [node.model_copy(update=nothing | {spent[node.name]: seconds}) for node in ended.nodes]
+        edges = [edge.model_copy(update={"queued": queued * (edge.target == "step.in")}) for edge in ended.edges]
+        said = {"state": "running", "uptime": seconds, "nodes": nodes, "edges": edges, "bottleneck_node": "quick"}
+        return ended.model_copy(update=said)
+
+    assert Trend(older(10), older(20)).bottlenecks() == wanted
 
 
 @pytest.mark.parametrize("seconds", [0, 61, "10"])

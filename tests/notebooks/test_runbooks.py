@@ -4,6 +4,7 @@ import ast
 import re
 import subprocess
 import sys
+from itertools import pairwise
 from pathlib import Path
 
 import nbformat
@@ -33,7 +34,7 @@ def test_each_procedure_has_a_runbook():
 def test_the_procedure_knows_nothing_of_the_drill_and_shows_each_change_a_cell_before(path):
     cells = [cell for cell in nbformat.read(path, 4).cells if cell.cell_type == "code"]
     assert "parameters" in tags(cells[0])
-    for before, cell in zip(cells[1:], cells[2:], strict=False):
+    for before, cell in pairwise(cells[1:]):
         if "drill" in tags(cell):
             (statement,) = ast.parse(cell.source).body
             assert ast.unparse(statement).startswith(("if drill:", "drill = None if url else"))
@@ -46,12 +47,15 @@ def test_the_procedure_knows_nothing_of_the_drill_and_shows_each_change_a_cell_b
 
 
 @pytest.mark.parametrize(
-    "path", [pytest.param(path, id=path.stem, marks=() if path.stem in DAILY else pytest.mark.long) for path in RUNBOOKS]
+    "path",
+    [pytest.param(path, id=path.stem, marks=() if path.stem in DAILY else pytest.mark.long) for path in RUNBOOKS],
 )
 def test_with_an_address_papermill_repairs_a_service_of_another_process_only_after_approval(path, tmp_path):
     book = nbformat.read(path, 4)
     begin = next(number for number, cell in enumerate(book.cells) if "incident" in tags(cell))
-    names = [each.targets[0].id for each in ast.parse(next(c for c in book.cells if "parameters" in tags(c)).source).body]
+    names = [
+        each.targets[0].id for each in ast.parse(next(c for c in book.cells if "parameters" in tags(c)).source).body
+    ]
     tell = f"""import json
 own = {{"url": drill.incident.url, "token_file": drill.incident.token_file}}
 print(json.dumps({{name: globals()[name] for name in {names}}} | own))"""

@@ -182,8 +182,8 @@ groups:
           runbook: streamweave-lab runbook StreamweaveBackpressure
           summary: "{{ $labels.node_id }} in {{ $labels.graph_id }} is too slow for its input"
           description: >-
-            Its senders have waited for room at its port {{ $labels.port }} for {{ $value | humanizePercentage }} of the
-            time. `streamweave-lab top` names the bottleneck. Give that node workers, more concurrency or less work.
+            Input for its port {{ $labels.port }} has had to wait for {{ $value | humanizePercentage }} of the time.
+            `streamweave-lab top` names the bottleneck. Give that node workers, more concurrency or less work.
 
       - alert: StreamweaveErrors
         expr: node:streamweave_errors:ratio_rate5m > 0.01

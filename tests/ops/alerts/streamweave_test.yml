@@ -215,7 +215,7 @@ tests:
               runbook: streamweave-lab runbook StreamweaveBackpressure
               summary: slow in g is too slow for its input
               description: >-
-                Its senders have waited for room at its port in for 75% of the time. `streamweave-lab top` names the
+                Input for its port in has had to wait for 75% of the time. `streamweave-lab top` names the
                 bottleneck. Give that node workers, more concurrency or less work.
 
   - name: a node that refuses more than one item in a hundred fires an alert, and so does a source
