@@ -36,7 +36,9 @@ def test_the_example_at_the_front_door_runs() -> None:
 PAGES = sorted(path.relative_to(ROOT).as_posix() for path in (ROOT / "docs").glob("*.md"))
 
 
-WITH_EXAMPLES = "connectors csv feeding files formats mermaid operators runs time upgrades workers writing-files"
+WITH_EXAMPLES = (
+    "connectors csv feeding files formats mermaid operators runs slow-graphs time upgrades workers writing-files"
+)
 
 
 @pytest.mark.parametrize("page", [f"docs/{name}.md" for name in WITH_EXAMPLES.split()])

@@ -9,11 +9,12 @@ from math import inf
 
 from streamweave_lab.cluster.shards import exchange_name
 from streamweave_lab.cluster.spread import SpreadPlan
-from streamweave_lab.graph.port import DEFAULT_CAPACITY
 from streamweave_lab.graph.shape import split_port
 from streamweave_lab.status.document import EdgeStatus, Status
 
 _SECONDS = 1.0
+_MOST = 50_000
+"""Items. Above this the speed of the store matters, which only commits show."""
 _TRUST_PASSED, _TRUST_UNREACHED = 1000, 30
 """How many more items one item vouches for: at a node that it has passed, and at one that none has reached yet."""
 
@@ -28,7 +29,7 @@ def assured_items(plan: SpreadPlan, status: Status) -> dict[str, int]:
     takes: dict[str, float] = {}
     for node in reversed(status.nodes):
         done = sum(node.items_in.values()) - node.unfinished
-        if done <= 0:
+        if done <= 0 or node.seconds_each is None:
             takes[node.name] = inf if node.kind in ("Count", "Collect") else 0.0
             continue
         items = min(_SECONDS / node.seconds_each if node.seconds_each else inf, _TRUST_PASSED * done)
@@ -37,4 +38,4 @@ def assured_items(plan: SpreadPlan, status: Status) -> dict[str, int]:
             items = min(items, after * done / edge.sent if edge.sent else inf if after else _TRUST_UNREACHED * done)
         takes[node.name] = items
     edges = (each.edge for each in plan.exchanged)
-    return {exchange_name(edge): int(min(takes[edge.target.node.name], DEFAULT_CAPACITY)) for edge in edges}
+    return {exchange_name(edge): int(min(takes[edge.target.node.name], _MOST)) for edge in edges}

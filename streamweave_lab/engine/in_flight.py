@@ -28,8 +28,9 @@ def workloads(core: Core, recent: Reading, missing: Container[int] | None) -> It
         if not items and not owed and state.index not in reached:
             continue
         reached.update(channel.receiver for channel in state.out_channels)
+        done = sum(state.items_in.values()) - state.unfinished
         receivers = [
-            (port, states[channel.receiver].node.name, gain_of(port, state.items_out[port], state.done))
+            (port, states[channel.receiver].node.name, gain_of(port, state.items_out[port], done))
             for port, channels in state.outs.items()
             for channel in tuple(channels)
             if isinstance(channel, Channel)  # the others are taps

@@ -404,7 +404,7 @@ def _node_status(
         slots_used=(state.slots_used if timed else 0) if isinstance(state, AsyncRunner) else None,
         load=use and use.load,
         occupied=use and use.occupied,
-        seconds_each=None if source or recent is None else seconds_each(state, recent, now),
+        seconds_each=seconds_each(state, recent, now) if recent and (state.done or state.unfinished) else None,
         owed=0 if recent is None else items_owed(state, ends=True),
     )
 

@@ -19,7 +19,7 @@ O_co = TypeVar("O_co", covariant=True, bound=Any, default=Any)
 T = TypeVar("T", bound=Any, default=Any)
 
 DEFAULT_CAPACITY = 8192
-"""How many items the channel of an edge holds before its sender waits, unless the edge has its own capacity."""
+"""The most items that an edge without a capacity of its own holds. Before a slow node, sources wait much sooner."""
 
 
 class Inlet(Generic[I_contra]):
@@ -110,6 +110,8 @@ class ClosedPath:
     def capacity(self, items: int) -> ClosedPath:
         """Return the same path with room for at most `items` items on its last edge.
 
+        Such an edge fills up before a slow node. Others hold only a fraction of a second of its work.
+
         Raises: GraphError if `items` is less than 1.
         """
         return ClosedPath(_with_capacity(self.edges, items))
@@ -137,6 +139,8 @@ class Path(Outlet[O_co], ClosedPath):
 
     def capacity(self, items: int) -> Path[O_co]:
         """Return the same path with room for at most `items` items on its last edge.
+
+        Such an edge fills up before a slow node. Others hold only a fraction of a second of its work.
 
         Raises: GraphError if `items` is less than 1.
         """

@@ -6,7 +6,7 @@ empty in waves.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from streamweave_lab.showing import how_many
@@ -66,10 +66,13 @@ def find_bottleneck(nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_loa
         return _named(_busiest(on_loop), edges)
     if full := [node for node in nodes if node.slots is not None and node.load >= _ALWAYS]:
         return _named(_busiest(full), edges)
-    if (edge := _last_blocked(edges)) is not None:
-        after = _from(edge.receiver, nodes, edges)
-        node = _busiest(after)
-        return _named(node, edges) if node.load >= _MUCH else _named(after[0], edges, is_working=False)
+    blocked = _last_blocked(edges)
+    # A source that always waits may do so for several edges in turn.
+    if blocked and (sum(edge.waited for edge in blocked) if is_pressed else blocked[0].waited) >= _MOSTLY:
+        node = _busiest(_from({edge.receiver for edge in blocked}, nodes, edges))
+        if node.load >= _MUCH:
+            return _named(node, edges)
+        return _named(next(each for each in nodes if each.name == blocked[0].receiver), edges, is_working=False)
     if is_pressed and loop_load >= _NOTABLY:  # the loop has other work too
         return _named(_busiest(on_loop), edges)
     if late := [node for node in nodes if node.is_late_source and node.occupied <= _NOTABLY]:
@@ -82,19 +85,19 @@ def _busiest(nodes: Sequence[NodeUse]) -> NodeUse:
     return next(node for node in reversed(nodes) if node.load >= _ALIKE * most)
 
 
-def _last_blocked(edges: Sequence[EdgeUse]) -> EdgeUse | None:
-    """Return an edge that was mostly blocked, and whose receiver did not wait itself."""
-    blocked = [edge for edge in edges if edge.waited >= _MOSTLY]
-    victims = {edge.sender for edge in blocked}
-    return _most((edge for edge in blocked if edge.receiver not in victims), lambda edge: edge.waited)
+def _last_blocked(edges: Sequence[EdgeUse]) -> list[EdgeUse]:
+    """Return the edges that were blocked although their receivers did not wait themselves, the most blocked first."""
+    victims = {edge.sender for edge in edges if edge.waited >= _MOSTLY}
+    blocked = (edge for edge in edges if edge.waited >= _NOTABLY and edge.receiver not in victims)
+    return sorted(blocked, key=lambda edge: -edge.waited)
 
 
-def _from(first: str, nodes: Sequence[NodeUse], edges: Sequence[EdgeUse]) -> list[NodeUse]:
-    """Return a node and all nodes after it."""
+def _from(first: set[str], nodes: Sequence[NodeUse], edges: Sequence[EdgeUse]) -> list[NodeUse]:
+    """Return these nodes and all nodes after them."""
     receivers: dict[str, list[str]] = {}
     for edge in edges:
         receivers.setdefault(edge.sender, []).append(edge.receiver)
-    reached = {first}
+    reached = set(first)
     for node in nodes:
         if node.name in reached:
             reached.update(receivers.get(node.name, ()))
@@ -103,7 +106,7 @@ def _from(first: str, nodes: Sequence[NodeUse], edges: Sequence[EdgeUse]) -> lis
 
 def _named(node: NodeUse, edges: Sequence[EdgeUse], *, is_working: bool = True) -> Bottleneck:
     into = (edge for edge in edges if edge.receiver == node.name)
-    edge = _most(into, lambda edge: edge.waited + edge.queued / edge.capacity)
+    edge = max(into, key=lambda edge: edge.waited + edge.queued / edge.capacity, default=None)
     if edge is not None and edge.queued >= edge.capacity:
         why = (
             f"{edge.sender} waits for room on {edge.name} ({edge.queued:,} of {how_many(edge.capacity, 'item')} queued)"
@@ -115,7 +118,3 @@ def _named(node: NodeUse, edges: Sequence[EdgeUse], *, is_working: bool = True) 
     else:
         why = "its only slot is in use" if node.slots == 1 else f"its {node.slots:,} slots are in use"
     return Bottleneck(node.name, edge and edge.name, f"{node.name} is the bottleneck: {why}")
-
-
-def _most(edges: Iterable[EdgeUse], key: Callable[[EdgeUse], float]) -> EdgeUse | None:
-    return max(edges, key=key, default=None)

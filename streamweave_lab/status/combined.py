@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
-from streamweave_lab.status.combined_diagnosis import Loads, diagnosis_of
+from streamweave_lab.status.across_shards import Loads, diagnosis_of
 from streamweave_lab.status.document import (
     AwaitedStatus,
     CheckpointStatus,
@@ -152,8 +152,9 @@ def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | No
     counts |= {field: sum(getattr(each, field) for each in found) / shards for field in _TIMES}
     counts |= {field: _sum_of(getattr(each, field) for each in found) for field in _OPTIONAL_SUMS}
     counts |= {field: _most(getattr(each, field) for each in found) for field in ("resting_seconds", "oldest_seconds")}
+    # A call that has just begun looks quick, so shards count only once they have finished an item.
     measured = [each for each in found if sum(each.items_in.values()) > each.unfinished] or found
-    speeds = [each.seconds_each for each in measured if each.seconds_each]
+    speeds = [each.seconds_each for each in measured if each.seconds_each is not None]
     return NodeStatus(
         name=node.name,
         kind=node.kind,

@@ -138,7 +138,7 @@ class NodeStatus(_Document):
     occupied: float | None = None
     """The share of the last two seconds in which it was busy or blocked."""
     seconds_each: float | None = None
-    """How long it has lately needed for an item, with all its slots in use; None for a source."""
+    """How long it has lately needed for an item, with all its slots in use; None before its first item."""
     owed: int = 0
     """Items that it would send if its input ended now, such as the results of open windows."""
 

@@ -262,7 +262,7 @@ FAMILIES = (
     ),
     Family(
         "channel_blocked_seconds", "counter",
-        "Time senders spent waiting for room, including the current wait.",
+        "Time senders or sources spent waiting for this port, including the current wait.",
         PORT, of_edges("blocked_seconds"), "s",
     ),
     Family("ready", "gauge", "1 if the run is ready, else 0.", GRAPH, ready),

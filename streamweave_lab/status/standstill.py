@@ -26,7 +26,8 @@ def future_time(source: str, newest: float) -> Standstill:
     remedy = "give the source ahead=" if newest > SYSTEM_CLOCK.wall() else "let its time= raise an error"
     said = (
         f"{source} sends items, but event time does not advance: one item had the time {instant(newest)}, which is in "
-        f"the future of those after it, so these are late; {remedy} to refuse such items, and start the run again"
+        f"the future of those after it, so these are late; {remedy} to send such items to its port error, and start "
+        "from before that item"
     )
     return Standstill(source=source, cause="time in the future", sentence=said)
 

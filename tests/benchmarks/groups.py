@@ -10,6 +10,7 @@ from tests.benchmarks.report import Result
 MODULES = (
     "flights",
     "slow_sink",
+    "slow_graphs",
     "aggregates",
     "metrics",
     "latency",
@@ -28,7 +29,7 @@ MODULES = (
     "windows",
 )
 NAMES = (*throughput.CONTENDERS, *MODULES)
-ONCE = ("browser", "files_memory")
+ONCE = ("browser", "files_memory", "slow_graphs")
 """These take minutes, and are measured once however many rounds are asked for."""
 
 

@@ -39,6 +39,9 @@ def test_a_command_that_is_shown_exists_with_these_options(page, line):
     _, *words = shlex.split(line, comments=True)
     command: click.Command = main
     context = click.Context(main)
+    if words == ["--version"]:
+        assert "--version" in [name for option in main.params for name in option.opts]
+        return
     while isinstance(command, click.Group) and words:
         name = words.pop(0)
         found = command.get_command(context, name)

@@ -12,10 +12,11 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.cluster.virtual import VirtualShards
+from streamweave_lab.http import decoding
 from streamweave_lab.status.combined import combine
 from streamweave_lab.testing.loop import run_virtual
 from tests.examples import examples
-from tests.planted import CAUSES, SLOW, Planted, Settings, plant
+from tests.planted import CAUSES, SLOW, Planted, Settings, plant, spend
 
 LOOKS = 20
 
@@ -76,3 +77,93 @@ def test_the_diagnosis_follows_within_five_seconds_when_the_cause_moves(cause: s
     assert sum(map(len, wrong.values())) <= 0.02 * LOOKS * len(wrong), {
         k: (len(v), v[0]) for k, v in wrong.items() if v
     }
+
+
+def seen_after(seconds: float, *paths: Any) -> sw.Status:
+    async def main() -> sw.Status:
+        run = sw.Graph("g", *paths).start()
+        await asyncio.sleep(seconds)
+        status = run.status()
+        await run.stop()
+        return status
+
+    return run_virtual(main())
+
+
+async def fetch(item: int) -> int:
+    await asyncio.sleep(0.2)
+    return item
+
+
+def test_an_async_step_is_as_busy_as_the_share_of_its_slots_in_use() -> None:
+    path = sw.Replay("rows", range(10**6), every=0.05) >> sw.MapAsync("fetch", fetch, concurrency=100)
+    status = seen_after(10.01, path >> sw.Count("done"))
+    node = status.node("fetch")
+    assert (node.slots, node.slots_used, status.bottleneck) == (100, 4, None)
+    assert (node.load, node.run_seconds) == (pytest.approx(0.04), pytest.approx(0.4, rel=0.02))
+
+
+def test_one_look_after_an_hour_sees_the_last_seconds() -> None:
+    def late(item: int) -> int:
+        spend(2.0 if item >= 3600 else 0.0)
+        return item
+
+    async def early(item: int) -> int:
+        await asyncio.sleep(1.0 if item < 3000 else 0.0)
+        return item
+
+    path = (
+        sw.Replay("rows", range(10**6), every=1) >> sw.MapAsync("early", early, concurrency=1) >> sw.Map("late", late)
+    )
+    assert seen_after(3610, path >> sw.Count("done")).bottleneck_node == "late"
+
+
+class Download(sw.AsyncSource[int]):
+    async def stream(self) -> AsyncIterator[list[int]]:
+        while True:
+            self.position += 1
+            yield [await fetch(self.position)]
+
+
+@pytest.mark.parametrize(("total", "slowest"), [(1000, "rows"), (None, None)])
+def test_an_async_source_is_the_bottleneck_only_if_it_knows_of_more_items(
+    total: int | None, slowest: str | None
+) -> None:
+    source = Download("rows")
+    source.total = total
+    assert seen_after(5, source >> sw.Count("done")).bottleneck_node == slowest
+
+
+@pytest.mark.parametrize(
+    ("times", "every", "cause"),
+    [
+        ([1, 4e9, *range(2, 999)], 0.01, "time in the future"),
+        ([1, 1e6, *range(2, 999)], 0.01, "time in the future"),
+        ([7] * 999, 0.01, "same time"),
+        ([n + 3 * (n % 2) for n in range(999)], 0.01, None),
+        (range(999), 1.9, None),
+        (range(999), 60, "silent source"),
+    ],
+)
+def test_a_standstill_of_event_time_is_named_with_its_cause(times: Any, every: float, cause: str | None) -> None:
+    found = seen_after(5, sw.Replay("times", times, time=float, every=every) >> sw.Count("done")).standstill
+    assert (found and found.cause) == cause
+    assert ("ahead=" in (found.sentence if found else "")) is (times[1] == 4e9)
+
+
+def test_a_source_that_always_has_long_gaps_is_not_called_silent() -> None:
+    assert seen_after(95, sw.Replay("times", range(99), time=float, every=10) >> sw.Count("done")).standstill is None
+
+
+def test_a_source_that_waits_for_a_slow_node_is_not_called_silent() -> None:
+    async def write(_: int) -> None:
+        await asyncio.sleep(60)
+
+    slow = sw.ForEach("slow", write)
+    assert seen_after(30, sw.Replay("times", range(99), time=float) >> slow).standstill is None
+
+
+def test_the_status_of_an_older_release_gets_the_name_of_its_bottleneck() -> None:
+    path = sw.Replay("rows", range(10**6)) >> sw.MapAsync("fetch", fetch, concurrency=1)
+    older = seen_after(5, path >> sw.Count("done")).model_dump(mode="json", exclude={"bottleneck_node"})
+    assert decoding.status(older, "http://older", None).bottleneck_node == "fetch"

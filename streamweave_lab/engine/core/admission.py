@@ -17,12 +17,12 @@ from streamweave_lab.engine.core.async_node import SelectiveRunner
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.interfaces import BLOCKED, Timer, Turns
 from streamweave_lab.engine.core.node_rates import Gain, Speed
+from streamweave_lab.engine.core.source import AsyncSourceRunner, SourceRunner
 from streamweave_lab.operators.sinks import Collect, Count
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.channel import Channel
     from streamweave_lab.engine.core.node import NodeRunner
-    from streamweave_lab.engine.core.source import SourceRunner
 
 QUEUE_SECONDS, SHARD_QUEUE_SECONDS = 0.5, 0.2
 """The work that may wait for a node with slots, so that it never runs dry. Other shards wait for a shard's barriers."""
@@ -95,6 +95,8 @@ class Admission:
             if state.ins
         ]
         self._is_needed = any(each.is_limited or each.state.node.hears_marks for each in self._receivers)
+        self.after_calls = sum(core.states[index].bit for index in limited & _after_calls(core))
+        """Bits of nodes on the loop whose items come from calls. Those must go on while the nodes work."""
         self._began = inf
         self._timer: Timer | None = None
         self._is_starting = self._depends_on_time = False
@@ -157,9 +159,11 @@ class Admission:
         queued = sum([channel.left if channel.waiting else channel.queued for channel in moving])
         drawn = sum([channel.capacity for channel in moving if channel.is_sized and not state.node.hears_marks])
         for port, channels, outs in receiver.ports:
-            after = self._room_after(state, state.items_in[port] - unfinished, outs, rooms, each, now)
+            after = self._room_after(state, state.items_in[port] - state.under_way(-inf), outs, rooms, each, now)
             # Sized edges in a row fill from the slow node backwards, until the first sender waits with one more item.
             passing = after.items + (drawn + 1 if after.is_sized else 0)
+            if (drawn or state.slot_count) and 0 < rate <= after.rate < inf and after.items > 0:
+                passing = inf  # what waits here cannot pile up before the quicker nodes after it
             own = max(0, allowed - unfinished) + drawn if drawn else allowed - unfinished
             items = min(own, passing) - queued
             if items > 0 and len(moving) > 1:
@@ -204,7 +208,7 @@ class Admission:
         self, state: NodeRunner, taken: int, outs: list[tuple[str, Channel, Gain]], rooms: dict[Channel, Room],
         each: float | None, now: float,
     ) -> Room:  # fmt: skip
-        """Return the room after a node, in items that enter it. It has finished with `taken` of these."""
+        """Return the room after a node, in items that enter it. Of these, `taken` have left it again."""
         latency = state.latency(each)
         if latency is None:
             latency = 0.0 if self._is_starting else inf
@@ -234,6 +238,15 @@ def _with_lead(room: Room, latency: float) -> float:
 
 def _waits_in_vain(channel: Channel, rooms: dict[Channel, Room]) -> bool:
     return channel.queued >= channel.capacity and rooms[channel].is_stalled
+
+
+def _after_calls(core: _Core) -> set[int]:
+    """Return the nodes without slots that items reach by way of an awaited source or step, or a Delay."""
+    found: set[int] = set()
+    for state in core.states:
+        if state.index in found or isinstance(state, AsyncSourceRunner) or state.latency(1.0):
+            found.update(channel.receiver for channel in state.out_channels)
+    return {index for index in found if not core.states[index].slot_count}
 
 
 def _after_default_edges(core: _Core) -> set[int]:

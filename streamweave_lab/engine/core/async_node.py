@@ -12,6 +12,8 @@ from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, Turn
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.map import Map, MapAsync
+from streamweave_lab.operators.sinks import ForEach
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.channel import Channel
@@ -34,7 +36,8 @@ class _Slot:
 class AsyncRunner(NodeRunner):
     """Runs a node whose `work` is awaited, for at most `concurrency` items at once. As many again wait.
 
-    After a barrier nothing is taken in until everything before it is done.
+    After a barrier nothing is taken in until everything before it is done. Only at a checkpoint does a node without
+    state begin new calls meanwhile, so that frequent checkpoints do not empty its slots. Their results wait.
     """
 
     def __init__(self, core: Turns, index: int, node: Node) -> None:
@@ -47,6 +50,11 @@ class AsyncRunner(NodeRunner):
         self.closing = self._cancelled = False
         self._calls_done = self._light_marks = 0
         """The latter counts the watermarks in `slots` that take no room."""
+        self._before_checkpoint: set[_Slot] | None = None
+        """While calls go on behind the barrier of a checkpoint: what was in `slots` when it came."""
+        self._finished_early: list[_Slot] = []
+        """Unordered results that wait for that barrier."""
+        self._received_before = 0
         self._in_use = 0
         """The slots that count as in use since `_work_since`."""
         self._work_since = 0.0
@@ -174,8 +182,21 @@ class AsyncRunner(NodeRunner):
         if not self.slots:
             super().mark(channel, mark)
             return
-        self.closing = self.closing or isinstance(mark, Barrier)
+        if isinstance(mark, Barrier) and self._may_go_on_behind(mark):
+            self._before_checkpoint, self._received_before = set(self.slots), channel.received
+        elif isinstance(mark, Barrier):
+            self.closing = True
         self._append_mark(_Slot(None, None, (channel, mark)))
+
+    def _may_go_on_behind(self, barrier: Barrier) -> bool:
+        if barrier.last or barrier.config is not None or self.core.batch_size is not None:
+            return False
+        return len(self.ins) == 1 and type(self.node) in (Map, MapAsync, ForEach)  # subclasses may have state
+
+    @property
+    def taken_behind_barrier(self) -> int:
+        """Items that were taken in after the barrier of a checkpoint, which has not passed yet."""
+        return 0 if self._before_checkpoint is None else self.ins[0].received - self._received_before
 
     def _append_mark(self, slot: _Slot) -> None:
         """Add a mark to `slots`, in the place of a watermark that it makes needless."""
@@ -258,6 +279,9 @@ class AsyncRunner(NodeRunner):
                 ready.append(slots.popleft())
         else:
             ready = self._finished_slots
+            if (before := self._before_checkpoint) is not None:
+                self._finished_early += [slot for slot in ready if slot not in before]
+                ready = [slot for slot in ready if slot in before]
             gone = set(map(id, ready))
             self.slots = slots = deque(slot for slot in slots if id(slot) not in gone)
             if self._light_marks > 1:
@@ -266,10 +290,17 @@ class AsyncRunner(NodeRunner):
         self._send(ready)
         while slots and (waiting := slots[0].mark) is not None:
             self._light_marks -= self._is_light(slots.popleft())
-            self.closing = any(isinstance(s.mark[1], Barrier) for s in slots if s.mark)
             self.marking = True
-            super().mark(*waiting)
+            try:
+                super().mark(*waiting)
+            finally:
+                if isinstance(waiting[1], Barrier):
+                    self._barrier_has_passed()
             self.marking = False
+
+    def _barrier_has_passed(self) -> None:
+        self.closing = any(isinstance(slot.mark[1], Barrier) for slot in self.slots if slot.mark)
+        self._before_checkpoint, self._finished_slots, self._finished_early = None, self._finished_early, []
 
     def _merge_marks(self) -> deque[_Slot]:
         """Merge the watermarks between which no items are left, and return the new `slots`."""

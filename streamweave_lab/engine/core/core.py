@@ -46,6 +46,9 @@ from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.exact_time import Grid, exact, granularity
 from streamweave_lab.status.refusals import EXAMPLES
 
+_TIME_FOR_CALLS = 0.005
+"""Seconds after a turn of a slow node in which the nodes before it may begin new calls."""
+
 
 class Core:
     """All nodes of a run, sources first and then downstream, and whose turn it is.
@@ -83,8 +86,6 @@ class Core:
         self.by_name: dict[str, NodeRunner] = {state.node.name: state for state in self.states}
         self.sources = [state for state in self.states if isinstance(state, SourceRunner)]
         self._source_mask = (1 << len(self.sources)) - 1
-        self._portioned = sum(state.bit for state in self.sources if state.source.gives_marks)
-        """Bits of sources that bring in one portion at a time, so that commits need not wait for long queues."""
         self._last_source = 0
         self._working = len(self.states)
         """How many nodes have not ended."""
@@ -101,7 +102,7 @@ class Core:
         self._plain = sum(state.bit for state in self.states if type(state) is NodeRunner and len(state.ins) == 1)
         """Bits of nodes with one input that take turns only for what comes by it."""
         self._gathering, self._gathering_until = 0, 0.0
-        """Bits of nodes whose turns are expensive even for few items. Until that time the other nodes go first."""
+        """Bits of nodes that let the others go first until that time: to get more items, or to keep calls going."""
         self.admission, self.recent = Admission(self), Recent(self)
         self._in_turn = False
         self.failing: list[Failing] = []
@@ -165,8 +166,9 @@ class Core:
                 if adapting and (taken >= state.limit or seconds > TURN_SECONDS) and taken:
                     state.limit = state.cost.next_limit(state.limit, taken, seconds)
                     if state.cost.fixed > max(TURN_SECONDS, seconds / 2):
-                        self._gathering |= state.bit
-                        self._gathering_until = now + state.cost.fixed
+                        self._let_others_first(state, now + state.cost.fixed)
+                    elif state.bit & self.admission.after_calls and any(each.held_by for each in self.sources):
+                        self._let_others_first(state, now + max(seconds, _TIME_FOR_CALLS))
                 self.update_activity(self.changed | state.bit, now)
         except BaseException as error:
             self._raised(error)
@@ -493,11 +495,15 @@ class Core:
             interrupts = isinstance(error, KeyboardInterrupt)
             self.fail(current.node.name if current else "?", error, interrupts=interrupts)
 
+    def _let_others_first(self, state: NodeRunner, until: float) -> None:
+        self._gathering |= state.bit
+        self._gathering_until = until
+
     def _while_others_gather(self, runnable: int, now: float) -> int:
         """Leave out nodes with expensive turns while other nodes can still bring them more items."""
         if now >= self._gathering_until:
             self._gathering = 0
-        return runnable & ~(self._gathering | self._portioned) or runnable
+        return runnable & ~self._gathering or runnable
 
     def _next_source(self, runnable: int) -> NodeRunner:
         """Return the source whose turn it is. They take turns, so that none starves the others."""

@@ -12,11 +12,12 @@ _NUMBERS = ("errors", "late_items", "dropped", "restarts")
 
 
 def counts_of(state: NodeRunner) -> dict[str, Any]:
-    """Return what a node has counted until now."""
+    """Return what a node has counted before the barrier that it is passing."""
+    later = state.taken_behind_barrier  # only a node with a single input has any
     return {
-        "in": state.items_in.copy(),
+        "in": {port: items - later for port, items in state.items_in.items()},
         "out": state.items_out.copy(),
-        "edges": {channel.name: channel.received for channel in state.ins},
+        "edges": {channel.name: channel.received - later for channel in state.ins},
         "dropped_by": state.dropped_by,
         "error_kinds": [[*kind, count] for kind, count in state.error_kinds.items()],
         **{name: getattr(state, name) for name in _NUMBERS},
@@ -26,6 +27,7 @@ def counts_of(state: NodeRunner) -> dict[str, Any]:
 def continue_counts(state: NodeRunner, counts: Mapping[str, Any]) -> None:
     """Continue from what `counts_of` has returned."""
     state.items_in.update(counts["in"])
+    state.taken_earlier = sum(state.items_in.values())
     state.items_out.update(counts["out"])
     for name in _NUMBERS:
         setattr(state, name, counts[name])

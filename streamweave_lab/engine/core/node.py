@@ -82,6 +82,9 @@ class NodeRunner:
     is_complete = False
     """Whether the node has met a last barrier that was not that of a suspend."""
 
+    taken_earlier = 0
+    """The part of `items_in` that a shard had counted before it was taken over."""
+
     slot_count = 0
     """How many items the node works on at once, apart from its turns; 0 if it works only in its turns."""
 
@@ -185,6 +188,11 @@ class NodeRunner:
             return seconds
         return seconds + max(0.0, now - core.turn_began)
 
+    @property
+    def taken_behind_barrier(self) -> int:
+        """Items that came after the barrier which the node is passing, and that it has taken already."""
+        return 0
+
     # What admission asks
 
     @property
@@ -194,8 +202,8 @@ class NodeRunner:
 
     @property
     def done(self) -> int:
-        """Items whose work is done."""
-        return sum(self.items_in.values()) - self.taken
+        """Items whose work was done in this run."""
+        return sum(self.items_in.values()) - self.taken - self.taken_earlier
 
     def latency(self, each: float | None) -> float | None:
         """Return the seconds until an item leaves, if the node needs `each` for one; None if that is not known yet."""

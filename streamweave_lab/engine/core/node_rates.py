@@ -6,7 +6,8 @@ from typing import NamedTuple
 
 _ENOUGH_SECONDS, _ENOUGH_ITEMS = 0.25, 1024
 """A measurement of speed ends after so much work."""
-_GAIN_SECONDS = 1.0
+_GAIN_SECONDS, _GAIN_ITEMS = 1.0, 20
+"""A measurement of gain lasts at least so long, and for so many items."""
 
 
 class Speed:
@@ -50,9 +51,10 @@ class Gain:
 
     def of(self, taken: int, sent: int, now: float) -> float:
         """Return the gain, which is above 0, from the node's counters."""
+        taken = max(taken, self._since.taken)  # a node that tries items again may count them twice as under way
         recent = (sent - self._since.sent) / (taken - self._since.taken + 1)
         # One item is added to both, so that a port that has sent nothing yet is expected to do so sooner or later.
         gain = max((sent + 1) / (taken + 1), recent, self._last)
-        if now - self._began >= _GAIN_SECONDS:
+        if now - self._began >= _GAIN_SECONDS and taken - self._since.taken >= _GAIN_ITEMS:
             self._since, self._began, self._last = _Counts(taken, sent), now, recent
         return gain

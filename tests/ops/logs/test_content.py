@@ -66,7 +66,8 @@ def test_the_last_line_counts_dropped_items_by_edge() -> None:
         await asyncio.sleep(1e9)
 
     async def main() -> None:
-        run = sw.Graph("brim", sw.Replay("in", range(9)) >> sw.ForEach("hang", hang, concurrency=2)).start()
+        path = sw.Replay("in", range(9)) >> sw.ForEach("hang", hang, concurrency=2)
+        run = sw.Graph("brim", path.capacity(9)).start()
         await asyncio.sleep(1)
         await run.stop()
 

@@ -59,7 +59,7 @@ async def hang(_: int) -> None:
 
 
 def stuck(name: str) -> sw.Graph:
-    return sw.Graph(name, sw.Replay("numbers", range(100_000)) >> sw.ForEach("never", hang))
+    return sw.Graph(name, (sw.Replay("numbers", range(100_000)) >> sw.ForEach("never", hang)).capacity(8192))
 
 
 def test_a_wait_for_room_counts_while_it_goes_on() -> None:

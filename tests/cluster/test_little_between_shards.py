@@ -1,0 +1,91 @@
+"""With default edges, little is on its way between shards, wherever the slow node is."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+import streamweave_lab as sw
+from streamweave_lab.cluster.flow import Passage
+from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.virtual import VirtualShards
+from streamweave_lab.testing.loop import run_virtual
+from tests.planted import spend
+
+
+async def slowly(n: int) -> int:
+    await asyncio.sleep(0.2)
+    return n
+
+
+def keyed(name: str, key: Callable[[int], int] | None) -> Any:
+    return sw.Reduce(name, lambda _, n: n, initial=0, key=key)
+
+
+WAYS: dict[str, Callable[[Any], Any]] = {
+    "spread evenly": lambda source: source >> keyed("a", lambda n: n % 997),
+    "with a hot key": lambda source: source >> keyed("a", lambda n: n % 997 if n % 2 else 0),
+    "on one shard after two exchanges": lambda source: source >> keyed("a", lambda n: n % 997) >> keyed("b", None),
+}
+
+
+def drained_after(seconds: float, graph: sw.Graph) -> tuple[int, float]:
+    """Return how many items had arrived after `seconds`, and how long a drain of all shards then took."""
+
+    async def main() -> tuple[int, float]:
+        shards = VirtualShards(plan_spread(graph, 8), adapts=True)
+        running = asyncio.create_task(shards.run())
+        await asyncio.sleep(seconds)
+        arrived = sum(run["end"].count for run in shards.runs.values() if "end" in run.graph.nodes)
+        reports = await asyncio.gather(*(run.drain() for run in shards.runs.values()))
+        ended = await running
+        assert ended["end"].count == ended["n"].position
+        return arrived, max(report.seconds for report in reports)
+
+    return run_virtual(main())
+
+
+@pytest.mark.parametrize("seconds", [1, 4, 30])
+@pytest.mark.parametrize("way", WAYS)
+def test_a_drain_behind_a_step_of_five_items_a_second_takes_at_most_five_seconds(way: str, seconds: int) -> None:
+    path = WAYS[way](sw.Replay("n", range(10**12))) >> sw.MapAsync("slow", slowly, concurrency=1) >> sw.Count("end")
+    arrived, drain = drained_after(seconds, sw.Graph("slow", path))
+    assert drain <= 5
+    assert seconds < 30 or arrived >= 0.8 * 5 * seconds
+
+
+def test_a_shard_that_was_taken_over_measures_its_nodes_anew() -> None:
+    async def main() -> None:
+        step = sw.Map("slow", lambda n: spend(0.01))
+        plan = plan_spread(sw.Graph("taken", sw.Replay("n", range(10**12)) >> step >> sw.Count("end")), 1)
+        shards = VirtualShards(plan, adapts=True)
+        running = asyncio.create_task(shards.run())
+        await asyncio.sleep(30)
+        shards.runs[0].execution.stop()
+        shards.start(0)
+        await asyncio.sleep(3)
+        assert shards.runs[0].status().edge("n.out", "slow.in").peak <= 10
+        running.cancel()
+
+    run_virtual(main())
+
+
+def test_quick_receivers_get_tens_of_thousands_of_items_within_two_seconds() -> None:
+    path = WAYS["spread evenly"](sw.Replay("n", range(200_000))) >> sw.Count("end")
+    assert drained_after(2, sw.Graph("quick", path))[0] > 20_000
+
+
+def test_items_have_passed_only_when_what_came_of_them_on_later_edges_is_read_too() -> None:
+    passage = Passage(later_hops=1)
+    passage.departed(1, sent=10)
+    passage.departed(2, sent=25)
+    passage.learn(2, {("later", 3): (7, 9)})
+    passage.learn(3, {("later", 3): (9, 12)})
+    assert passage.passed == 0
+    passage.learn(3, {("later", 3): (10, 12)})
+    assert passage.passed == 10
+    passage.learn(3, {})
+    assert passage.passed == 25
