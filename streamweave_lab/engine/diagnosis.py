@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
 from math import inf
 from typing import NamedTuple
 
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.interfaces import IDLE
 from streamweave_lab.engine.core.node import NodeRunner
-from streamweave_lab.engine.core.recent import SECONDS_BETWEEN_READINGS, Reading
+from streamweave_lab.engine.core.recent import Reading
 from streamweave_lab.engine.core.source import AsyncSourceRunner, SourceRunner
 from streamweave_lab.engine.events import reading
 from streamweave_lab.engine.in_flight import workloads
 from streamweave_lab.status.bottleneck import Bottleneck, EdgeUse, NodeUse, find_bottleneck
-from streamweave_lab.status.document import Standstill, WorkAhead
+from streamweave_lab.status.document import ProgressStatus, Standstill, WorkAhead
 from streamweave_lab.status.in_flight import work_ahead
 from streamweave_lab.status.standstill import SILENT_SECONDS, first_of, future_time, same_time, silent_source
 
@@ -37,50 +36,40 @@ class Diagnosis(NamedTuple):
     to_drain: WorkAhead | None = None
 
 
-class Diagnoser:
-    """Diagnoses one run. From any thread."""
+class Estimates(NamedTuple):
+    """The figures of a run that take longest to make, and when and in which state they were made."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        self._last: tuple[float, object, Diagnosis] | None = None
+    made_at: float
+    state: str
+    diagnosis: Diagnosis
+    progress: ProgressStatus
 
-    def diagnose(self, state: str, *, is_fresh: bool) -> Diagnosis:
-        """Return the diagnosis of the run, which is in `state`. Unless it `is_fresh`, it may be half a second old."""
-        core, last = self._core, self._last
-        now = core.clock.now()
-        if not is_fresh and last is not None and last[1] == state and now - last[0] < SECONDS_BETWEEN_READINGS:
-            return last[2]
-        found = self._diagnosis(state, now) if core.begun and not core.halted else Diagnosis([], [])
-        self._last = now, state, found
-        return found
 
-    def before_barrier(self, diagnosis: Diagnosis, missing: Container[int]) -> WorkAhead | None:
-        """Return the work before the barrier under way, which the nodes in `missing` have not met."""
-        return diagnosis.recent and work_ahead(workloads(self._core, diagnosis.recent, missing))
-
-    def _diagnosis(self, state: str, now: float) -> Diagnosis:
-        core = self._core
-        recent = core.recent.growth()
-        # Without time to look back on, only the edges that are blocked now can tell.
-        per_second = 1 / recent.seconds if recent.seconds >= _SHORTEST_LOOK and state != "paused" else 0.0
-        nodes = [
-            NodeUse(
-                each.node.name, each.slot_count or None, 0.0 if each.ended else min(1.0, worked * per_second),
-                0.0 if each.ended else min(1.0, occupied * per_second), bool(per_second) and _is_late_source(each),
-            )
-            for each, worked, occupied in zip(core.states, recent.worked, recent.occupied, strict=True)
-        ]  # fmt: skip
-        edges = [
-            EdgeUse(
-                each.name, nodes[each.sender].name, nodes[each.receiver].name,
-                min(1.0, waited * per_second) if per_second else float(each.blocked_since is not None),
-                each.queued, each.capacity,
-            )
-            for each, waited in zip(core.channels, recent.waited, strict=True)
-        ]  # fmt: skip
-        bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes if node.slots is None))
-        standstill = _standstill(core, now) if state == "running" else None
-        return Diagnosis(nodes, edges, recent, bottleneck, standstill, work_ahead(workloads(core, recent, None)))
+def diagnose(core: Core, state: str) -> Diagnosis:
+    """Return the diagnosis of a run that is in `state`. From any thread."""
+    if not core.begun or core.halted:
+        return Diagnosis([], [])
+    recent = core.recent.growth()
+    # Without time to look back on, only the edges that are blocked now can tell.
+    per_second = 1 / recent.seconds if recent.seconds >= _SHORTEST_LOOK and state != "paused" else 0.0
+    nodes = [
+        NodeUse(
+            each.node.name, each.slot_count or None, 0.0 if each.ended else min(1.0, worked * per_second),
+            0.0 if each.ended else min(1.0, occupied * per_second), bool(per_second) and _is_late_source(each),
+        )
+        for each, worked, occupied in zip(core.states, recent.worked, recent.occupied, strict=True)
+    ]  # fmt: skip
+    edges = [
+        EdgeUse(
+            each.name, nodes[each.sender].name, nodes[each.receiver].name,
+            min(1.0, waited * per_second) if per_second else float(each.blocked_since is not None),
+            each.queued, each.capacity,
+        )
+        for each, waited in zip(core.channels, recent.waited, strict=True)
+    ]  # fmt: skip
+    bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes if node.slots is None))
+    standstill = _standstill(core, core.clock.now()) if state == "running" else None
+    return Diagnosis(nodes, edges, recent, bottleneck, standstill, work_ahead(workloads(core, recent, None)))
 
 
 def _is_late_source(state: NodeRunner) -> bool:

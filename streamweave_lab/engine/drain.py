@@ -10,6 +10,7 @@ from typing import Generic, TypeVar
 from streamweave_lab.actor import ACTING
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.source import SourceRunner
+from streamweave_lab.engine.diagnosis import diagnose
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State, busy_nodes
 from streamweave_lab.engine.reports import Checkpointed, Drained
@@ -115,7 +116,7 @@ class Drain(_Ending[Drained]):
     def _warn_if_late(self) -> None:
         """Warn once, as soon as it seems that the time will be up before the work is done."""
         run = self._run
-        ahead = run.diagnoser.diagnose("draining", is_fresh=True).to_drain
+        ahead = diagnose(run.core, "draining").to_drain
         waiting = ahead and waiting_drain(ahead, run.core.clock.now() - self.began, self.timeout)
         if waiting and waiting.will_drop:
             run.events.add("run.drain_late", waiting.sentence, level="warning", node=waiting.ahead.node)

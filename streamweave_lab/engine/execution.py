@@ -28,7 +28,7 @@ from streamweave_lab.engine.core.interfaces import (
     RunFailed,
 )  # fmt: skip
 from streamweave_lab.engine.core.opening import open_nodes, take_apart
-from streamweave_lab.engine.diagnosis import Diagnoser
+from streamweave_lab.engine.diagnosis import Estimates
 from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.lifecycle import Lifecycle, PendingBarrier, Purpose, State, busy_nodes
 from streamweave_lab.engine.loop import LoopMonitor
@@ -75,7 +75,8 @@ class Execution:
         self.events = Events(graph.name, clock, graph.redact, self.secrets, self.lifecycle.lock)
         self.peeks = Peeks(self.core, self.events)
         self.progress = ProgressReader(self.core)
-        self.diagnoser = Diagnoser(self.core)
+        self.estimates: Estimates | None = None
+        """The last that were made for a console."""
         self.monitor: LoopMonitor | None = None
         self.reloads = Reloads()
         self.checkpoints: Stored | None = None

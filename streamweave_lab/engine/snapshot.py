@@ -20,10 +20,10 @@ from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.counters import Counters, EdgeCounts, NodeCounts
-from streamweave_lab.engine.diagnosis import Diagnosis
+from streamweave_lab.engine.diagnosis import Diagnosis, Estimates, diagnose
 from streamweave_lab.engine.events import reading
 from streamweave_lab.engine.execution import Execution
-from streamweave_lab.engine.in_flight import items_owed, seconds_each
+from streamweave_lab.engine.in_flight import items_owed, seconds_each, workloads
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.losses import read_losses
 from streamweave_lab.engine.parts import Draining, Pausing, Reloads
@@ -46,12 +46,15 @@ from streamweave_lab.status.document import (
     Status,
 )  # fmt: skip
 from streamweave_lab.status.document import NodeState as Doing
+from streamweave_lab.status.in_flight import work_ahead
 from streamweave_lab.status.losses import (
     losses_text,
 )
 
 D = TypeVar("D", bound=BaseModel)
 _set = object.__setattr__  # the documents are frozen
+_ESTIMATE_SECONDS = 0.9
+"""A console makes estimates for every fourth frame."""
 _FIELDS: dict[type[BaseModel], set[str]] = {}
 
 
@@ -124,7 +127,7 @@ def _awaited_status(run: Execution, diagnosis: Diagnosis, now: float) -> Awaited
         return None
     core, seconds = run.core, max(0.0, now - found.since)
     missing = {state.index for state in core.states if not state.finished} if run.suspending else core.missing.copy()
-    ahead = run.diagnoser.before_barrier(diagnosis, missing)
+    ahead = diagnosis.recent and work_ahead(workloads(core, diagnosis.recent, missing))
     return document(AwaitedStatus, purpose=found.purpose, seconds=seconds, nodes=found.nodes, ahead=ahead)
 
 
@@ -231,9 +234,24 @@ _DOING: tuple[Doing, ...] = ("idle", "busy", "blocked")
 def read_counters(run: Execution, *, each: bool = True) -> Counters:
     """Read everything that changes while the run works. From any thread.
 
-    Without `each` there are no nodes and edges, and the diagnosis may be half a second old.
+    Without `each` there are no nodes and edges, and the diagnosis and progress of a running run may be a second old.
     """
     return _read(run, each=each)[0]
+
+
+def _estimates(run: Execution, state: str, now: float, *, is_fresh: bool) -> Estimates:
+    last = run.estimates
+    if (
+        not is_fresh
+        and last is not None
+        and last.state == state == "running"
+        and now - last.made_at < _ESTIMATE_SECONDS
+    ):
+        return last
+    made = Estimates(now, state, diagnose(run.core, state), run.progress.read(state, run.reloads.version))
+    if not is_fresh:
+        run.estimates = made
+    return made
 
 
 def _read(run: Execution, *, each: bool) -> tuple[Counters, Diagnosis]:
@@ -245,7 +263,7 @@ def _read(run: Execution, *, each: bool) -> tuple[Counters, Diagnosis]:
     failed = run.failure.node if over and run.failure is not None else None
     timed = run.started_now is not None and not over
     frontier, holder = frontier_of(core)
-    diagnosis = run.diagnoser.diagnose(state.value, is_fresh=each)
+    _, _, diagnosis, progress = _estimates(run, state.value, now, is_fresh=each)
     slow, full, sentence = diagnosis.bottleneck or (None, None, None)
     names, channels = (core.graph.nodes, core.channels) if each else ((), ())
     counters = Counters(
@@ -269,7 +287,7 @@ def _read(run: Execution, *, each: bool) -> tuple[Counters, Diagnosis]:
         drain=_drain_status(drain, now),
         checkpoint=_checkpoint_status(run),
         losses=read_losses(core),
-        progress=run.progress.read(state.value, run.reloads.version),
+        progress=progress,
         bottleneck_node=slow,
         standstill=diagnosis.standstill,
         to_drain=diagnosis.to_drain,

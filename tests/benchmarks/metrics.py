@@ -7,6 +7,7 @@ import asyncio
 import importlib.util
 import sys
 from importlib.machinery import PathFinder, SourceFileLoader
+from itertools import pairwise
 from time import process_time
 from types import CodeType, ModuleType
 from typing import Any
@@ -16,7 +17,7 @@ from tests.benchmarks.workloads import affine, digits, is_even
 
 COUNTERS = {"items_in", "items_out", "run_seconds", "seconds", "since", "sent", "received", "peak", "newest"}
 """Attributes whose every change is there for the Status only, at least in W1, where nobody drops or drains."""
-ACCOUNTS = {"_account_blocked"}
+ACCOUNTS = {"_account_blocked", "account_blocked"}
 ITEMS = sized(1_000_000, quick=300_000)
 BATCH = 1024
 ENGINE = {f"streamweave_lab.engine.core.{name}" for name in ("channel", "node", "source", "core")}
@@ -40,7 +41,7 @@ class _Uncounted(ast.NodeTransformer):
 
     def visit_Expr(self, node: ast.Expr) -> ast.AST:
         called = node.value.func if isinstance(node.value, ast.Call) else None
-        return self._pass(node) if isinstance(called, ast.Name) and called.id in ACCOUNTS else node
+        return self._pass(node) if getattr(called, "id", getattr(called, "attr", None)) in ACCOUNTS else node
 
     def visit_If(self, node: ast.If) -> ast.AST:
         """An `if` that only guarded what is gone goes too."""
@@ -90,8 +91,10 @@ def _measured(kind: str) -> dict[str, float]:
             return list(range(start, end)) or sw.END
 
     async def work() -> int:
-        path = Thousands("numbers") >> sw.Map("affine", affine) >> sw.Filter("even", is_even)
-        run = sw.Graph("W1", path >> sw.Map("digits", digits) >> sw.Count("end")).start()
+        steps = sw.Map("affine", affine), sw.Filter("even", is_even), sw.Map("digits", digits)
+        # Without a capacity of their own, edges let items in by the counters that one side lacks.
+        edges = ((a >> b).capacity(8192) for a, b in pairwise((Thousands("numbers"), *steps, sw.Count("end"))))
+        run = sw.Graph("W1", *edges).start()
         await run.done()
         count: int = run["end"].count
         return count

@@ -35,7 +35,8 @@ _LONG_CALL_SECONDS = 1.0
 _FEW_SLOTS = 4
 _START_SECONDS = 0.5
 """For so long after the first item, a step makes few calls until the speed of the nodes after it is known."""
-_REVIEW_SECONDS = 0.1
+_REVIEW_SECONDS, _REVIEW_SECONDS_A_NODE = 0.1, 0.002
+"""How long a credit holds. A review of a large graph takes milliseconds."""
 _LOOK_SECONDS = 0.5
 
 
@@ -97,7 +98,8 @@ class Admission:
         self._is_needed = any(each.is_limited or each.state.node.hears_marks for each in self._receivers)
         self.after_calls = sum(core.states[index].bit for index in limited & _after_calls(core))
         """Bits of nodes on the loop whose items come from calls. Those must go on while the nodes work."""
-        self._began = inf
+        self._review_seconds = max(_REVIEW_SECONDS, _REVIEW_SECONDS_A_NODE * len(core.states))
+        self._began, self._expires = inf, -inf
         self._timer: Timer | None = None
         self._is_starting = self._depends_on_time = False
         self.due = inf
@@ -111,26 +113,34 @@ class Admission:
     def review(self, now: float) -> None:
         """Give each source new credit, and hold or release it."""
         core = self._core
+        if now < self._expires and all(source.can_wait_for_review() for source in core.sources):
+            self._look_again_soon(now)
+            return
         if self._began == inf and any(source.items_out["out"] for source in core.sources):
             self._began = now
         self._is_starting, self._depends_on_time = now < self._began + _START_SECONDS, False
         rooms: dict[Channel, Room] = {}
         for receiver in self._receivers:
             self._find_rooms(receiver, rooms, now)
-        self.due = now + _REVIEW_SECONDS if core.batch_size is None else -inf
+        self.due = self._expires = now + self._review_seconds if core.batch_size is None else -inf
         for source in core.sources:
             if not source.finished:
                 self._grant(source, [rooms[channel] for channel in source.out_channels])
-        if self._depends_on_time and self._timer is None:
-            self._timer = core.host.call_at(now + _LOOK_SECONDS, self._look_again)
+        if self._depends_on_time:
+            self._look_again_soon(now)
 
     def cancel(self) -> None:
         """Cancel the timer, because the run has ended."""
         if self._timer is not None:
             self._timer.cancel()
 
+    def _look_again_soon(self, now: float) -> None:
+        if self._timer is None:
+            self._timer = self._core.host.call_at(now + _LOOK_SECONDS, self._look_again)
+
     def _look_again(self) -> None:
-        self._timer, self.due = None, -inf
+        self._timer = None
+        self.due = self._expires = -inf
         self._core.mark_changed(0)
 
     def _grant(self, source: SourceRunner, rooms: list[Room]) -> None:

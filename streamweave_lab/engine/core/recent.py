@@ -11,8 +11,8 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.core.channel import Channel
     from streamweave_lab.engine.core.node import NodeRunner
 
-RECENT_SECONDS = 2.0
-SECONDS_BETWEEN_READINGS = 0.5
+_RECENT_SECONDS = 2.0
+_SECONDS_BETWEEN_READINGS = 0.5
 
 
 class _Core(Turns, Protocol):
@@ -53,7 +53,7 @@ class Recent:
         """Take a reading, and forget those that are no longer needed."""
         readings = (*self._readings, reading := self._read(now))
         self._readings = readings[_first_needed(readings, reading) :]
-        self.due = now + SECONDS_BETWEEN_READINGS
+        self.due = now + _SECONDS_BETWEEN_READINGS
 
     def growth(self) -> Reading:
         """Return by how much the counters have grown in the last two seconds or a little more. From any thread."""
@@ -86,4 +86,4 @@ class Recent:
 
 def _first_needed(readings: tuple[Reading, ...], last: Reading) -> int:
     """Return the place of the newest reading that is old enough, or else of the oldest."""
-    return max(0, sum(last.seconds - each.seconds >= RECENT_SECONDS for each in readings) - 1)
+    return max(0, sum(last.seconds - each.seconds >= _RECENT_SECONDS for each in readings) - 1)

@@ -28,6 +28,8 @@ _SHORTEST_WAIT = 1e-6
 _EMPTY_SECONDS = 0.001
 """Seconds until a source that answered with an empty list is polled again. Without a wait virtual time would not move.
 """
+_PLENTY = 8
+"""With fewer items before a node, each one that it takes is worth a review."""
 _LONGEST_LEAD = 0.5
 """Seconds. A stream that takes longer for its items is probably waiting for them."""
 
@@ -51,7 +53,7 @@ class SourceRunner(NodeRunner):
         self._is_needed = True
         self.credit = inf
         """How many more items admission lets the source bring in."""
-        self._review_below = -inf
+        self._review_below, self._plenty = -inf, _PLENTY
         self._limited_by: Channel | None = None
         self.held_by: Channel | None = None
         """While the source waits for credit: the edge before the node that has enough work. Barriers still pass."""
@@ -72,7 +74,20 @@ class SourceRunner(NodeRunner):
     def grant(self, credit: float, edge: Channel | None) -> None:
         """Let the source bring in `credit` items, in view of the receiver of `edge`. Any fraction is one item."""
         self.credit, self._review_below, self._limited_by = credit, credit / 2 if credit < inf else -inf, edge
+        self._plenty = max(_PLENTY, self._waiting_at(edge) // 2)
         self._hold(edge if credit <= 0 and self.is_flowing else None)
+
+    def can_wait_for_review(self) -> bool:
+        """Return whether the source has half of its credit left, or the node that holds it half of its work."""
+        if self.held_by is not None:
+            return self._waiting_at(self.held_by) >= self._plenty
+        return self.finished or self.credit > self._review_below or not self.is_flowing
+
+    def _waiting_at(self, edge: Channel | None) -> int:
+        if edge is None:
+            return 0
+        receiver: NodeRunner = self.core.states[edge.receiver]
+        return edge.queued + max(0, receiver.unfinished - receiver.slot_count)
 
     def _spend(self, items: int) -> None:
         """Note that items are being sent, and wait if that uses up the credit."""
