@@ -5,11 +5,15 @@ from __future__ import annotations
 from math import inf
 from typing import NamedTuple
 
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.core.async_node import SelectiveRunner
+from streamweave_lab.engine.core.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.core import Core
-from streamweave_lab.engine.core.interfaces import IDLE
+from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.recent import Reading
-from streamweave_lab.engine.core.source import AsyncSourceRunner, SourceRunner
+from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.events import reading
 from streamweave_lab.engine.in_flight import workloads
 from streamweave_lab.status.bottleneck import Bottleneck, EdgeUse, NodeUse, find_bottleneck
@@ -19,6 +23,7 @@ from streamweave_lab.status.standstill import SILENT_SECONDS, first_of, future_t
 
 _SHORTEST_LOOK = 0.2
 """Seconds. In the first moments of a run, any node may seem to be the busiest."""
+_DAY = 86_400
 _USUAL_GAPS = 3
 """A source is silent after so many of its usual gaps between items."""
 _STUCK_SECONDS, _STUCK_ITEMS = 1.5, 3
@@ -67,9 +72,30 @@ def diagnose(core: Core, state: str) -> Diagnosis:
         )
         for each, waited in zip(core.channels, recent.waited, strict=True)
     ]  # fmt: skip
+    if waiting := waiting_for_a_source(core):
+        edges = [
+            edge._replace(waited=0.0) if each in waiting else edge
+            for each, edge in zip(core.channels, edges, strict=True)
+        ]
     bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes if node.slots is None))
     standstill = _standstill(core, core.clock.now()) if state == "running" else None
     return Diagnosis(nodes, edges, recent, bottleneck, standstill, work_ahead(workloads(core, recent, None)))
+
+
+def waiting_for_a_source(core: Core) -> set[Channel]:
+    """Return the full edges that wait, directly or not, for another input to which a live source may send any time."""
+    if all(channel.queued < channel.capacity or channel.blocked_since is None for channel in core.channels):
+        return set()
+    fed = {source.index for source in core.sources if not source.finished and source.activity is not BLOCKED}
+    for state in core.states:
+        if state.activity is not BLOCKED and any(channel.sender in fed for channel in state.ins):
+            fed.add(state.index)
+    waiting: set[Channel] = set()
+    for state in reversed(core.states):
+        is_starved = isinstance(state, SelectiveRunner) and len(state.ins) > 1 and state.index in fed
+        if is_starved or (state.activity is BLOCKED and not waiting.isdisjoint(state.out_channels)):
+            waiting.update(channel for channel in state.ins if channel.queued >= channel.capacity)
+    return waiting
 
 
 def _is_late_source(state: NodeRunner) -> bool:
@@ -92,7 +118,10 @@ def _standstill_of(source: SourceRunner, now: float, *, is_lowest: bool) -> Stan
     name, newest = source.node.name, None if source.newest == -inf else source.newest
     since = source.items_out["out"] - source.sent_when_advanced
     is_stuck = since >= _STUCK_ITEMS and source.quiet_since - source.advanced_at >= _STUCK_SECONDS
-    if is_stuck and source.latest < source.newest - source.source.lag:
+    behind = source.newest - source.source.lag - source.latest
+    # Such items may keep coming, each a little later than the one before.
+    is_far_ahead = behind > _DAY and source.newest > SYSTEM_CLOCK.wall() + _DAY
+    if newest is not None and (is_far_ahead or (is_stuck and behind > 0)):
         return future_time(name, source.newest)
     if not is_lowest:
         return None

@@ -11,6 +11,9 @@ from streamweave_lab.engine.core.recent import Reading
 from streamweave_lab.engine.events import reading
 from streamweave_lab.engine.queue import Queue
 from streamweave_lab.graph.batch import Barrier, Batch
+from streamweave_lab.operators.batches import Batches
+from streamweave_lab.operators.combine_latest import CombineLatest
+from streamweave_lab.operators.enrich import Enrich
 from streamweave_lab.operators.merge import Merge
 from streamweave_lab.operators.waiting import Delay, PostponingStep
 from streamweave_lab.operators.windows.window import Window
@@ -52,10 +55,12 @@ def items_owed(state: NodeRunner, *, ends: bool) -> int:
     node = state.node
     if isinstance(node, Window):
         return node._results_owed(ends=ends)
+    if isinstance(node, Batches):
+        return len(getattr(node, "_open", ())) if ends else 0
     return (reading(node, "holds") or 0) if ends and isinstance(node, _SENT_AT_THE_END) else 0
 
 
-_SENT_AT_THE_END = (Merge, PostponingStep, Queue)
+_SENT_AT_THE_END = (CombineLatest, Enrich, Merge, PostponingStep, Queue)
 
 
 def _before_barrier(channel: Channel, missing: Container[int] | None) -> int:

@@ -20,7 +20,7 @@ from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.counters import Counters, EdgeCounts, NodeCounts
-from streamweave_lab.engine.diagnosis import Diagnosis, Estimates, diagnose
+from streamweave_lab.engine.diagnosis import Diagnosis, Estimates, diagnose, waiting_for_a_source
 from streamweave_lab.engine.events import reading
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.in_flight import items_owed, seconds_each, workloads
@@ -203,7 +203,7 @@ def stuck_edges(core: Core) -> list[str]:
         return []  # another shard can make it move
     if any(channel.blocked_since != since for channel, since in full.items()):
         return []  # it moved while this thread was looking
-    return [channel.name for channel in full]
+    return [] if waiting_for_a_source(core).issuperset(full) else [channel.name for channel in full]
 
 
 def frontier_of(core: Core) -> tuple[float | None, str | None]:

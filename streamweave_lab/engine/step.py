@@ -8,11 +8,12 @@ from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from math import inf
 
+from streamweave_lab.engine.core.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.batch_size import LARGEST_BATCH
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE, Activity, Timer
 from streamweave_lab.engine.core.paced_source import PacedAsyncRunner
-from streamweave_lab.engine.core.source import AsyncSourceRunner, SourceRunner
+from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.events import reading
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State

@@ -55,7 +55,8 @@ def blocked_edges(status: Status) -> list[str]:
 
 def stuck(status: Status) -> bool:
     """Return whether nodes wait for room and no node is working, so that nothing can move."""
-    if status.cluster is not None:  # all nodes may just be waiting for the next commit
+    # The run knows whether its nodes just wait for a live source or for the next commit. It says so only while it runs.
+    if status.cluster is not None or status.state == "running":
         return "stuck" in status.causes
     return bool(blocked_edges(status)) and not any(node.state == "busy" for node in status.nodes)
 

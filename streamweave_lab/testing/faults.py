@@ -7,7 +7,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.engine.core.source import AsyncSourceRunner, SourceRunner
+from streamweave_lab.engine.core.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.step import Gate
 from streamweave_lab.errors import DrilledError, DrillRefusedError
 from streamweave_lab.graph.node import Sink

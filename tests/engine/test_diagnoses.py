@@ -14,6 +14,7 @@ from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.cluster.virtual import VirtualShards
 from streamweave_lab.http import decoding
 from streamweave_lab.status.combined import combine
+from streamweave_lab.status.explain import explain
 from streamweave_lab.testing.loop import run_virtual
 from tests.examples import examples
 from tests.planted import CAUSES, SLOW, Planted, Settings, plant, spend
@@ -167,3 +168,29 @@ def test_the_status_of_an_older_release_gets_the_name_of_its_bottleneck() -> Non
     path = sw.Replay("rows", range(10**6)) >> sw.MapAsync("fetch", fetch, concurrency=1)
     older = seen_after(5, path >> sw.Count("done")).model_dump(mode="json", exclude={"bottleneck_node"})
     assert decoding.status(older, "http://older", None).bottleneck_node == "fetch"
+
+
+@pytest.mark.parametrize("every", [10, 1000])
+def test_a_slow_step_that_gets_few_items_is_not_hidden_in_a_chain_with_its_filter(every: int) -> None:
+    path = sw.Replay("rows", range(10**9)) >> sw.Filter("few", lambda n: n % every == 7)
+    status = seen_after(5, path >> sw.Map("slow", lambda n: spend(0.05)) >> sw.Count("done"))
+    assert (status.bottleneck_node, status.node("few").load) == ("slow", 0.0)
+
+
+def test_a_slow_step_that_gets_its_first_items_late_does_not_hold_the_loop() -> None:
+    path = sw.Replay("rows", range(10**9)) >> sw.Filter("late", lambda n: n >= 20_000)
+    assert seen_after(1, path >> sw.Map("slow", lambda n: spend(0.05)) >> sw.Count("done")).uptime < 1.2
+
+
+def test_a_zip_that_waits_for_a_live_source_is_ready_and_no_bottleneck() -> None:
+    both, live = sw.Zip("both"), sw.Replay("live", range(999), every=0.1)
+    paths = live >> both.left, sw.Replay("fast", range(10**9)) >> sw.Map("m", abs) >> both.right
+    status = seen_after(5.05, *paths, both >> sw.Count("done"))
+    assert (status.ready, status.bottleneck, status.node("done").items_in["in"]) == (True, None, 51)
+    assert explain(status).of("bottleneck")[0].facts["cause"] == "none"
+
+
+def test_times_in_the_future_that_keep_coming_are_named() -> None:
+    times = [(1.7e9 + n) * (1000 if n % 40 == 0 else 1) for n in range(1, 999)]
+    status = seen_after(5.1, sw.Replay("times", times, time=float, every=0.01) >> sw.Count("done"))
+    assert status.standstill.cause == "time in the future"

@@ -162,6 +162,11 @@ def test_twenty_sources_share_a_slow_sink_fairly() -> None:
     assert (max(sent) <= 1.5 * min(sent), drain <= 2) == (True, True), sent
 
 
+def test_twenty_sources_do_not_each_bring_an_item_at_the_start() -> None:
+    slow = calls(0.2)
+    assert watched(*(numbers(f"n{n}") >> slow for n in range(20)), slow >> sw.Count("end"), seconds=1)[1] <= 1
+
+
 def test_lists_stay_whole_although_their_source_waits() -> None:
     async def main() -> None:
         path = numbers() >> sw.Batches("b", items=100, seconds=0.05) >> blocking(0.2) >> sw.Collect("lists")

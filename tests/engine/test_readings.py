@@ -34,7 +34,7 @@ def test_a_number_that_cannot_be_read_is_unknown_and_a_warning_names_it_once() -
         with pytest.warns(RuntimeWarning) as warned:
             nodes = [run.status().node("rows") for _ in range(3)]
         assert {(node.backlog, node.total, node.position) for node in nodes} == {(None, None, 0)}
-        assert [str(each.message).splitlines()[0] for each in warned] == [
+        assert sorted(str(each.message).splitlines()[0] for each in warned) == [
             wording("rows.backlog raised an error"),
             wording("rows.total raised an error"),
         ]

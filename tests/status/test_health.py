@@ -82,7 +82,7 @@ def test_items_can_move_unless_the_loop_is_silent_or_the_run_stands_or_its_edges
         assert flow(stands) == Health(False, (f"nothing moves: the run is {state}",)), "and of no item is told"
     waits = [node.model_copy(update={"state": "blocked" if node.name == "departures" else "idle"}) for node in NODES]
     stuck = "nothing can move: departures.out -> parse.in wait for each other"
-    assert flow(document(ready=False, nodes=tuple(waits))) == Health(False, (stuck,))
+    assert flow(document(ready=False, causes=("stuck",), nodes=tuple(waits))) == Health(False, (stuck,))
     assert flow(document(ready=False, reasons=("it has lost its place in its store",))).ok
 
 

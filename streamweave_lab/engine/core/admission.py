@@ -14,10 +14,11 @@ from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from streamweave_lab.engine.core.async_node import SelectiveRunner
+from streamweave_lab.engine.core.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.interfaces import BLOCKED, Timer, Turns
 from streamweave_lab.engine.core.node_rates import Gain, Speed
-from streamweave_lab.engine.core.source import AsyncSourceRunner, SourceRunner
+from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.operators.sinks import Collect, Count
 
 if TYPE_CHECKING:

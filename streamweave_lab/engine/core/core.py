@@ -167,7 +167,7 @@ class Core:
                     state.limit = state.cost.next_limit(state.limit, taken, seconds)
                     if state.cost.fixed > max(TURN_SECONDS, seconds / 2):
                         self._let_others_first(state, now + state.cost.fixed)
-                    elif state.bit & self.admission.after_calls and any(each.held_by for each in self.sources):
+                    elif state.bit & self.admission.after_calls and self._holds_calls_up(seconds):
                         self._let_others_first(state, now + max(seconds, _TIME_FOR_CALLS))
                 self.update_activity(self.changed | state.bit, now)
         except BaseException as error:
@@ -494,6 +494,10 @@ class Core:
         else:
             interrupts = isinstance(error, KeyboardInterrupt)
             self.fail(current.node.name if current else "?", error, interrupts=interrupts)
+
+    def _holds_calls_up(self, seconds: float) -> bool:
+        """Return whether a turn that took `seconds` was one of a slow node, for which sources wait."""
+        return seconds > TURN_SECONDS / 2 and any(source.held_by for source in self.sources)
 
     def _let_others_first(self, state: NodeRunner, until: float) -> None:
         self._gathering |= state.bit

@@ -187,6 +187,8 @@ class Chain:
         """By member, before the turns that they take one by one: seconds, items, errors."""
         self._shares = [1.0, *(0.0 for _ in self._others)]
         """By member: its share of the time, when the nodes last took turns one by one."""
+        self._unproven = set(range(len(self.members)))
+        """Members that were not seen to be quick. One that gets few items may have had none in the last turns."""
         self._pace = 0.0
         """Seconds for an item of the first node, in all nodes together."""
 
@@ -251,7 +253,7 @@ class Chain:
         for state, share in zip(self.members, self._shares, strict=True):
             state.run_seconds += share * whole
         if seconds > _SURPRISE * self._pace * taken + TURN_SECONDS:
-            self._left = 0
+            self._left, self._unproven = 0, set(range(len(self.members)))
 
     def at_work(self) -> NodeRunner:
         """Return the node whose function is being called, to report what blocks the event loop. From any thread."""
@@ -317,7 +319,12 @@ class Chain:
         items = [this[1] - then[1] for then, this in zip(before, now, strict=True)]
         if any(this[2] != then[2] for then, this in zip(before, now, strict=True)):
             return False
-        if not items[0] or any(s > max(QUICK_TURN, n * QUICK_ITEM) for s, n in zip(seconds, items, strict=True)):
+        for member, (spent, n) in enumerate(zip(seconds, items, strict=True)):
+            if spent > max(QUICK_TURN, n * QUICK_ITEM):
+                self._unproven.add(member)
+            elif n:
+                self._unproven.discard(member)
+        if not items[0] or self._unproven:
             return False
         whole = sum(seconds)
         self._shares = [part / whole for part in seconds] if whole else self._shares

@@ -7,13 +7,14 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.async_node import AsyncRunner, SelectiveRunner
+from streamweave_lab.engine.core.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
 from streamweave_lab.engine.core.marked_ends import HearingSinkRunner, MarkedSourceRunner
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.node_snapshot import Restorable, capture, restore
 from streamweave_lab.engine.core.paced_source import PacedAsyncRunner
-from streamweave_lab.engine.core.source import AsyncSourceRunner, SourceRunner
+from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.core.waiting_node import AsyncRetryRunner, WaitingRunner
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import DEFAULT_CAPACITY

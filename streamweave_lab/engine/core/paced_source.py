@@ -7,7 +7,8 @@ from collections.abc import AsyncIterator
 from contextlib import aclosing
 from typing import Any
 
-from streamweave_lab.engine.core.source import AsyncSourceRunner, SourceRunner
+from streamweave_lab.engine.core.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.operators.replay import PacedAsyncReplay
 
 
