@@ -419,7 +419,7 @@ def test_a_suspend_that_takes_too_long_stops_and_says_what_was_left(tmp_path: Pa
         assert report.problem == wording("hang had not met the barrier within 5 s")
         assert run.events[0].message == wording("stopped, not suspended", problem=report.problem)
         assert run.events[0].level == "warning"
-        assert Multiset(report.dropped) == Multiset({"hang": 2, "ticks.out -> hang.in": 2})
+        assert Multiset(report.dropped) == Multiset({"hang": 1, "ticks.out -> hang.in": 3})
         assert [info.reason for info in store.list("g")] == ["start"]
 
     run_virtual(main())

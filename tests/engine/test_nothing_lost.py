@@ -163,10 +163,10 @@ def test_at_every_moment_each_item_is_somewhere() -> None:
         nodes = {node.name: node for node in status.nodes}
         assert (nodes["open"].items_in["in"], nodes["open"].held, nodes["n"].items_in["in"]) == (6, 6, 0)
         assert (nodes["inverse"].items_in["in"], nodes["inverse"].errors, nodes["c"].items_in["in"]) == (6, 3, 3)
-        assert (nodes["hang"].items_in["in"], nodes["hang"].held) == (2, 2)  # one is awaited, one is next
-        assert status.edge("numbers.out", "hang.in").queued == 4
+        assert (nodes["hang"].items_in["in"], nodes["hang"].held) == (1, 1)  # and the mark behind it
+        assert status.edge("numbers.out", "hang.in").queued == 5
         stopped = await live.stop()
-        assert stopped.dropped == {"open": 6, "hang": 2, "numbers.out -> hang.in": 4}
+        assert stopped.dropped == {"open": 6, "hang": 1, "numbers.out -> hang.in": 5}
 
     run_virtual(main())
 

@@ -138,7 +138,7 @@ def test_a_drain_that_finishes_gives_one_account_whoever_asked(kernel: Shown, tm
     for by, account in accounts(kernel, tmp_path, LONG, finishes=True).items():
         assert account.pop("longest") in ("in flight", "sinks"), by
         assert account == {
-            "complete": True, "seconds": True, "phases": PHASES, "dropped": {}, "held_by": [],
+            "complete": True, "seconds": True, "phases": PHASES, "dropped": {}, "held_by": [], "losses": [],
             "problem": None, "replaced_by": "",
             "told": ["run.started", "run.draining", "run.drained"],
         }, by  # fmt: skip
@@ -146,6 +146,7 @@ def test_a_drain_that_finishes_gives_one_account_whoever_asked(kernel: Shown, tm
 
 def test_a_drain_whose_time_is_up_gives_one_account_to_the_item_whoever_asked(kernel: Shown, tmp_path: Path) -> None:
     for by, account in accounts(kernel, tmp_path, SHORT, finishes=False).items():
+        assert {loss["place"]: loss["items"] for loss in account.pop("losses")} == account["dropped"], by
         in_sink, in_window = account["dropped"].pop("sink"), account["dropped"].pop("tens")
         assert in_sink == 1, "the one that it has in hand"
         assert in_window == ROOM + 1, "what has passed, once for each branch"

@@ -129,13 +129,13 @@ def test_an_item_in_flight_holds_the_frontier() -> None:
     graph = Graph("g", (Ticking() >> MapAsync("fetch", slow, concurrency=3)).capacity(100) >> Count("end"))
     found = the(of(graph), "frontier")
     assert found.sentence == wording("no frontier: fetch holds items")
-    assert (found.facts["cause"], found.facts["queued"]) == (wording("item in flight"), {"ticks.out -> fetch.in": 5})
+    assert (found.facts["cause"], found.facts["queued"]) == (wording("item in flight"), {"ticks.out -> fetch.in": 8})
 
 
 def test_an_item_that_does_not_come_back_is_told_with_its_node_and_for_how_long() -> None:
     path = (Ticking() >> MapAsync("fetch", slow, concurrency=3)).capacity(100) >> Count("end")
     explained = of(Graph("g", path), seconds=42.5)
-    said = "fetch has waited more than 30 s for the result of an item (1 of 6 in flight)"
+    said = "fetch has waited more than 30 s for the result of an item (1 of 3 in flight)"
     found = the(explained, "frontier")
     assert found.sentence == wording("no frontier: for a reason", said=said)
     assert (found.facts["cause"], found.facts["seconds"]) == ("hanging item", 42.5)

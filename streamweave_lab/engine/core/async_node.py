@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from functools import cached_property
 from itertools import groupby, takewhile
 from typing import TYPE_CHECKING, Any
 
@@ -210,10 +211,14 @@ class AsyncRunner(NodeRunner):
     def _is_light(self, slot: _Slot) -> bool:
         """Return whether this is a watermark that takes no room.
 
-        Where batches adapt, a slow node gets its items one by one, each with a watermark.
+        By a default edge a slow node gets its items one by one, each with a watermark.
         """
         mark = slot.mark and slot.mark[1]
-        return type(mark) is Watermark and mark.time is not None and self.core.batch_size is None
+        return type(mark) is Watermark and mark.time is not None and self._gets_few
+
+    @cached_property
+    def _gets_few(self) -> bool:
+        return self.core.batch_size is None and not all(channel.is_sized for channel in self.ins)
 
     def wake(self) -> None:
         """Start waiting work again after a pause."""
