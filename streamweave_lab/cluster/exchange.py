@@ -15,7 +15,7 @@ from math import ceil, inf, isfinite
 from typing import Any, Literal, NamedTuple, Protocol
 
 from streamweave_lab.cluster.blocks import Block, End, Entry, encode_entries
-from streamweave_lab.cluster.flow import Allowance, Passage
+from streamweave_lab.cluster.flow import MOST_IN_FLIGHT, Allowance, Passage
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import END, Poll, Source, Wait
@@ -189,7 +189,9 @@ class Send(Sink[Any]):
         """Begin with empty blocks."""
         self._number = self._saved = self._gathered = self._sent = 0
         route = self._route
-        self._allowance = Allowance(ceil((route.capacity or _FEWEST_ITEMS) / route.senders))
+        # A Passage also counts items that most receivers have read, which take no memory any more.
+        most = MOST_IN_FLIGHT if route.capacity else 4 * MOST_IN_FLIGHT
+        self._allowance = Allowance(ceil((route.capacity or _FEWEST_ITEMS) / route.senders), most)
         self._passage = Passage(route.later_hops) if route.capacity is None else None
         self._learned_from: tuple[object, float] | None = None
         self._entries: dict[int, list[Entry]] = {receiver: [] for receiver in self._receivers}
@@ -306,15 +308,18 @@ class Send(Sink[Any]):
 
     def _block_size(self) -> int:
         least = 1 if self._route.capacity is None else _SMALL_BLOCK * len(self._receivers)
-        return max(self._allowance.items // _BLOCKS_IN_FLIGHT, least)
+        return max(min(self._allowance.items, MOST_IN_FLIGHT) // _BLOCKS_IN_FLIGHT, least)
 
     def _flight_seconds(self) -> float:
         seconds = max(_FLIGHT_SECONDS, _FLIGHT_COMMITS * self._outgoing.commit_seconds)
         return seconds * (1 + _HOP_SHARE * self._route.later_hops)
 
-    def _in_flight(self) -> int:
+    def _unread(self) -> int:
         # In this order, a commit in between makes items count twice, and never not at all.
-        unread = self._gathered + self._outgoing.waiting(self.edge) + self._outgoing.reading(self.edge).unread
+        return self._gathered + self._outgoing.waiting(self.edge) + self._outgoing.reading(self.edge).unread
+
+    def _in_flight(self) -> int:
+        unread = self._unread()
         return unread if self._passage is None else max(unread, self._sent - self._passed(self._passage))
 
     def _passed(self, passage: Passage) -> int:
@@ -341,7 +346,11 @@ class Send(Sink[Any]):
         self._allowance.learn(now, self._sent - in_flight, self._flight_seconds())
         if self._route.capacity is None:
             self._allowance.assure(outgoing.assured().get(self.edge, 0) // self._route.senders)
-        self._set_full(in_flight >= self._allowance.items or outgoing.unpublished(self.edge) >= _MOST_UNPUBLISHED)
+        is_too_much = (
+            self._unread() >= max(MOST_IN_FLIGHT, self._route.capacity or 0)
+            or outgoing.unpublished(self.edge) >= _MOST_UNPUBLISHED
+        )
+        self._set_full(in_flight >= self._allowance.items or is_too_much)
         if not self._will_look and (self.is_full or self._is_unneeded()):
             self._will_look = True
             self.wake_at(now + _LOOK_SECONDS if self.is_full else now)

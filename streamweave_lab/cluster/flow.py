@@ -24,7 +24,8 @@ class Allowance:
     little about their speed.
     """
 
-    def __init__(self, least: int) -> None:
+    def __init__(self, least: int, most: int) -> None:
+        self._most = most
         self.items = self._least = least
         """How many items may be on their way."""
         self._departures: deque[_Departure] = deque()
@@ -49,7 +50,7 @@ class Allowance:
         items = int((read - arrived.read) * seconds / took)
         if took < seconds:  # the receivers keep up, and may have read little only because little was sent
             items = max(items, self.items)
-        self.items = max(self._least, min(items, MOST_IN_FLIGHT))
+        self.items = max(self._least, min(items, self._most))
 
 
 Unread = Mapping[tuple[str, int], tuple[int, int]]

@@ -207,7 +207,7 @@ class Admission:
             # With one item to spare, a source that the node keeps up with is never held.
             return slots + max(waiting, slots <= _FEW_SLOTS), rate, 0.0, 0
         if state.cost.fixed > TURN_SECONDS:  # it must get whole batches, however long they take
-            batches = int(min(rate * self._queue_seconds, 2 * done)) // state.limit
+            batches = int(min(rate * self._loop_seconds, 2 * done)) // state.limit
             return max(1, batches) * state.limit, rate, 0.0, state.limit
         batch = min(state.limit, 2)  # a batch of two shows whether a turn has a fixed cost
         least = max(batch, 1 if self._is_shard else 2)
