@@ -12,7 +12,7 @@ from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.graph.shape import split_port
 from streamweave_lab.status.document import EdgeStatus, Status
 
-_SECONDS = 1.0
+_SECONDS = 1.75
 _MOST = 50_000
 """Items. Above this the speed of the store matters, which only commits show."""
 _TRUST_PASSED, _TRUST_UNREACHED = 1000, 30
@@ -20,7 +20,7 @@ _TRUST_PASSED, _TRUST_UNREACHED = 1000, 30
 
 
 def assured_items(plan: SpreadPlan, status: Status) -> dict[str, int]:
-    """Return by edge between shards how many items the nodes after it work off in a second, as far as that is known."""
+    """Return by edge between shards how many items the nodes after it work off in `_SECONDS`, as far as is known."""
     if not plan.exchanged:
         return {}
     outs: dict[str, list[EdgeStatus]] = {}

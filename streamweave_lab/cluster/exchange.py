@@ -41,7 +41,7 @@ _SMALL_BLOCK = 64
 _FEWEST_ITEMS = 12
 """The senders of an edge begin with so many items on their way, and may always have as many."""
 _HOP_SHARE = 0.5
-"""For each later edge between shards, items may be on their way longer by this share."""
+"""A Passage waits for the last receiver on each edge. For each, items may be on their way longer by this share."""
 _MOST_UNPUBLISHED = 1000
 """Blocks for each receiver. This limits those that have only watermarks."""
 
@@ -189,9 +189,8 @@ class Send(Sink[Any]):
         """Begin with empty blocks."""
         self._number = self._saved = self._gathered = self._sent = 0
         route = self._route
-        # A Passage also counts items that most receivers have read, which take no memory any more.
-        most = MOST_IN_FLIGHT if route.capacity else 4 * MOST_IN_FLIGHT
-        self._allowance = Allowance(ceil((route.capacity or _FEWEST_ITEMS) / route.senders), most)
+        least = ceil((route.capacity or _FEWEST_ITEMS) / route.senders)
+        self._allowance = Allowance(least, by_passage=route.capacity is None)
         self._passage = Passage(route.later_hops) if route.capacity is None else None
         self._learned_from: tuple[object, float] | None = None
         self._entries: dict[int, list[Entry]] = {receiver: [] for receiver in self._receivers}
@@ -312,7 +311,7 @@ class Send(Sink[Any]):
 
     def _flight_seconds(self) -> float:
         seconds = max(_FLIGHT_SECONDS, _FLIGHT_COMMITS * self._outgoing.commit_seconds)
-        return seconds * (1 + _HOP_SHARE * self._route.later_hops)
+        return seconds if self._passage is None else seconds * (1 + _HOP_SHARE * (1 + self._route.later_hops))
 
     def _unread(self) -> int:
         # In this order, a commit in between makes items count twice, and never not at all.

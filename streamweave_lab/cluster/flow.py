@@ -15,6 +15,8 @@ class _Departure(NamedTuple):
     at: float
     sent: int
     read: int
+    read_at: float
+    """When `read` was reported; `at` if nothing else was on its way."""
 
 
 class Allowance:
@@ -24,8 +26,12 @@ class Allowance:
     little about their speed.
     """
 
-    def __init__(self, least: int, most: int) -> None:
-        self._most = most
+    def __init__(self, least: int, *, by_passage: bool) -> None:
+        """With `by_passage`, what counts as read is what a `Passage` reports."""
+        self._by_passage = by_passage
+        # A Passage also counts items that most receivers have read, which take no memory any more.
+        self._most = 4 * MOST_IN_FLIGHT if by_passage else MOST_IN_FLIGHT
+        self._read_at = 0.0
         self.items = self._least = least
         """How many items may be on their way."""
         self._departures: deque[_Departure] = deque()
@@ -33,7 +39,9 @@ class Allowance:
     def departed(self, now: float, sent: int, read: int) -> None:
         """Note that a block was closed. `sent` and `read` count all items until now."""
         if not self._departures or self._departures[-1].sent < sent:
-            self._departures.append(_Departure(now, sent, read))
+            if not self._departures:
+                self._read_at = now
+            self._departures.append(_Departure(now, sent, read, self._read_at))
 
     def assure(self, items: int) -> None:
         """Allow at least `items` now."""
@@ -47,7 +55,9 @@ class Allowance:
         if arrived is None:
             return
         took = max(now - arrived.at, seconds / 8)
-        items = int((read - arrived.read) * seconds / took)
+        items, self._read_at = int((read - arrived.read) * seconds / took), now
+        if self._by_passage:  # it reports old items together with new ones, which would look like a burst of speed
+            items = min(int(items * took / max(took, now - arrived.read_at)), 2 * (arrived.sent - arrived.read))
         if took < seconds:  # the receivers keep up, and may have read little only because little was sent
             items = max(items, self.items)
         self.items = max(self._least, min(items, self._most))

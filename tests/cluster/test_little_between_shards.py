@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.flow import Passage
+from streamweave_lab.cluster.flow import Allowance, Passage
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.cluster.virtual import VirtualShards
 from streamweave_lab.testing.loop import run_virtual
@@ -76,6 +76,14 @@ def test_a_shard_that_was_taken_over_measures_its_nodes_anew() -> None:
 def test_quick_receivers_get_tens_of_thousands_of_items_within_two_seconds() -> None:
     path = WAYS["spread evenly"](sw.Replay("n", range(200_000))) >> sw.Count("end")
     assert drained_after(2, sw.Graph("quick", path))[0] > 20_000
+
+
+def test_old_items_that_are_reported_together_with_a_new_one_do_not_look_like_speed() -> None:
+    allowance = Allowance(12, by_passage=True)
+    allowance.departed(0.0, sent=11, read=0)
+    allowance.departed(2.4, sent=12, read=0)
+    allowance.learn(3.0, read=12, seconds=3.0)
+    assert allowance.items == 12
 
 
 def test_items_have_passed_only_when_what_came_of_them_on_later_edges_is_read_too() -> None:
