@@ -139,6 +139,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         out: list[Any] = []
         failed: Failed = []
         scalar: type = int  # the type of the last value that needed no copy: quicker to check than a set of types
+        flat: type = tuple  # the same for tuples and named tuples, which need no copy if they hold only scalars
         for item in batch.items:
             try:
                 k = key(item)
@@ -152,10 +153,12 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
                 elif type(value) in SCALARS:
                     scalar = type(value)
                     out.append(value)
-                elif type(value) is tuple and len(value) <= PIECE and SCALARS.issuperset(map(type, value)):
+                elif type(value) is flat and len(value) <= PIECE and SCALARS.issuperset(map(type, value)):
                     out.append(value)
                 else:
-                    out.append(self._copy_to_send(value, before))
+                    out.append(sent := self._copy_to_send(value, before))
+                    if sent is value and isinstance(value, tuple) and not hasattr(value, "__dict__"):
+                        flat = type(value)
             except user_failure() as error:
                 failed.append((len(out) + len(failed), error))
         if out and type(out[-1]) in NOT_VALUES:  # a function that returns coroutines does so for every item
