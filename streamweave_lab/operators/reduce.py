@@ -139,7 +139,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         out: list[Any] = []
         failed: Failed = []
         scalar: type = int  # the type of the last value that needed no copy: quicker to check than a set of types
-        flat: type = tuple  # the same for tuples and named tuples, which need no copy if they hold only scalars
+        flat: Any = tuple  # the same for tuples and named tuples, which need no copy if they hold only scalars
         for item in batch.items:
             try:
                 k = key(item)

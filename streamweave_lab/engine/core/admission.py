@@ -88,6 +88,7 @@ class Admission:
     def __init__(self, core: _Core) -> None:
         self._core = core
         self._is_shard = core.graph.cluster_run is not None
+        self._fewest = 1 if self._is_shard else 2
         self._loop_seconds = SHARD_LOOP_SECONDS if self._is_shard else LOOP_SECONDS
         self._queue_seconds = SHARD_QUEUE_SECONDS if self._is_shard else QUEUE_SECONDS
         limited = _after_default_edges(core) if core.batch_size is None else set()
@@ -208,9 +209,9 @@ class Admission:
             return slots + max(waiting, slots <= _FEW_SLOTS), rate, 0.0, 0
         if state.cost.fixed > TURN_SECONDS:  # it must get whole batches, however long they take
             batches = int(min(rate * self._loop_seconds, 2 * done)) // state.limit
-            return max(1, batches) * state.limit, rate, 0.0, state.limit
+            return max(max(1, batches) * state.limit, self._fewest), rate, 0.0, state.limit
         batch = min(state.limit, 2)  # a batch of two shows whether a turn has a fixed cost
-        least = max(batch, 1 if self._is_shard else 2)
+        least = max(batch, self._fewest)
         if each is None or rate * self._loop_seconds <= least:
             return least, rate, 0.0, batch
         return max(least, int(min(rate * self._loop_seconds, 2 * done))), rate, each, batch
