@@ -323,7 +323,7 @@ class Send(Sink[Any]):
 
     def _passed(self, passage: Passage) -> int:
         """Return how many items have passed all edges between shards, as of the last commit."""
-        # In this order, for the same reason.
+        # A commit replaces the readings before it drops its blocks, so in this order no block is missed.
         unpublished, readings = self._outgoing.first_unpublished(self.edge), self._outgoing.readings
         if self._learned_from is None or self._learned_from[0] is not readings or self._learned_from[1] != unpublished:
             self._learned_from = readings, unpublished

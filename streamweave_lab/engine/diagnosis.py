@@ -31,7 +31,7 @@ _STUCK_SECONDS, _STUCK_ITEMS = 1.5, 3
 
 
 class Diagnosis(NamedTuple):
-    """What the last seconds say about a run. The lists are in the order of the core's."""
+    """The state of a run in its last seconds. The lists are in the order of the core's."""
 
     nodes: list[NodeUse]
     edges: list[EdgeUse]

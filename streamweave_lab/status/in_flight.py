@@ -13,7 +13,7 @@ NOTABLE_SECONDS = 2.0
 
 
 class Workload(NamedTuple):
-    """What one node has to do before a barrier."""
+    """The work of one node before a barrier."""
 
     node: str
     items: int

@@ -42,14 +42,14 @@ _LOOK_SECONDS = 0.5
 
 
 class _Core(Turns, Protocol):
-    """What admission needs of the core."""
+    """The members of the core that admission uses."""
 
     sources: list[SourceRunner]
     channels: list[Channel]
 
 
 class Room(NamedTuple):
-    """What may still be sent on an edge, in view of all nodes after it."""
+    """The items that may still be sent on an edge, so that no node after it gets too much work."""
 
     items: float
     rate: float = inf
@@ -68,7 +68,7 @@ _FREE, _STALLED = Room(inf), Room(inf, is_stalled=True)
 
 
 class _Receiver:
-    """What is measured of a node with inputs."""
+    """A node with inputs, its speed, and the gain of each of its ports."""
 
     def __init__(self, state: NodeRunner, *, is_limited: bool) -> None:
         self.state, self.is_limited, self.speed = state, is_limited, Speed()
@@ -87,10 +87,10 @@ class Admission:
 
     def __init__(self, core: _Core) -> None:
         self._core = core
-        self._is_shard = core.graph.cluster_run is not None
-        self._fewest = 1 if self._is_shard else 2
-        self._loop_seconds = SHARD_LOOP_SECONDS if self._is_shard else LOOP_SECONDS
-        self._queue_seconds = SHARD_QUEUE_SECONDS if self._is_shard else QUEUE_SECONDS
+        is_shard = core.graph.cluster_run is not None
+        self._fewest = 1 if is_shard else 2
+        self._loop_seconds = SHARD_LOOP_SECONDS if is_shard else LOOP_SECONDS
+        self._queue_seconds = SHARD_QUEUE_SECONDS if is_shard else QUEUE_SECONDS
         limited = _after_default_edges(core) if core.batch_size is None else set()
         self._receivers = [
             _Receiver(state, is_limited=state.index in limited and type(state.node) not in (Count, Collect))
@@ -190,7 +190,7 @@ class Admission:
         """Return how many items may be in and before a node, its rate, its cost, and the batch that it must get."""
         state, slots = receiver.state, receiver.state.slot_count
         if state.node.hears_marks:
-            items, rate = state.node.room()  # type: ignore[attr-defined]
+            items, rate = state.node.room()  # type: ignore[attr-defined]  # only a Send hears marks
             if self._core.batch_size is not None:  # batches keep their size
                 items, rate = (inf if items > 0 else 0), 0.0
             return items, rate, 0.0, 0

@@ -144,7 +144,7 @@ class Supervising(Protocol):
 
 
 class Admitting(Protocol):
-    """What sources need of admission."""
+    """The part of admission that sources use."""
 
     due: float
 
@@ -182,7 +182,7 @@ class Turns(Protocol):
 
     @property
     def admission(self) -> Admitting:
-        """What gives the sources their credit."""
+        """Admission, which gives the sources their credit."""
 
     def mark_changed(self, bits: int, *, at_once: bool = False) -> None:
         """Assess these nodes again."""

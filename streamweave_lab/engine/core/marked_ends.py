@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class HearingSinkRunner(NodeRunner):
-    """A sink that is told of each watermark by `hear_mark`. Its `room` limits what the sources bring in."""
+    """A sink whose `hear_mark` gets each watermark. Its `room` limits what the sources bring in."""
 
     node: Any
 

@@ -16,7 +16,7 @@ _SECONDS_BETWEEN_READINGS = 0.5
 
 
 class _Core(Turns, Protocol):
-    """What is read of the core."""
+    """The members of the core that a reading uses."""
 
     states: list[NodeRunner]
     channels: list[Channel]

@@ -66,7 +66,7 @@ class SourceRunner(NodeRunner):
         """Whether to copy the lists that the source returns, because it may fill them again."""
 
     def grant(self, credit: float, edge: Channel | None) -> None:
-        """Let the source bring in `credit` items, in view of the receiver of `edge`. Any fraction is one item."""
+        """Allow the source `credit` items; a fraction counts as one. The receiver of `edge` sets this limit."""
         self.credit, self._review_below, self._limited_by = credit, credit / 2 if credit < inf else -inf, edge
         self._plenty = max(_PLENTY, self._waiting_at(edge) // 2)
         self._hold(edge if credit <= 0 and self.is_flowing else None)
