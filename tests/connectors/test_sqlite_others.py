@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import shutil
 import sqlite3
 from collections.abc import Iterable, Iterator
@@ -14,6 +15,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+import streamweave_lab as sw
 from streamweave_lab.connectors import SQLiteTable
 from streamweave_lab.errors import StateError
 from tests.connectors.driven import DrivenSink
@@ -298,6 +300,33 @@ def test_rows_wait_while_another_program_locks_the_database(tmp_path: Path) -> N
     assert disk.drive.node.holds == 0
     assert disk.other("SELECT n FROM t ORDER BY rowid") == [(0,), (7,), (1,), (2,)]
     disk.close()
+
+
+def test_rows_that_have_waited_for_a_lock_are_written_in_several_turns_of_the_loop(tmp_path: Path) -> None:
+    path, queue = tmp_path / "rows.db", sw.Queue[Any]("queue")
+
+    async def main() -> set[int]:
+        table = SQLiteTable("table", path, "t", {"n": "INTEGER"}, commit="batch")
+        run = sw.Graph("g", (queue >> table).capacity(1000)).start()
+        await queue.put({"n": 0})
+        with closing(sqlite3.connect(path, isolation_level=None)) as other:
+            while not run.status().node("table").items_in.get("in") or run["table"].holds:  # noqa: ASYNC110
+                await asyncio.sleep(0)
+            other.execute("BEGIN IMMEDIATE")
+            for n in range(1, 500):
+                queue.put_nowait({"n": n})
+            while run["table"].holds < 499:  # noqa: ASYNC110 - nothing announces it
+                await asyncio.sleep(0)
+            other.execute("COMMIT")
+            left = set()
+            while waiting := run["table"].holds:
+                left.add(waiting)
+                await asyncio.sleep(0)
+            await run.drain()
+            assert other.execute("SELECT n FROM t ORDER BY rowid").fetchall() == [(n,) for n in range(500)]
+        return left
+
+    assert len(asyncio.run(main())) > 1
 
 
 def test_a_run_in_virtual_time_gives_up_on_a_program_that_never_commits(

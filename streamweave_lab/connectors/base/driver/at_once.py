@@ -29,13 +29,17 @@ if TYPE_CHECKING:
 
 Job = Callable[[], object]
 
+_PAUSE = 0.001
+"""Seconds between two writes on the event loop of rows that have had to wait."""
+
 
 class AtOnce(Driver):
     """Writes to an `Undoable`, or to a plain destination in a run that saves no checkpoints."""
 
     def __init__(self, sink: DestinationSink, destination: Destination, undoable: Undoable | None) -> None:
-        size = WriteSize(first=1, most=20_000, seconds=0.2, growth=4)
-        super().__init__(sink, destination, size, is_quick=undoable is not None and undoable.is_quick)
+        is_quick = undoable is not None and undoable.is_quick
+        size = WriteSize(first=1, most=20_000, seconds=0.005 if is_quick else 0.2, growth=4)
+        super().__init__(sink, destination, size, is_quick=is_quick)
         self._undoable = undoable
         self._job: tuple[Job, Future[Any]] | None = None
         self._again: Job | None = None
@@ -173,8 +177,10 @@ class AtOnce(Driver):
                 self._retry_at = -inf
                 self._outage.passed(now)
                 self._take_results()
+                if job == self._append_here and self._waiting.rows:
+                    self._retry_at = now + _PAUSE
             else:
-                self._again = None if job == self._append_all else job
+                self._again = None if job == self._append_here else job
                 if not self.may_pass(error):
                     raise error
                 self._retry_at = now + self._outage.failed(error, now, is_virtual=self._is_virtual)
@@ -203,7 +209,7 @@ class AtOnce(Driver):
                 self._must_look = False
                 return undoable.look
         if waiting.rows and not self.is_apart:
-            return self._append_all
+            return self._append_here
         if waiting.rows or (undoable is None and not waiting.is_begun):
             return partial(self._write, waiting.pending(self._size.rows, with_layout=undoable is None))
         if undoable is not None and undoable.due is not None:
@@ -244,8 +250,10 @@ class AtOnce(Driver):
         self._again = self._chore = undoable.next_chore()
         return self._again is None
 
-    def _append_all(self) -> None:
-        self._write(self._waiting.pending(with_layout=self._undoable is None))
+    def _append_here(self) -> None:
+        """Write as many rows as fit into a turn of the event loop. In virtual time all do."""
+        most = None if self._is_virtual else self._size.rows
+        self._write(self._waiting.pending(most, with_layout=self._undoable is None))
 
     def _settle_alone(self) -> None:
         """Outside a run, write all rows now, because nobody will ask `is_ready`."""
