@@ -7,7 +7,7 @@ import os
 import secrets
 import stat
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -22,15 +22,14 @@ from streamweave_lab.cli.signals import OnTerm, handle_signals
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.text import reason_of
 from streamweave_lab.engine.abandoned import keep_exit_code
+from streamweave_lab.engine.events import observe_all
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import ConfigError, RunFailedError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.ops.systemd import notifying, starting
 from streamweave_lab.showing import printable
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.status.losses import (
-    LOSS_WARNINGS,
-)
+from streamweave_lab.status.losses import LOSS_WARNINGS, warns_of_data
 
 if TYPE_CHECKING:
     from streamweave_lab.cluster.run import ClusterRun
@@ -47,10 +46,10 @@ FAREWELL_SECONDS = 1.0
 _PRINTED_EVENTS = ("config.", "server.", "tls.", "token.", "scheduler.", "shard.", "worker.")
 """Events whose names begin like this are printed."""
 _ALWAYS_PRINTED = (
-    "checkpoint.failed", "run.drain_late", "run.began_anew", "store.waiting", "store.continued", "sink.continued",
-    "sink.rows_removed",
+    "checkpoint.failed", "run.drain_late", "store.waiting", "store.continued", "sink.continued", "sink.rows_removed",
 )  # fmt: skip
 """These are printed even if a signal has caused them."""
+_PREFIXES = {"config.rejected": "configuration refused: ", "config.differs": "warning: "}
 
 
 @dataclass(frozen=True)
@@ -101,21 +100,18 @@ class Headless:
         keep_exit_code()
         if self.serving is not None:
             self.serving.check(self.graph.name)
-        with acting("cli"), starting():
-            run = self.graph.start(
-                self.config, store=self.store, checkpoint_every=self.checkpoint_every, resume=self.resume,
-                allow_changed=self.allow_changed, at_end=self.at_end,
-            )  # fmt: skip
-        for event in reversed(run.events):  # those of the start
-            if event.event.startswith(("source.", "sink.")) and _is_printed(event):
-                say(event.message)
-        run.observe(lambda event: say(_sentence(event)) if _is_printed(event) else None)
-        # This order matters at the end: systemd is notified before the probes stop answering, and signals are handled
-        # until last, so that a second Ctrl-C after a quick drain does not cut off the clients.
-        with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):
-            async with self._extras(run), self._served(run, say):
-                with notifying(run):
-                    await watch(run, run.execution.over(), progress_view(console))
+        with _printing_events(self.graph.name, say, tells_start=bool(self.resume)):
+            with acting("cli"), starting():
+                run = self.graph.start(
+                    self.config, store=self.store, checkpoint_every=self.checkpoint_every, resume=self.resume,
+                    allow_changed=self.allow_changed, at_end=self.at_end,
+                )  # fmt: skip
+            # This order matters at the end: systemd is notified before the probes stop answering, and signals are
+            # handled until last, so that a second Ctrl-C after a quick drain does not cut off the clients.
+            with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):
+                async with self._extras(run), self._served(run):
+                    with notifying(run):
+                        await watch(run, run.execution.over(), progress_view(console))
         return run
 
     async def _run_on_workers(self, console: Console) -> ClusterRun:
@@ -124,19 +120,19 @@ class Headless:
         say = partial(_say, console)
         if self.serving is not None:
             self.serving.check(self.graph.name)
-        with acting("cli"):
-            run = start_on_workers(
-                self.graph, self.config, workers=self.workers, cluster=self.cluster, shards=self.shards,
-                store=self.store, checkpoint_every=self.checkpoint_every, resume=self.resume is True,
-            )  # fmt: skip
-        run.observe(lambda event: say(_sentence(event)) if _is_printed(event) or event.event == "run.started" else None)
-        with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):
-            async with self._extras(run), self._served(run, say):
-                with notifying(run):
-                    with suppress(RunFailedError):  # the last Status reports it
-                        await run.started()
-                        say(f"{run.name}: scheduler at {run.scheduler}")
-                    await watch(run, run.over(), progress_view(console))
+        with _printing_events(self.graph.name, say, tells_start=True):
+            with acting("cli"):
+                run = start_on_workers(
+                    self.graph, self.config, workers=self.workers, cluster=self.cluster, shards=self.shards,
+                    store=self.store, checkpoint_every=self.checkpoint_every, resume=self.resume is True,
+                )  # fmt: skip
+            with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):
+                async with self._extras(run), self._served(run):
+                    with notifying(run):
+                        with suppress(RunFailedError):  # the last Status reports it
+                            await run.started()
+                            say(f"{run.name}: scheduler at {run.scheduler}")
+                        await watch(run, run.over(), progress_view(console))
         return run
 
     @asynccontextmanager
@@ -156,11 +152,7 @@ class Headless:
             raise
 
     @asynccontextmanager
-    async def _served(self, run: LocalRun | ClusterRun, say: Callable[[str], None]) -> AsyncIterator[None]:
-        if self.resume and isinstance(run, LocalRun) and run.events:  # there are none while it waits for its store
-            say(f"{run.name}: {run.events[-1].message}")  # the first event says from which checkpoint it resumes
-            if run.execution.resume_from is not None and run.execution.resume_from.differs:
-                say(f"warning: {run.execution.resume_from.differs}")
+    async def _served(self, run: LocalRun | ClusterRun) -> AsyncIterator[None]:
         if self.serving is None:
             yield
             await _finish_requests()
@@ -183,17 +175,34 @@ def _say(console: Console, sentence: str) -> None:
     console.print(printable(as_cli_options(sentence)), highlight=False, markup=False, soft_wrap=True)
 
 
+@contextmanager
+def _printing_events(name: str, say: Callable[[str], None], *, tells_start: bool) -> Iterator[None]:
+    """Print the important events of the run `name`, from those of its start on."""
+
+    def observer(run: str, event: EventStatus, _at: float) -> None:
+        if run == name and event.event == "run.started" and tells_start:
+            say(f"{name}: {event.message}")  # it says from which checkpoint, or on how many shards
+        elif run == name and _is_printed(event):
+            say(_sentence(event))
+
+    stop = observe_all(observer)
+    try:
+        yield
+    finally:
+        stop()
+
+
 def _is_printed(event: EventStatus) -> bool:
     """Return whether to print an event. The signal handlers already print what a signal has done."""
-    if event.event in LOSS_WARNINGS or (event.event.startswith(("source.", "sink.")) and event.level == "warning"):
+    if event.event in LOSS_WARNINGS or warns_of_data(event.event, event.level):
         return True
     by_signal = (event.by or "").startswith("signal ")
     return event.event in _ALWAYS_PRINTED or (event.event.startswith(_PRINTED_EVENTS) and not by_signal)
 
 
 def _sentence(event: EventStatus) -> str:
-    """Return the event's message; that of a refused configuration has only the reasons."""
-    return f"configuration refused: {event.message}" if event.event == "config.rejected" else event.message
+    """Return the event's message, with what it needs to be understood without the event's name."""
+    return _PREFIXES.get(event.event, "") + event.message
 
 
 async def _finish_requests() -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import Context
 from dataclasses import replace
@@ -21,10 +21,11 @@ from streamweave_lab.cluster import worker
 from streamweave_lab.cluster.account import close_account
 from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.heartbeats import Heartbeats, Member, Workers
-from streamweave_lab.cluster.messages import Job, Orders, PackedJob, ShardAnswer, WorkerAnswer
+from streamweave_lab.cluster.messages import Job, Orders, ShardAnswer, WorkerAnswer, pack_job
 from streamweave_lab.cluster.placement import fixed_shards, idlest, next_move
 from streamweave_lab.cluster.roster import MISSING_SECONDS, RESTART_SECONDS, KnownShard, Roster
 from streamweave_lab.cluster.shard_log import ShardLog, Wanted
+from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.lifecycle import Lifecycle, State
@@ -34,8 +35,9 @@ from streamweave_lab.engine.snapshot import config_status
 from streamweave_lab.engine.start_steps import left_behind
 from streamweave_lab.errors import GraphError, RemoteError, StateError, StreamweaveError, UnreachableError
 from streamweave_lab.showing import how_many, show_error
+from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.lease import Lease
-from streamweave_lab.state.outages import is_locked_or_away
+from streamweave_lab.state.outages import SAY_AFTER, Outage, is_locked_or_away
 from streamweave_lab.status.combined import combine
 from streamweave_lab.status.document import ReasonCause, Status
 from streamweave_lab.status.in_flight import waiting_in
@@ -52,10 +54,13 @@ _MOVE_SECONDS = 40.0
 
 
 class Coordinator:
-    """Runs the shards of one graph. Any thread may read `status`; everything else is used on one event loop."""
+    """Runs the shards of one graph. Any thread may read `status`; everything else is used on one event loop.
 
-    def __init__(self, job: Job, packed: PackedJob, workers: Workers) -> None:
-        self.plan, self.name, self.job, self.workers = job.plan, packed.graph, packed, workers
+    `shards` is the number that was asked for, if any. Raises: GraphError if the job cannot be sent to other processes.
+    """
+
+    def __init__(self, job: Job, workers: Workers, shards: int | None) -> None:
+        self.name, self.workers, self._shards_asked = job.plan.graph.name, workers, shards
         self.log = ShardLog(job.store, self.name)
         self.config, self.reloads, self.secrets = job.config, Reloads(), Secrets()
         self.secrets.learn(job.config)
@@ -70,17 +75,20 @@ class Coordinator:
         self.round_at = self._ordered_at = SYSTEM_CLOCK.now()
         self._started_at = SYSTEM_CLOCK.wall()
         self._deadline = inf
-        self._heartbeats = Heartbeats(workers, packed, self.events, self._take)
-        self._fixed, self._advice = fixed_shards(job.plan), job.plan.advice()
+        self._adopt(job)
         self._lease: Lease | None = None
         self._store_thread = ThreadPoolExecutor(1, "streamweave coordinator")  # one, so that writes stay in order
         self._chores: dict[str, asyncio.Task[None]] = {}
         self._ordered, self._round_over = asyncio.Event(), asyncio.Event()
         self._has_warned = False
-        self._store_problem = ""
-        """Why the start has had to wait for the store."""
+        self._outage = Outage("store", "the run", str, self._tell)
         self._meter = ProgressMeter()
         self.status = self._status()
+
+    def _adopt(self, job: Job) -> None:
+        self._unpacked, self.plan, self.job = job, job.plan, pack_job(job)
+        self._heartbeats = Heartbeats(self.workers, self.job, self.events, self._take)
+        self._fixed, self._advice = fixed_shards(job.plan), job.plan.advice()
 
     # --- For the verbs ---
 
@@ -131,18 +139,27 @@ class Coordinator:
 
     # --- The life of the run ---
 
-    async def live(self, *, resume: bool, make_room: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    async def live(self, make_room: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Run the graph to its end. `make_room` ends an earlier run, once it is known that this one can start."""
         try:
+            await self._divide_as_stored()
             await self._connect()
             if self.orders.wanted == "run":
                 await make_room()
-                await self._prepare(resume)
+                await self._prepare()
             while not self._is_over():
-                await self._round(resume)
+                await self._round()
         except Exception as error:  # nobody awaits this task, so the Status reports the error
-            self.error = error if isinstance(error, StreamweaveError) else StreamweaveError(show_error(error))
+            if self.orders.wanted == "run" or not is_locked_or_away(error):  # else it was ended while it waited
+                self.error = error if isinstance(error, StreamweaveError) else StreamweaveError(show_error(error))
         await self._end()
+
+    async def _divide_as_stored(self) -> None:
+        """Take the number of shards from the state to resume, in case the store was busy when the plan was made."""
+        if self._unpacked.resume:
+            shards = await self._when_free(partial(self.log.shards_for, self._shards_asked, resume=True))
+            if shards != self.plan.shards:
+                self._adopt(replace(self._unpacked, plan=plan_spread(self.plan.graph, shards)))
 
     async def _connect(self) -> None:
         """Check the workers before anything in the store is changed."""
@@ -156,45 +173,60 @@ class Coordinator:
         if not self._available():
             raise UnreachableError(f"the Dask scheduler at {self.workers.address} has no workers; start some first")
 
-    async def _prepare(self, resume: bool) -> None:
+    async def _prepare(self) -> None:
         """Have every shard open its nodes and check its sinks. The state in the store stays as it is."""
-        self._lease = await self._when_free(self.log.store.hold, self.name)
-        self.run_number = await self._when_free(self.log.next_run, self.plan, resume)
+        await self._when_free(self._take_store)
+        self.run_number = await self._when_free(self.log.next_run, self.plan, self._unpacked.resume)
         for number in sorted(frozenset[int]().union(*self.plan.places.values())):
             self.roster.shards[number] = shard = KnownShard(number)
             await self._start(shard)
         self.order()
 
-    async def _begin(self, resume: bool) -> None:
+    async def _begin(self) -> None:
         """Make way in the store and open the gates, now that all shards are prepared."""
+        resume = self._unpacked.resume
         earlier = None if resume else await self.in_store(self.log.newest)
         if warning := left_behind(self.plan.graph, earlier):  # first, because this process may die in the next step
             self.events.add("run.began_anew", warning, level="warning")
-        await self._when_free(self._make_way, resume)
+        await self._when_free(self._make_way)
         self.order(is_begun=True)
         last = await self.in_store(lambda: self.log.last_commit(self.log.shards()[0])) if resume else None
         if last is not None and (differs := config_differs(last, self.config)):
             self.events.add("config.differs", differs, level="warning")
 
-    def _make_way(self, resume: bool) -> None:
+    def _make_way(self) -> None:
         if (record := self.log.record()) is None or record.run < self.run_number:  # else only an answer was lost
-            self.log.begin(self.plan, resume, self.reloads.version)
+            self.log.begin(self.plan, self._unpacked.resume, self.reloads.version)
 
     async def _when_free(self, work: Callable[..., Any], *arguments: Any) -> Any:
         """Call `work` in the store's thread, and again while the store is locked or away and nobody ends the run."""
         while True:
             try:
-                return await self.in_store(work, *arguments)
+                found = await self._watched(self._store_thread.submit(work, *arguments))
             except StateError as error:
                 if not is_locked_or_away(error) or self.orders.wanted != "run":
                     raise
-                if not self._store_problem:
-                    self.events.add("store.waiting", f"the run waits and tries again: {error}", level="warning")
-                self._store_problem = str(error)
-                self.publish()
-                await asyncio.sleep(_ROUND_SECONDS)
+                await asyncio.sleep(self._outage.failed(error, SYSTEM_CLOCK.now(), is_virtual=False))
+            else:
+                self._outage.passed(SYSTEM_CLOCK.now())
+                return found
 
-    async def _round(self, resume: bool) -> None:
+    async def _watched(self, answer: Future[Any]) -> Any:
+        """Return an answer of the store, and report it if that takes long. Raises: InUseError if the run must end."""
+        began, awaited = SYSTEM_CLOCK.now(), asyncio.wrap_future(answer)
+        while not (await asyncio.wait([awaited], timeout=_ROUND_SECONDS))[0]:
+            if self.orders.wanted != "run":
+                awaited.cancel()
+                raise InUseError(f"the store of {self.name!r} has not answered")
+            if SYSTEM_CLOCK.now() - began >= SAY_AFTER:
+                self._outage.silent("its store", SAY_AFTER, SYSTEM_CLOCK.now())
+        return awaited.result()
+
+    def _tell(self, event: str, message: str, level: str) -> None:
+        self.events.add(event, message, level=level)
+        self.publish()
+
+    async def _round(self) -> None:
         self._ordered.clear()
         if SYSTEM_CLOCK.now() - self.round_at > RESTART_SECONDS:  # this process stood still: no worker is to blame
             for member in self._heartbeats.members.values():
@@ -210,7 +242,7 @@ class Coordinator:
         self._advance()
         is_prepared = all(shard.answer.is_prepared for shard in self.roster.shards.values())
         if is_prepared and not self.orders.is_begun and self.orders.wanted == "run":
-            self.begin_chore("begin", partial(self._begin, resume))
+            self.begin_chore("begin", self._begin)
         self._kill_silent_workers()
         self.begin_chore("restart", self._restart_missing)
         self.begin_chore("balance", self._balance)
@@ -257,6 +289,9 @@ class Coordinator:
             self.lifecycle.move(State(self.status.state), "end")
         self._store_thread.shutdown(wait=False)
         self._wake_waiters()
+
+    def _take_store(self) -> None:
+        self._lease = self.log.store.hold(self.name)  # set in this thread: the run may have ended while it waited
 
     def _leave_store(self) -> None:
         if self._lease is not None:
@@ -367,7 +402,7 @@ class Coordinator:
         if state is State.RUNNING:
             reasons = list(self.roster.why_not_ready(health))
         elif state is State.STARTING:
-            problems = (*(shard.answer.problem for shard in self.roster.shards.values()), self._store_problem)
+            problems = (*(shard.answer.problem for shard in self.roster.shards.values()), self._outage.why)
             reasons = [(f"starting: {next(filter(None, problems), 'waiting for the workers')}", "starting")]
         plan, workers = self.plan, self.roster.placed()
         sums = combine(plan.graph, self.roster.statuses(), places=plan.places, advice=self._advice, workers=workers)

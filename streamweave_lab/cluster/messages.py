@@ -10,12 +10,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from typing import Any
+from uuid import uuid4
 
 from streamweave_lab.cluster.shard_log import Wanted
 from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.reports import Checkpointed
+from streamweave_lab.errors import GraphError
 from streamweave_lab.installation import VERSION
+from streamweave_lab.state.sqlite_store import SqliteStore
 from streamweave_lab.state.transactional_store import TransactionalStore
 from streamweave_lab.status.document import EventStatus, Status
 
@@ -119,6 +122,27 @@ def pack(value: object) -> bytes:
 
     data: bytes = cloudpickle.dumps(value)
     return data
+
+
+def pack_job(job: Job) -> PackedJob:
+    """Return a job as bytes, with a new id. Raises: GraphError naming the node that cannot be sent."""
+    graph = job.plan.graph
+    try:
+        return PackedJob(uuid4().hex, graph.name, machine(), isinstance(job.store, SqliteStore), pack(job))
+    except Exception as error:
+        culprit = next((f"node {node.name!r} of " for node in graph if not _can_pack(node)), "")
+        raise GraphError(
+            f"{culprit}graph {graph.name!r} cannot be sent to other processes: {error}; make files, connections, locks "
+            f"and generators in a node's `opened`, not in `__init__` or in a notebook cell"
+        ) from error
+
+
+def _can_pack(value: object) -> bool:
+    try:
+        pack(value)
+    except Exception:
+        return False
+    return True
 
 
 def unpack(data: bytes) -> Any:

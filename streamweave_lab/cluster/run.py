@@ -15,6 +15,7 @@ from streamweave_lab.cluster import account, shard_verbs
 from streamweave_lab.cluster.config_changes import ClusterChanges
 from streamweave_lab.cluster.coordinator import MARGIN_SECONDS, Coordinator
 from streamweave_lab.cluster.insight import ClusterInsight
+from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.config.diff import Plan, plan
 from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
@@ -55,7 +56,7 @@ class ClusterRun:
     _has_warned = False
 
     def __init__(self, cluster: Coordinator, loop: asyncio.AbstractEventLoop, *, has_store: bool) -> None:
-        self.name, self.graph, self.spread = cluster.name, cluster.plan.graph, cluster.plan
+        self.name, self.graph = cluster.name, cluster.plan.graph
         self.loop = loop
         """The loop of the coordinator. Observers are called on it, in its thread."""
         self.url = f"cluster://{self.name}"
@@ -91,8 +92,8 @@ class ClusterRun:
 
         return run_bundle(self)
 
-    async def _live(self, resume: bool, make_room: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        await self._cluster.live(resume=resume, make_room=make_room)
+    async def _live(self, make_room: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        await self._cluster.live(make_room)
         over, self._over = self._over, Future()  # a future keeps its callbacks, and with them consoles and servers
         self._over.set_result(None)
         over.set_result(None)
@@ -103,6 +104,11 @@ class ClusterRun:
     def settled(self) -> bool:
         """Whether the run has ended, with its account made."""
         return self._cluster.lifecycle.over
+
+    @property
+    def spread(self) -> SpreadPlan:
+        """How the graph is divided among the shards. A resume learns their number from its store."""
+        return self._cluster.plan
 
     @property
     def scheduler(self) -> str:

@@ -13,10 +13,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
-from uuid import uuid4
 
 from streamweave_lab.cluster.coordinator import Coordinator
-from streamweave_lab.cluster.messages import Job, PackedJob, machine, pack
+from streamweave_lab.cluster.messages import Job
 from streamweave_lab.cluster.run import ClusterRun
 from streamweave_lab.cluster.shard_log import ShardLog
 from streamweave_lab.cluster.spread import DEFAULT_SHARDS, SpreadPlan, plan_spread
@@ -24,18 +23,17 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.abandoned import say, set_exit_code
 from streamweave_lab.engine.loop import BEAT_SECONDS
+from streamweave_lab.engine.losses import warn_if_unwatched
 from streamweave_lab.engine.protocol import OwnRun
 from streamweave_lab.engine.resuming import CheckpointOptions
-from streamweave_lab.errors import AbandonedError, GraphError, IllegalMoveError, StateError
+from streamweave_lab.errors import AbandonedError, IllegalMoveError, StateError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.http.attached import background_loop, register
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
 from streamweave_lab.state.sqlite_store import SqliteStore
 from streamweave_lab.state.transactional_store import TransactionalStore
-from streamweave_lab.status.losses import (
-    losses_text,
-)
+from streamweave_lab.status.losses import losses_text
 
 COMMIT_SECONDS = 0.5
 """Items for other shards leave with a commit, so this is also about how long they take."""
@@ -59,7 +57,9 @@ def start_on_workers(
     log = ShardLog(_temporary_store() if store is None else store, graph.name)
     plan = _planned(graph, log, shards, resume=resume)
     job = Job(plan, config, log.store, checkpoint_every or COMMIT_SECONDS, resume)
-    coordinator = Coordinator(job, _packed(job), OwnWorkers(workers or 1) if cluster is None else DaskWorkers(cluster))
+    pool = OwnWorkers(workers or 1) if cluster is None else DaskWorkers(cluster)
+    coordinator = Coordinator(job, pool, shards)
+    coordinator.events.observe(partial(warn_if_unwatched, graph.name))
     run = ClusterRun(coordinator, background_loop(), has_store=store is not None)
     earlier: list[OwnRun] = [*_WORKING, *registry.working()]
 
@@ -75,7 +75,7 @@ def start_on_workers(
     _WORKING.add(run)
     run.on_end(partial(_WORKING.discard, run))
     # An empty context, because the author of the start is not the author of everything that follows.
-    Context().run(asyncio.run_coroutine_threadsafe, run._live(resume, make_room), run.loop)
+    Context().run(asyncio.run_coroutine_threadsafe, run._live(make_room), run.loop)
     with suppress(RuntimeError):  # no event loop is running here
         _keep_awake(asyncio.get_running_loop(), run)
     atexit.unregister(_at_exit)
@@ -84,7 +84,7 @@ def start_on_workers(
 
 
 def _planned(graph: Graph, log: ShardLog, shards: int | None, *, resume: bool) -> SpreadPlan:
-    """Divide the graph, and check that the stored state fits. If the store is busy, the coordinator checks it later."""
+    """Divide the graph, and check that the stored state fits. If the store is busy, the coordinator does it later."""
     try:
         with without_waiting():
             plan = plan_spread(graph, log.shards_for(shards, resume=resume))
@@ -93,8 +93,7 @@ def _planned(graph: Graph, log: ShardLog, shards: int | None, *, resume: bool) -
     except StateError as error:
         if not is_locked_or_away(error):
             raise
-        # Only the store knows among how many shards a state is divided, and no run can be made without that number.
-        return plan_spread(graph, shards or (log.shards_for(None, resume=True) if resume else DEFAULT_SHARDS))
+        return plan_spread(graph, shards or DEFAULT_SHARDS)
     return plan
 
 
@@ -117,26 +116,6 @@ def _temporary_store() -> SqliteStore:
     store = SqliteStore(Path(folder) / "state.db", keep=2)
     weakref.finalize(store, shutil.rmtree, folder, ignore_errors=True)
     return store
-
-
-def _packed(job: Job) -> PackedJob:
-    graph = job.plan.graph
-    try:
-        return PackedJob(uuid4().hex, graph.name, machine(), isinstance(job.store, SqliteStore), pack(job))
-    except Exception as error:
-        culprit = next((f"node {node.name!r} of " for node in graph if not _can_pack(node)), "")
-        raise GraphError(
-            f"{culprit}graph {graph.name!r} cannot be sent to other processes: {error}; make files, connections, locks "
-            f"and generators in a node's `opened`, not in `__init__` or in a notebook cell"
-        ) from error
-
-
-def _can_pack(value: object) -> bool:
-    try:
-        pack(value)
-    except Exception:
-        return False
-    return True
 
 
 def _check_request(workers: int | None, cluster: str | None, store: Any) -> None:

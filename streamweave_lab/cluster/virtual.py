@@ -22,6 +22,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Timer
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop import Scheduler, scheduler_of
+from streamweave_lab.engine.losses import warn_if_unwatched
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.start import VirtualLoop, open_shard
@@ -284,8 +285,10 @@ class VirtualShards:
                 node.is_woken = True
         writer = ShardWriter(self.log, graph, shard, epoch, outgoing)
         host, batch = _ShardHost(scheduler_of(loop, loop.clock)), None if self._adapts else _BATCH
-        resumed = partial(self._resume, shard)
-        run = open_shard(graph, self._config, writer, resumed, gate=gate, host=host, batch_size=batch)
+        resumed, observer = partial(self._resume, shard), partial(warn_if_unwatched, self.plan.graph.name)
+        run = open_shard(
+            graph, self._config, writer, resumed, gate=gate, observer=observer, host=host, batch_size=batch
+        )
         self.runs[shard], self._working[run] = run, host
         run.on_end(partial(self._ended, shard, run))
         run.on_end(loop.create_task(self._commit(shard, run, host, outgoing)).cancel)

@@ -67,7 +67,7 @@ class Commits:
         """Whether waiting must not suspend, because no event loop would go on. Time is virtual then."""
         self._is_shard = run.graph.cluster_run is not None
         self._links: dict[str, Link] = {}
-        self._outages = {STORE: Outage(self._shown, partial(self._tell, STORE))}
+        self._outages = {STORE: Outage("store", "the run", self._shown, partial(self._tell, None))}
         self._hooks: dict[str, Callable[[Any], None]] = {}
         self._in_store_since = inf
         for state in run.core.states:
@@ -167,7 +167,8 @@ class Commits:
         hook = getattr(node, "after_commit", None) if self._is_shard else None
         if hook is None and not isinstance(node, Committing):
             return
-        self._outages[name] = outage = Outage(self._shown, partial(self._tell, name))
+        kind = "sink" if isinstance(node, Sink) else "source"
+        self._outages[name] = outage = Outage(kind, name, self._shown, partial(self._tell, name))
         if isinstance(node, Committing):
             ask, wake = partial(self._soon, self._ask), partial(self._soon, partial(self._wake, state.index))
             wait = inf if self._is_shard else _LONGEST_WAIT  # a shard commits at its own pace
@@ -198,10 +199,8 @@ class Commits:
         is_whole = isinstance(error, StateError) and self._run.graph.redact is show_item
         return self._run.secrets.hide(show_text(error)) if is_whole else self._run.error_shown(error)
 
-    def _tell(self, name: str, begins: bool, text: str) -> None:
-        kind = "store" if name == STORE else "sink" if isinstance(self._run.graph[name], Sink) else "source"
-        event, level = (f"{kind}.waiting", "warning") if begins else (f"{kind}.continued", "info")
-        self._run.events.add(event, f"{name or 'the run'} {text}", level=level, node=name or None)
+    def _tell(self, node: str | None, event: str, message: str, level: str) -> None:
+        self._run.events.add(event, message, level=level, node=node)
 
 
 def _begun_in_thread(name: str, call: Callable[[], T]) -> asyncio.Future[Future[T]]:

@@ -30,6 +30,9 @@ from streamweave_lab.status.losses import (
 Observer = Callable[[str, EventStatus, float], None]
 Blame = Callable[[str, BaseException], None]
 
+_WARNED: dict[Any, Any] = {}
+"""What `warnings` notes so that it shows each text once."""
+
 
 def warn_of(name: str, error: BaseException) -> None:
     """Warn that the function `name` raised `error`, with the traceback."""
@@ -39,7 +42,8 @@ def warn_of(name: str, error: BaseException) -> None:
 def warn(message: str) -> None:
     """Show a warning on stderr. If warnings are turned into errors, show none: nothing could catch the error."""
     with suppress(RuntimeWarning):
-        warnings.warn(printable(message), RuntimeWarning, stacklevel=2)
+        # No line of the user's program is to blame, and a line of ours would only distract.
+        warnings.warn_explicit(printable(message), RuntimeWarning, "streamweave_lab", 0, registry=_WARNED)
 
 
 class Observing:

@@ -7,10 +7,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from streamweave_lab.engine.core.core import Core
-from streamweave_lab.engine.events import is_process_observed
+from streamweave_lab.engine.events import is_process_observed, warn
 from streamweave_lab.engine.loop import in_kernel
 from streamweave_lab.showing import printable
-from streamweave_lab.status.losses import Loss, advice_of, losses_of_node, with_advice
+from streamweave_lab.status.document import EventStatus
+from streamweave_lab.status.losses import Loss, advice_of, losses_of_node, warns_of_data, with_advice
 
 
 def read_losses(core: Core) -> tuple[Loss, ...]:
@@ -27,6 +28,12 @@ def read_losses(core: Core) -> tuple[Loss, ...]:
 def is_unwatched() -> bool:
     """Return whether this process has neither consoles nor a log that would show the events of its runs."""
     return not in_kernel() and not is_process_observed()
+
+
+def warn_if_unwatched(run: str, happened: EventStatus) -> None:
+    """Observe a run, and show its warnings about input and output at once, because it may never end."""
+    if warns_of_data(happened.event, happened.level) and is_unwatched():
+        warn(f"run {run!r}: {happened.message}")
 
 
 def warn_of_losses(run: str, losses: Sequence[Loss]) -> None:

@@ -31,6 +31,7 @@ from streamweave_lab.engine.early_results import EarlyResults
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop import collect_as_before, collect_less_often, in_kernel, monitor_of, scheduler_of
+from streamweave_lab.engine.losses import warn_if_unwatched
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.queue import join_queues
 from streamweave_lab.engine.resuming import CheckpointOptions
@@ -160,6 +161,7 @@ class _Asked:
         execution = Execution(self.graph, self.config, clock, host, where=self.where, loop=loop, batch_size=batch_size)
         run = LocalRun(execution, self.keeping.checkpoints(in_real_time=clock is SYSTEM_CLOCK))
         execution.queues = join_queues(run.core.sources, run.name, loop, replaces=self.replaces)
+        run.observe(partial(warn_if_unwatched, run.name))
         run.core.keeps_open = self.keeping.at_end == "suspend"
         if run.checkpointer is not None:
             run.on_end(run.checkpointer.leave)

@@ -14,7 +14,7 @@ from typing import Any
 
 from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.graph.own_names import OwnNames
-from streamweave_lab.state.file_errors import error_text
+from streamweave_lab.state.file_errors import InUseError, error_text
 from streamweave_lab.state.folder_files import Files, LocalFiles, RemoteFiles
 from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import (
@@ -26,6 +26,7 @@ from streamweave_lab.state.manifest import (
     to_info,
     write_manifest,
 )
+from streamweave_lab.state.outages import may_wait
 from streamweave_lab.state.remote_lease import RemoteLease
 from streamweave_lab.state.store import (
     Checkpoint,
@@ -37,7 +38,7 @@ from streamweave_lab.state.store import (
     newest_intact,
     old_id_text,
 )
-from streamweave_lab.state.turns import turn
+from streamweave_lab.state.turns import first_answer, turn
 
 METADATA, MANIFEST, COMMITTED = "metadata.json", "manifest.json", "COMMITTED"
 """The files of a checkpoint besides one for each node. COMMITTED is written last, and holds the manifest's checksum."""
@@ -143,6 +144,7 @@ class FolderStore(OwnNames):
         that its owner renews every 15 seconds. If the owner has died, the lease is free at once on the same machine,
         and after 60 seconds on another.
         """
+        self._check_answers()
         try:  # without the lock, because the previous owner may still be writing
             return self._lease(graph, alive).take()
         except OSError as error:
@@ -169,11 +171,17 @@ class FolderStore(OwnNames):
     @contextmanager
     def _working(self, done: str) -> Iterator[None]:
         """Have the lock, and raise errors of the filesystem as StateError. The methods below are called inside this."""
+        self._check_answers()
         with turn(self._lock, str(self.base)):
             try:
                 yield
             except OSError as error:
                 raise StateError(error_text(self.base, done, error)) from error
+
+    def _check_answers(self) -> None:
+        """Raise InUseError if the caller must not wait and the server behind a URL is silent."""
+        if not may_wait() and isinstance(self._files, RemoteFiles) and not first_answer(self._files.names).done():
+            raise InUseError(f"{self.base} cannot be read: the server does not answer")
 
     # --- Which checkpoints exist ---
 

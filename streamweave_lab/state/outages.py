@@ -72,11 +72,14 @@ def is_locked_or_away(error: BaseException) -> bool:
 class Outage:
     """The failed attempts at one database since the last that succeeded. Call the methods on the event loop.
 
-    `show` returns what may be seen of an error. `tell` takes whether a wait begins or ends, and a sentence.
+    `show` returns what may be seen of an error. `tell` takes an event, a sentence about `who`, and a level. The events
+    are `KIND.waiting` and `KIND.continued`.
     """
 
-    def __init__(self, show: Callable[[BaseException], str], tell: Callable[[bool, str], None]) -> None:
-        self._show, self._tell = show, tell
+    def __init__(
+        self, kind: str, who: str, show: Callable[[BaseException], str], tell: Callable[[str, str, str], None]
+    ) -> None:
+        self._kind, self._who, self._show, self._tell = kind, who, show, tell
         self._since: float | None = None
         self._real_since = 0.0
         self._pause = 0.0
@@ -115,7 +118,7 @@ class Outage:
     def _say(self, why: str) -> None:
         is_new, self.why = not self.why, why
         if is_new:
-            self._tell(True, f"waits: {why}")
+            self._tell(f"{self._kind}.waiting", f"{self._who} waits: {why}", "warning")
 
     def forget(self) -> None:
         """Note that nobody waits any more."""
@@ -125,5 +128,5 @@ class Outage:
         """Note that an attempt has succeeded."""
         if self._since is not None:
             if self.why:
-                self._tell(False, f"continues after {now - self._since:.0f} s")
+                self._tell(f"{self._kind}.continued", f"{self._who} continues after {now - self._since:.0f} s", "info")
             self.forget()

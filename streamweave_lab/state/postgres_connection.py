@@ -3,23 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Mapping
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from functools import partial
-from threading import Thread
 from typing import Any, TypeVar
 
 import psycopg
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.state.outages import may_wait
-from streamweave_lab.state.outcome import outcome_of
+from streamweave_lab.state.turns import first_answer
 
 T = TypeVar("T")
 
 _SILENT_AFTER = 0.4
 """Seconds without a byte from the server. A round trip to another continent is shorter."""
-_CONNECTED_AFTER = 1.0
-"""Seconds for a new connection, which takes seven round trips with TLS and a password."""
 _SILENCE = "the server does not answer"
 
 
@@ -47,9 +44,7 @@ def connect(parameters: Mapping[str, Any]) -> Connection:
     if may_wait():
         return connecting()
     # In a thread, because `connect_timeout` cannot be less than two seconds, and does not limit the search for a name.
-    made: Future[Connection] = Future()
-    Thread(target=outcome_of, args=(connecting, made), name="connecting to PostgreSQL", daemon=True).start()
-    if not wait([made], _CONNECTED_AFTER).done:
+    if not (made := first_answer(connecting)).done():
         made.add_done_callback(_close_unwanted)
         raise SilenceError(_SILENCE)
     return made.result()

@@ -1,16 +1,23 @@
-"""Threads use a store one at a time. The event loop does not wait for a thread that is stuck."""
+"""Threads use a store one at a time. The event loop does not wait for a thread or a server that is stuck."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, wait
 from contextlib import contextmanager
-from typing import Protocol
+from threading import Thread
+from typing import Protocol, TypeVar
 
 from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.outages import may_wait
+from streamweave_lab.state.outcome import outcome_of
+
+T = TypeVar("T")
 
 BRIEFLY_MS = 20
 """Milliseconds for which a store that must not wait does wait for a lock: enough for another's ordinary write."""
+_CONNECTED_AFTER = 1.0
+"""Seconds for a new connection, which takes seven round trips with TLS and a password."""
 
 
 class _Lock(Protocol):
@@ -28,3 +35,11 @@ def turn(lock: _Lock, where: str) -> Iterator[None]:
         yield
     finally:
         lock.release()
+
+
+def first_answer(connect: Callable[[], T]) -> Future[T]:
+    """Call `connect` in a thread. Return its outcome, which is not done yet if the server is silent."""
+    answer: Future[T] = Future()
+    Thread(target=outcome_of, args=(connect, answer), name="connecting to a store", daemon=True).start()
+    wait([answer], _CONNECTED_AFTER)
+    return answer

@@ -10,6 +10,12 @@ from streamweave_lab.showing import how_many
 LOSS_WARNINGS = frozenset({"node.late_dropped", "node.items_dropped"})
 """The events that warn of a loss, once for each node and cause."""
 
+
+def warns_of_data(event: str, level: str) -> bool:
+    """Return whether an event is a warning about input or output, such as rows that may be lost or come twice."""
+    return level == "warning" and event.startswith(("source.", "sink.", "run.began_anew"))
+
+
 _WORDS = {
     "late": ("late in {0}", "{0} drops late items and counts them; connect {0}.late to a sink to keep them"),
     "refused": ("refused by {0}", "{0} drops the items that it refuses; connect {0}.error to a sink to keep them"),

@@ -15,7 +15,7 @@ import httpx
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster import start
+from streamweave_lab.cluster import messages
 from streamweave_lab.cluster.local import LocalWorkers
 from streamweave_lab.cluster.placement import next_move
 from streamweave_lab.errors import GraphError, IllegalMoveError, NotHereError, RunFailedError, StateError
@@ -200,8 +200,8 @@ def test_starting_a_graph_again_replaces_its_run(begin):
     [({"python": "3.99"}, "same versions"), ({"package": "99"}, "same versions"), ({"host": "far"}, "PostgresStore")],
 )
 def test_workers_that_do_not_fit_are_refused_with_the_remedy(begin, monkeypatch, other, remedy):
-    here = replace(start.machine(), **other)
-    monkeypatch.setattr(start, "machine", lambda: here)
+    here = replace(messages.machine(), **other)
+    monkeypatch.setattr(messages, "machine", lambda: here)
     with pytest.raises(GraphError, match=remedy):
         asyncio.run(begin(endless("unfit")).started())
 

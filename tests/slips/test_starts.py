@@ -131,6 +131,16 @@ def test_a_forgotten_resume_is_named_if_work_was_unfinished_or_rows_may_come_twi
     assert ["twice" in text for text in said(adding.run_to_end(store=store), "run.began_anew")] == [True]
 
 
+@pytest.mark.parametrize("where", [{"host": "thread"}, {"workers": 1, "shards": 1}], ids=["one loop", "workers"])
+def test_a_script_without_a_log_is_warned_of_a_forgotten_resume(tmp_path, store, where):
+    rows = JSONLinesFile("rows", tmp_path / "rows.jsonl", mode="append")
+    graph = sw.Graph("g", sw.Replay("n", range(3)) >> rows)
+    graph.run_to_end(store=store)
+    with pytest.warns(RuntimeWarning, match="run 'g': .* rows may get rows twice") as warned:
+        asyncio.run(graph.start(store=store, **where).done())
+    assert len(warned) == 1
+
+
 def test_on_real_workers_a_refused_start_keeps_the_state_and_only_the_newest_state_is_resumed(tmp_path, store):
     (tmp_path / "in.txt").write_text("a\nb\nc\n")
     lines = Lines("lines", tmp_path / "in.txt", follow=True)

@@ -11,10 +11,13 @@ from pathlib import Path
 from threading import Event, Thread
 from typing import Any, NamedTuple
 
+import fsspec
 import psycopg
 import pytest
+from fsspec.implementations.memory import MemoryFileSystem
 
 import streamweave_lab as sw
+from streamweave_lab.cluster import coordinator
 from streamweave_lab.engine import commits
 from streamweave_lab.engine.checkpointing import CheckpointScheduler
 from streamweave_lab.errors import StateError, StoreHeldError
@@ -144,6 +147,51 @@ async def test_a_run_that_waits_can_be_stopped_and_started_again(place: Place, m
         await shows_why(third)
     await asyncio.gather(asked, third.done())
     assert third["all"].items == [0, 1, 2, 3, 4]
+
+
+@on_a_loop
+async def test_a_resume_on_workers_waits_for_its_store_and_takes_the_number_of_shards_from_it(
+    postgres: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(coordinator, "SAY_AFTER", 0.1)
+    store = sw.PostgresStore(postgres)
+    first = graph(5, every=60).start(workers=1, shards=3, store=store)
+    await first.started()
+    assert (await first.suspend()).committed
+    with locked_tables(postgres):
+        given_up = graph(5).start(workers=1, store=sw.PostgresStore(postgres), resume=True)
+        await shows_why(given_up)
+        await given_up.stop()
+        assert given_up.status().state == "stopped"
+        run = graph(5).start(workers=1, store=store, resume=True)
+        await shows_why(run)
+    await run.done()
+    assert (run.spread.shards, run["all"].items) == (3, [0, 1, 2, 3, 4])
+    assert [each.event for each in run.events if each.event.startswith("store.")] == [
+        "store.continued",
+        "store.waiting",
+    ]
+
+
+@on_a_loop
+async def test_a_start_waits_for_a_silent_server_behind_a_url(tmp_path: Path) -> None:
+    answers = Event()
+
+    class Silent(MemoryFileSystem):
+        protocol = "silent"
+
+        def ls(self, *arguments: Any, **options: Any) -> Any:
+            assert answers.wait(60)
+            return super().ls(*arguments, **options)
+
+    fsspec.register_implementation("silent", Silent, clobber=True)
+    run = graph().start(store=sw.FolderStore(f"silent://{tmp_path.name}"), resume=True)
+    try:
+        await shows_why(run)
+    finally:
+        answers.set()
+    await run.done()
+    assert run["all"].items == [0, 1, 2]
 
 
 @pytest.mark.parametrize("is_connected", [True, False])

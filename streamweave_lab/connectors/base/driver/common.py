@@ -56,7 +56,7 @@ class Driver(ABC):
         self.is_apart = not is_quick and not self._is_virtual
         """Whether they are written in the sink's thread."""
         self._waiting = WaitingRows(destination, lambda *failure: sink.reject(*failure))
-        self._outage = self._link.outage if self._link else Outage(show_error, self._tell_of_wait)
+        self._outage = self._link.outage if self._link else Outage("sink", sink.name, show_error, sink.tell)
         self._thread = OwnThread(f"sink {sink.name}")
         self._results: deque[_Result] = deque()
         self._told: deque[tuple[str, str, str]] = deque()
@@ -284,7 +284,3 @@ class Driver(ABC):
         if when < self._alarm:
             self._alarm = when
             self._sink.wake_at(when)
-
-    def _tell_of_wait(self, begins: bool, text: str) -> None:
-        event, level = ("sink.waiting", "warning") if begins else ("sink.continued", "info")
-        self._sink.tell(event, f"{self._sink.name} {text}", level)
