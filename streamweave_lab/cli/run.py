@@ -255,6 +255,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     from streamweave_lab.cli.signals import ENDING
     from streamweave_lab.ops.log_settings import VARIABLE
     from streamweave_lab.ops.logs import service_log
+    from streamweave_lab.ops.preflight import BusyStoreProblem
     from streamweave_lab.ops.systemd import starting
 
     with ExitStack() as undo, ExitStack() as loading:
@@ -265,8 +266,9 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
             store = store_at(options["checkpoint"], options["keep"] or KEEP)
             undo.callback(store.close)
         graph, found = load_and_validate(target, file, config_class, store, resume_from(options))
-        if graph is None or not found.ok:
-            raise ConfigError(str(file if file and found.config is None else target.spec), found.problems)
+        problems = tuple(problem for problem in found.problems if not isinstance(problem, BusyStoreProblem))
+        if graph is None or problems:
+            raise ConfigError(str(file if file and found.config is None else target.spec), problems)
         # A service logs as its configuration says, but in a terminal JSON must be asked for.
         in_terminal = sys.stderr.isatty() and VARIABLE not in os.environ
         log_source = "--log" if options["log"] else f"environment {VARIABLE}"

@@ -45,9 +45,7 @@ FAREWELL_SECONDS = 1.0
 
 _PRINTED_EVENTS = ("config.", "server.", "tls.", "token.", "scheduler.", "shard.", "worker.")
 """Events whose names begin like this are printed."""
-_ALWAYS_PRINTED = (
-    "checkpoint.failed", "run.drain_late", "store.waiting", "store.continued", "sink.continued", "sink.rows_removed",
-)  # fmt: skip
+_ALWAYS_PRINTED = ("checkpoint.failed", "run.drain_late", "store.continued", "sink.continued", "sink.rows_removed")
 """These are printed even if a signal has caused them."""
 _PREFIXES = {"config.rejected": "configuration refused: ", "config.differs": "warning: "}
 

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
-from contextvars import Context
+from contextvars import Context, copy_context
 from dataclasses import replace
 from functools import partial
 from math import inf
@@ -37,7 +37,7 @@ from streamweave_lab.errors import GraphError, RemoteError, StateError, Streamwe
 from streamweave_lab.showing import how_many, show_error
 from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.lease import Lease
-from streamweave_lab.state.outages import SAY_AFTER, Outage, is_locked_or_away
+from streamweave_lab.state.outages import SAY_AFTER, Outage, impatiently, is_locked_or_away
 from streamweave_lab.status.combined import combine
 from streamweave_lab.status.document import ReasonCause, Status
 from streamweave_lab.status.in_flight import waiting_in
@@ -200,9 +200,11 @@ class Coordinator:
 
     async def _when_free(self, work: Callable[..., Any], *arguments: Any) -> Any:
         """Call `work` in the store's thread, and again while the store is locked or away and nobody ends the run."""
+        with impatiently():
+            context = copy_context()
         while True:
             try:
-                found = await self._watched(self._store_thread.submit(work, *arguments))
+                found = await self._watched(self._store_thread.submit(context.run, work, *arguments))
             except StateError as error:
                 if not is_locked_or_away(error) or self.orders.wanted != "run":
                     raise

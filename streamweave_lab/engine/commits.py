@@ -67,7 +67,7 @@ class Commits:
         """Whether waiting must not suspend, because no event loop would go on. Time is virtual then."""
         self._is_shard = run.graph.cluster_run is not None
         self._links: dict[str, Link] = {}
-        self._outages = {STORE: Outage("store", "the run", self._shown, partial(self._tell, None))}
+        self._outages = {STORE: Outage("store", "the run", self.shown, partial(self._tell, None))}
         self._hooks: dict[str, Callable[[Any], None]] = {}
         self._in_store_since = inf
         for state in run.core.states:
@@ -168,7 +168,7 @@ class Commits:
         if hook is None and not isinstance(node, Committing):
             return
         kind = "sink" if isinstance(node, Sink) else "source"
-        self._outages[name] = outage = Outage(kind, name, self._shown, partial(self._tell, name))
+        self._outages[name] = outage = Outage(kind, name, self.shown, partial(self._tell, name))
         if isinstance(node, Committing):
             ask, wake = partial(self._soon, self._ask), partial(self._soon, partial(self._wake, state.index))
             wait = inf if self._is_shard else _LONGEST_WAIT  # a shard commits at its own pace
@@ -194,7 +194,7 @@ class Commits:
             if not self._run.core.halted:
                 self._run.core.states[index].wake_now()
 
-    def _shown(self, error: BaseException) -> str:
+    def shown(self, error: BaseException) -> str:
         """Return what may be seen of an error. Our own are sentences, and need no class name around them."""
         is_whole = isinstance(error, StateError) and self._run.graph.redact is show_item
         return self._run.secrets.hide(show_text(error)) if is_whole else self._run.error_shown(error)

@@ -31,8 +31,8 @@ def is_unwatched() -> bool:
 
 
 def warn_if_unwatched(run: str, happened: EventStatus) -> None:
-    """Observe a run, and show its warnings about input and output at once, because it may never end."""
-    if warns_of_data(happened.event, happened.level) and is_unwatched():
+    """Observe a run, and show its warnings about data at once, because it may never end. Also say when a wait ends."""
+    if (warns_of_data(happened.event, happened.level) or happened.event.endswith(".continued")) and is_unwatched():
         warn(f"run {run!r}: {happened.message}")
 
 

@@ -41,7 +41,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import AsyncSource
 from streamweave_lab.showing import show_text
 from streamweave_lab.state.file_errors import is_outage
-from streamweave_lab.state.outages import is_locked_or_away, without_waiting
+from streamweave_lab.state.outages import impatiently, is_locked_or_away, without_waiting
 from streamweave_lab.state.outcome import outcome_of
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.losses import Loss, losses_text
@@ -313,8 +313,8 @@ def _begin(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: Callable[[],
         return
     with without_waiting():
         found = outcome_of(resumed)
-    if (error := found.exception()) is not None and is_locked_or_away(error):
-        run.execution.waits_to_begin = run.execution.error_shown(error)
+    if (error := found.exception()) is not None and is_locked_or_away(error) and run.checkpointer is not None:
+        run.execution.waits_to_begin = run.checkpointer.commits.shown(error)
         run.replacing = loop.create_task(_begin_when_free(run, resumed))
     else:
         run.execution.begin(found.result)
@@ -324,8 +324,10 @@ async def _begin_when_free(run: LocalRun, resumed: Callable[[], Resume | None]) 
     """Read a store that is locked or away in a thread, for as long as that takes, and then begin the run."""
     assert run.checkpointer is not None  # noqa: S101 - it has a store
     found: Future[Resume | None] = Future()
+    commits = run.checkpointer.commits
     try:
-        found.set_result(await run.checkpointer.commits.insist(STORE, resumed, is_locked_or_away))
+        with impatiently():
+            found.set_result(await commits.insist(STORE, partial(commits.in_store, resumed), is_locked_or_away))
     except Exception as error:
         found.set_exception(error)
     run.execution.waits_to_begin = ""

@@ -77,12 +77,14 @@ def left_behind(graph: Graph, earlier: Checkpoint | None) -> str:
     if earlier is None:
         return ""
     appending = [node.name for node in graph if isinstance(node, DestinationSink) and node._adds_rows()]
-    is_of_shard = earlier.graph != graph.name
-    if not appending and (earlier.reason in ("end", "drain") or not (is_of_shard or any(earlier.positions.values()))):
+    if not appending and earlier.reason in ("end", "drain"):
         return ""
     twice = f", so {', '.join(appending)} may get rows twice" if appending else ""
-    remedy = "" if is_of_shard else f"; to go back, start again with resume={earlier.id}"
-    return f"the store has checkpoint {earlier.id}, but this run does not resume and begins anew{twice}{remedy}"
+    anew = f"but this run does not resume and begins anew{twice}"
+    if earlier.graph != graph.name:
+        return f"the store has the state of an earlier run on workers, {anew}"
+    staying = "; the rows of both runs then stay" if appending else ""
+    return f"the store has checkpoint {earlier.id}, {anew}; to go back, start again with resume={earlier.id}{staying}"
 
 
 def _comes_again(source: SourceRunner, resume: Resume) -> bool:

@@ -24,6 +24,7 @@ from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
 from streamweave_lab.errors import ConfigError, NotRunningError, StateError, user_failure
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.folder_store import FolderStore
+from streamweave_lab.state.outages import impatiently, is_locked_or_away
 from streamweave_lab.state.sqlite_store import SqliteStore
 from streamweave_lab.state.transactional_store import TransactionalStore
 
@@ -34,6 +35,12 @@ if TYPE_CHECKING:
 
 OK, TRY_AGAIN, BAD_CONFIG = 0, 75, 78
 """Exit codes; 75 and 78 are EX_TEMPFAIL and EX_CONFIG of sysexits.h."""
+
+
+class BusyStoreProblem(TransientProblem):
+    """A store that is locked or away. A run need not be refused for that, because it waits."""
+
+    __slots__ = ()
 
 
 @dataclass(frozen=True)
@@ -112,8 +119,11 @@ def validate(
     misfits, notes = _topology(graph, read) if read is not None else ([], [])
     notes += [*only_in_files(type(read)), *overridden_in(read)] if read is not None else []
     outside: list[str] = [problem for problem in found if isinstance(problem, ExternalProblem)]
-    outside += graph_problems(graph, anew=begins_anew(graph.name, store, resume))
-    outside += [*store_problems(store, graph.name), *checkpoint_problems(graph.name, store, resume)]
+    with impatiently():
+        anew, of_store = begins_anew(graph.name, store, resume), [*store_problems(store, graph.name)]
+        if not any(isinstance(problem, BusyStoreProblem) for problem in of_store):
+            of_store += checkpoint_problems(graph.name, store, resume)
+    outside += [*graph_problems(graph, anew=anew), *of_store]
     outside += port_problems(*listen) if listen else ()
     correct = tuple(problem for problem in found if not isinstance(problem, ExternalProblem))
     unchecked = ("topology",) if found else ()
@@ -202,7 +212,7 @@ def store_problems(store: Store | None, graph: str) -> Iterator[str]:
     try:
         held = store.held(graph)
     except StateError as error:
-        yield TransientProblem(f"store: {error}")
+        yield (BusyStoreProblem if is_locked_or_away(error) else TransientProblem)(f"store: {error}")
         return
     except OSError:
         return  # already reported above, or only noticed when the run writes

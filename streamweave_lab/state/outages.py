@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
+from math import inf
 from threading import Event
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -23,26 +24,45 @@ _FIRST_PAUSE, _LONGEST_PAUSE = 0.005, 0.25
 _VIRTUAL_PAUSE = 0.01
 _DEEPEST = 10
 
-_MAY_WAIT = ContextVar("may_wait", default=True)
+BRIEFLY_MS = 20
+"""Milliseconds for which a store that must not wait does wait for a lock: enough for another's ordinary write."""
+IMPATIENT_MS = 1_000
+"""Milliseconds to wait for a lock where the caller tries again."""
+
+_LONGEST_WAIT_MS = ContextVar("longest_wait_ms", default=inf)
 
 
 class NeverAnsweredError(StateError):
     """A server cannot be reached, and has not been before. So its address may be wrong."""
 
 
-@contextmanager
-def without_waiting() -> Iterator[None]:
+def without_waiting() -> AbstractContextManager[None]:
     """Make stores raise an error inside this block instead of waiting for a lock or for their server."""
-    token = _MAY_WAIT.set(False)
+    return _waiting_at_most(BRIEFLY_MS)
+
+
+def impatiently() -> AbstractContextManager[None]:
+    """Make stores wait only a second for a lock inside this block, so that the caller can say why or give up."""
+    return _waiting_at_most(IMPATIENT_MS)
+
+
+@contextmanager
+def _waiting_at_most(milliseconds: int) -> Iterator[None]:
+    token = _LONGEST_WAIT_MS.set(milliseconds)
     try:
         yield
     finally:
-        _MAY_WAIT.reset(token)
+        _LONGEST_WAIT_MS.reset(token)
 
 
 def may_wait() -> bool:
     """Return whether a store may wait. It must not while the event loop waits for it."""
-    return _MAY_WAIT.get()
+    return _LONGEST_WAIT_MS.get() > BRIEFLY_MS
+
+
+def lock_wait_ms(usual: int) -> int:
+    """Return for how many milliseconds a store may wait for a lock now."""
+    return int(min(usual, _LONGEST_WAIT_MS.get()))
 
 
 def may_pass(error: BaseException) -> bool:

@@ -23,10 +23,10 @@ from psycopg.pq import TransactionStatus
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.state.file_errors import is_outage
-from streamweave_lab.state.outages import NeverAnsweredError, may_wait
+from streamweave_lab.state.outages import IMPATIENT_MS, NeverAnsweredError, lock_wait_ms, may_wait
 from streamweave_lab.state.postgres_connection import Connection, SilenceError, connect
 from streamweave_lab.state.transactional_store import Cursor, Database
-from streamweave_lab.state.turns import BRIEFLY_MS, turn
+from streamweave_lab.state.turns import turn
 
 Greeting = Callable[["Statements", str], None]
 """Does what is needed on every new connection, in a transaction. The second argument is the server's name for messages.
@@ -51,7 +51,7 @@ _SETTINGS = KEEPALIVES | {
 _SET = "".join(f"SET LOCAL {name} = '{value}'; " for name, value in _SETTINGS.items())
 _DURABLY = "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'"
 """Keeps stricter kinds of synchronous commits."""
-_PATIENT_MS, _IMPATIENT_MS = 30_000, 1_000
+_PATIENT_MS = 30_000
 """Milliseconds to wait for a lock."""
 
 _RECONNECT_FOR = 10.0
@@ -193,7 +193,7 @@ class Session:
 
     def _begin(self, how: str) -> str:
         """Return the statements that begin a transaction with the isolation level `how`."""
-        wait = (_PATIENT_MS if self.patient else _IMPATIENT_MS) if may_wait() else BRIEFLY_MS
+        wait = lock_wait_ms(_PATIENT_MS if self.patient else IMPATIENT_MS)
         return f"BEGIN ISOLATION LEVEL {how}; {_SET}SET LOCAL lock_timeout = {wait}"
 
     def _begun(self, begin: str) -> tuple[Connection, Any]:

@@ -17,10 +17,10 @@ from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.state.file_errors import DAMAGE_REMEDY, error_text
 from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import checksum, newer_format_text
-from streamweave_lab.state.outages import may_wait
+from streamweave_lab.state.outages import lock_wait_ms, may_wait
 from streamweave_lab.state.store import FORMAT_VERSION
 from streamweave_lab.state.transactional_store import Database, TransactionalStore, as_bytes
-from streamweave_lab.state.turns import BRIEFLY_MS, turn
+from streamweave_lab.state.turns import turn
 
 _ROWS = "SELECT id, graph FROM streamweave_checkpoints NOT INDEXED ORDER BY id DESC"
 
@@ -120,7 +120,7 @@ class SqliteStore(TransactionalStore):
         if self._open is None:
             self._open = _open_file(self.path)
             finalize(self, self._open.close)  # Python 3.13 warns if a connection is dropped without being closed
-        self._open.execute(f"PRAGMA busy_timeout = {_wait_ms()}")
+        self._open.execute(f"PRAGMA busy_timeout = {lock_wait_ms(_WAIT_MS)}")
         return self._open
 
     # --- Inside a transaction ---
@@ -173,10 +173,6 @@ _WAIT_FOR_READERS_MS = 200
 """Milliseconds that `_empty_wal` waits for readers. Other writers wait meanwhile, so this is short."""
 
 
-def _wait_ms() -> int:
-    return _WAIT_MS if may_wait() else BRIEFLY_MS
-
-
 def _open_file(path: Path) -> sqlite3.Connection:
     """Connect to the store at `path`, and create it if it is missing.
 
@@ -186,7 +182,7 @@ def _open_file(path: Path) -> sqlite3.Connection:
         _create_file(path)
     if path.is_file() and path.stat().st_size == 0:
         raise StateError(f"{path} is damaged: it is empty, which a store never is; {DAMAGE_REMEDY}")
-    db = sqlite3.connect(path, timeout=_wait_ms() / 1000, isolation_level=None, check_same_thread=False)
+    db = sqlite3.connect(path, timeout=lock_wait_ms(_WAIT_MS) / 1000, isolation_level=None, check_same_thread=False)
     try:
         db.execute("PRAGMA journal_mode = WAL")
         db.execute("PRAGMA synchronous = FULL")  # WAL alone would lose the last commits in a power cut
@@ -208,7 +204,7 @@ def _empty_wal(db: sqlite3.Connection) -> None:
     with suppress(sqlite3.OperationalError):  # everything is committed all the same
         db.execute(f"PRAGMA busy_timeout = {_WAIT_FOR_READERS_MS if may_wait() else 0}")
         db.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
-    db.execute(f"PRAGMA busy_timeout = {_wait_ms()}")
+    db.execute(f"PRAGMA busy_timeout = {lock_wait_ms(_WAIT_MS)}")
 
 
 def _create_file(path: Path) -> None:
@@ -221,7 +217,7 @@ def _create_file(path: Path) -> None:
         with suppress(FileExistsError):  # another process was faster
             os.link(new, path)
     except OSError:  # this filesystem has no links: create the file in place
-        with closing(sqlite3.connect(path, timeout=_wait_ms() / 1000, isolation_level=None)) as db:
+        with closing(sqlite3.connect(path, timeout=lock_wait_ms(_WAIT_MS) / 1000, isolation_level=None)) as db:
             _create_tables(db)
     finally:
         new.unlink(missing_ok=True)

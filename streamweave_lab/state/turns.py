@@ -9,13 +9,11 @@ from threading import Thread
 from typing import Protocol, TypeVar
 
 from streamweave_lab.state.file_errors import InUseError
-from streamweave_lab.state.outages import may_wait
+from streamweave_lab.state.outages import BRIEFLY_MS, may_wait
 from streamweave_lab.state.outcome import outcome_of
 
 T = TypeVar("T")
 
-BRIEFLY_MS = 20
-"""Milliseconds for which a store that must not wait does wait for a lock: enough for another's ordinary write."""
 _CONNECTED_AFTER = 1.0
 """Seconds for a new connection, which takes seven round trips with TLS and a password."""
 

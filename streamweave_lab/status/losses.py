@@ -12,8 +12,8 @@ LOSS_WARNINGS = frozenset({"node.late_dropped", "node.items_dropped"})
 
 
 def warns_of_data(event: str, level: str) -> bool:
-    """Return whether an event is a warning about input or output, such as rows that may be lost or come twice."""
-    return level == "warning" and event.startswith(("source.", "sink.", "run.began_anew"))
+    """Return whether an event is a warning about input, output or the store, such as that rows may be lost."""
+    return level == "warning" and event.startswith(("source.", "sink.", "store.", "run.began_anew"))
 
 
 _WORDS = {

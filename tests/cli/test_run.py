@@ -11,10 +11,14 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
+from urllib.parse import unquote, urlsplit
 
+import psycopg
 import pytest
 
+import streamweave_lab as sw
 from tests.cli.conftest import Start
 from tests.messages import mentions, wording
 
@@ -151,6 +155,21 @@ def test_sigterm_drains_and_a_second_signal_stops(begin: Start) -> None:
     code, err = ended(held)
     assert code == 3
     assert mentions(err, "held was ended early")
+
+
+def test_the_command_says_that_its_store_is_locked_and_runs_when_it_is_free(
+    start: Start, here: Path, postgres: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    password = urlsplit(postgres).password
+    monkeypatch.setenv("PGPASSWORD", unquote(password))
+    with closing(sw.PostgresStore(postgres)) as store:
+        sw.Graph("other", sw.Replay("n", [1]) >> sw.Count("count")).run_to_end(store=store)
+    with psycopg.connect(postgres) as db:
+        db.execute("LOCK TABLE streamweave_about, streamweave_checkpoints, streamweave_leases")
+        command = start("run", "plant:finite", "--checkpoint", postgres.replace(f":{password}@", "@"))
+        assert "lock" in said(command, "the run waits: ")
+    code, err = ended(command)
+    assert (code, "the run continues after" in err) == (0, True)
 
 
 def test_what_a_killed_run_had_not_finished_is_finished_by_the_next_and_nothing_is_doubled(

@@ -131,6 +131,17 @@ def test_a_forgotten_resume_is_named_if_work_was_unfinished_or_rows_may_come_twi
     assert ["twice" in text for text in said(adding.run_to_end(store=store), "run.began_anew")] == [True]
 
 
+def test_a_forgotten_resume_is_named_if_the_earlier_run_has_only_its_first_checkpoint(store):
+    async def main():
+        for _ in range(2):
+            run = sw.Graph("g", sw.Queue("queue") >> sw.Count("count")).start(store=store)
+            await until(lambda run=run: run.status().ready)
+            await run.stop()
+        return run
+
+    assert len(said(asyncio.run(main()), "run.began_anew")) == 1
+
+
 @pytest.mark.parametrize("where", [{"host": "thread"}, {"workers": 1, "shards": 1}], ids=["one loop", "workers"])
 def test_a_script_without_a_log_is_warned_of_a_forgotten_resume(tmp_path, store, where):
     rows = JSONLinesFile("rows", tmp_path / "rows.jsonl", mode="append")
