@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
@@ -64,7 +65,7 @@ def _encoded(name: str, kept: NodeSnapshot) -> EncodedState:
 
 
 @dataclass
-class CheckpointWriter:
+class CheckpointWriter(ABC):
     """Counts the checkpoints of a run. A subclass writes them."""
 
     every: float | None = None
@@ -80,27 +81,27 @@ class CheckpointWriter:
     """How many items of each source the last checkpoint contains."""
 
     @property
+    @abstractmethod
     def lost(self) -> bool:
         """Whether another run has taken this one's place. Then no checkpoint can be written any more."""
-        raise NotImplementedError("a subclass must define lost")
 
+    @abstractmethod
     def write(self, cut: Cut) -> Info:
         """Write a checkpoint. Called in a worker thread. Raises: StateError, OSError."""
-        raise NotImplementedError("a subclass must define write")
 
     @property
     def has_place(self) -> bool:
         """Whether the run is known to have the right to write."""
         return True
 
-    def take_place(self, graph: str) -> object:
+    def take_place(self, graph: str) -> object:  # noqa: B027 - only a store has a lease
         """Get that right. Called in a worker thread. Raises: StateError."""
 
     def earlier(self, graph: str) -> Checkpoint | None:
         """Return the checkpoint that a run which is not resumed leaves behind. Called in a worker thread."""
         return None
 
-    def leave(self) -> None:
+    def leave(self) -> None:  # noqa: B027 - only a store has a lease
         """Release the store for other runs, when the checkpoint that is being written is done."""
 
     def note(self, report: Checkpointed, wall: float) -> None:

@@ -31,7 +31,7 @@ Observer = Callable[[str, EventStatus, float], None]
 Blame = Callable[[str, BaseException], None]
 
 _WARNED: dict[Any, Any] = {}
-"""What `warnings` notes so that it shows each text once."""
+"""The texts that were shown already. Python's `warnings` fills this in, and shows each text only once."""
 
 
 def warn_of(name: str, error: BaseException) -> None:

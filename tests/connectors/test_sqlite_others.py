@@ -21,6 +21,7 @@ from streamweave_lab.errors import StateError
 from tests.connectors.driven import DrivenSink
 from tests.examples import examples
 from tests.messages import mentions, wording
+from tests.slips.test_starts import until
 
 NUMBERS = count()
 
@@ -309,14 +310,12 @@ def test_rows_that_have_waited_for_a_lock_are_written_in_several_turns_of_the_lo
         table = SQLiteTable("table", path, "t", {"n": "INTEGER"}, commit="batch")
         run = sw.Graph("g", (queue >> table).capacity(1000)).start()
         await queue.put({"n": 0})
+        await until(lambda: run.status().node("table").items_in.get("in") and not run["table"].holds)
         with closing(sqlite3.connect(path, isolation_level=None)) as other:
-            while not run.status().node("table").items_in.get("in") or run["table"].holds:  # noqa: ASYNC110
-                await asyncio.sleep(0)
             other.execute("BEGIN IMMEDIATE")
             for n in range(1, 500):
                 queue.put_nowait({"n": n})
-            while run["table"].holds < 499:  # noqa: ASYNC110 - nothing announces it
-                await asyncio.sleep(0)
+            await until(lambda: run["table"].holds >= 499)
             other.execute("COMMIT")
             left = set()
             while waiting := run["table"].holds:
