@@ -53,6 +53,8 @@ class Content:
         """The compression that was found, once reading has begun."""
         self.records: float | None = None
         """About how many records it has, once its reader can tell."""
+        self.added: Mapping[str, Any] = {}
+        """Columns that each row gets unless it has them: the partitions of its folders, and its name."""
         self._size: FileSize | None = None
 
     def estimate_records(self, records: int, offset: int) -> None:

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from streamweave_lab.connectors.formats.findings import Findings
+
 T = TypeVar("T")
 
 
@@ -36,6 +38,10 @@ class TextParser(Generic[T]):
     """How many bytes of the beginning of the file `begin` wants to see."""
     path: str = ""
     """The name of the file, for messages."""
+    findings: Findings
+    """What the other files of the source have shown. The source sets it before `begin` or `restore`."""
+    added: Mapping[str, Any] = {}
+    """Columns that each row of this file gets unless it has them: its folders' partitions, and its name."""
     encoding: str = "utf-8"
     """The encoding of the blocks. A checkpoint saves it, so a parser may change it."""
     detected_format: Mapping[str, str] = {}

@@ -27,6 +27,7 @@ from streamweave_lab.connectors.files.places import STDIN, is_pipe, locate
 from streamweave_lab.connectors.files.read.file_readers import ListReader, PipeReader, Reader
 from streamweave_lab.connectors.files.read.text_file import TextFile
 from streamweave_lab.connectors.files.urls import Url
+from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.line_format import is_supported
 from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
 from streamweave_lab.errors import GraphError
@@ -147,7 +148,9 @@ class FileSource(Source[T], Generic[T]):
         return not self._is_pipe
 
     def _new_text(self, path: str) -> TextFile:
-        return TextFile(path, self._new_parser(), self.encoding)
+        parser = self._new_parser()
+        parser.findings = self._findings
+        return TextFile(path, parser, self.encoding)
 
     def _new_reader(self) -> Reader:
         place, base = self._place, self._base
@@ -228,6 +231,7 @@ class FileSource(Source[T], Generic[T]):
     def _begin(self, position: int, skip: int, state: dict[str, Any] | None = None) -> None:
         FileSource.closed(self)
         self.position, self._skip = position, skip
+        self._findings = Findings()
         reader = self._new_reader()
         if state is not None:
             reader.restore(state)
@@ -274,6 +278,8 @@ class FileSource(Source[T], Generic[T]):
         return None if left is None else self.position - self._skip + round(left)
 
     def _report_format(self, text: TextFile | None) -> None:
+        for event, message in self._findings.take_warnings():
+            self.tell(event, message, "warning")
         if text and (found := text.detected_format) and found != self.detected_format:
             self.detected_format = found
 

@@ -30,6 +30,7 @@ from streamweave_lab.connectors.files.input_files import (
 from streamweave_lab.connectors.files.input_size import FileList
 from streamweave_lab.connectors.files.places import STDIN, Content, is_pipe, locate
 from streamweave_lab.connectors.files.urls import Url
+from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.source import END, Poll, Source, Wait
@@ -164,6 +165,7 @@ class RecordSource(Source[Any]):
         """Continue after the first `position` records of the files as they are now."""
         self.closed()
         self.position = self._skip = position
+        self._findings = Findings()
         self._progress: dict[str, _Progress] = {}
         self._cut_off: dict[str, str] = {}
         """The versions of followed files that ended too early."""
@@ -193,6 +195,8 @@ class RecordSource(Source[Any]):
             if (step := self._reader.take(None if waits else 0.001)) is None:
                 return self._at_end() if self._reader.ended else []
             step()
+            for event, message in self._findings.take_warnings():
+                self.tell(event, message, "warning")
             if not waits and not self._ready.items:
                 return Wait(0)
         taken = self._take(limit)
