@@ -1,0 +1,41 @@
+"""What a source in splits tells the Status about them, through its property `_engine_splits`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Literal, NamedTuple
+
+MOST_LISTED = 20
+
+SplitState = Literal["reading", "ahead", "unopened", "quiet", "idle", "ended"]
+"""
+- "reading": its items are being sent.
+- "ahead": it has items, which wait until the other splits have come as far in event time.
+- "unopened": its turn has not come.
+- "quiet": it has nothing now, and still holds event time back.
+- "idle": it has had nothing for so long that it holds nothing back.
+- "ended": all its items were sent.
+"""
+
+
+class SplitFacts(NamedTuple):
+    """One split."""
+
+    name: str
+    state: SplitState
+    items: int
+    """How many of its items were sent."""
+    watermark: float | None
+    """It promises no item before this event time. None without event times, or while it can promise nothing."""
+    backlog: int | None
+    """How many of its items wait outside the graph, if that is known."""
+
+
+class SplitsSeen(NamedTuple):
+    """All splits of a source on one loop or shard."""
+
+    counts: Mapping[SplitState, int]
+    listed: tuple[SplitFacts, ...]
+    """At most `MOST_LISTED`: first the holder, then those that matter most."""
+    holder: str | None
+    """The split that holds the source's event time back; None if there is none."""
