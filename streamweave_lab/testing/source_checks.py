@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from typing import TYPE_CHECKING, Any
+from types import coroutine
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.errors import StateError
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
+from streamweave_lab.operators.copies import copy_state
+from streamweave_lab.showing import show_error
+from streamweave_lab.state.store import EncodedState
 from streamweave_lab.testing.drive import Drive
 from streamweave_lab.testing.equality import are_equal
 
@@ -23,6 +28,7 @@ _MOST_EMPTY_POLLS = 20_000
 """A source that returns so many empty lists in a row should return Wait instead."""
 _POSITIONS = 25
 """From how many positions the source is read again, at most."""
+_HOW_TO_RESUME = "define seek, or snapshot and restore, or pass resumable=False"
 
 
 def check_source(
@@ -36,10 +42,10 @@ def check_source(
     """Check what the engine relies on in a source; `make_source` must make an equal one each time.
 
     - `poll(limit)` returns at most `limit` items, `Wait` or `END`, within `longest_poll` seconds.
-    - `position` counts the items sent and those rejected.
+    - `position` counts the items sent and those rejected. A source without `seek` may leave it at 0.
     - After `END` only `END` follows. Closing twice is harmless.
     - From each position, set by `seek` or restored from a `snapshot`, the remaining items are the same as the first
-      time.
+      time. One of the two is enough. As in a run, the snapshot is encoded, and is also taken while a stream awaits.
 
     The check reads at most `most` items, in virtual time. With `resumable=False` it checks instead that `seek` raises
     NotImplementedError.
@@ -65,49 +71,75 @@ def check_source(
 
 def _check_position(whole: _Reading, make_source: Callable[[], Source[Any]], config: Config | None, at: int) -> None:
     with closing(_Reading(make_source(), config, whole.most - at, whole.longest_poll)) as sought:
-        sought.node.seek(at)
-        _must(sought.node.position == at, f"after seek({at}) its position is {sought.node.position}")
-        sought.read(50)
-        whole.check_same(sought, at, f"after seek({at})")
-    with (
-        closing(_Reading(make_source(), config, at, whole.longest_poll)) as before,
-        closing(_Reading(make_source(), config, whole.most - at, whole.longest_poll)) as resumed,
-    ):
+        if _seek(sought.node, at):
+            _must(sought.node.position == at, f"after seek({at}) its position is {sought.node.position}")
+            sought.read(50)
+            whole.check_same(sought, at, f"after seek({at})")
+    with closing(_Reading(make_source(), config, at, whole.longest_poll, saves=True)) as before:
         before.read(3)
-        at = before.node.position  # a stream may have gone further
-        if at > whole.seen:
-            return
-        resumed.most = whole.most - at
-        state = before.node.snapshot()
-        if state is None:
-            resumed.node.seek(before.node.position)
-        else:
-            resumed.node.restore(state)
-        before.close()
-        resumed.read(50)
-        whole.check_same(resumed, at, f"restored from its snapshot at position {at}")
+    for when, saved in before.saved.items():
+        if saved.seen <= whole.seen:  # a stream may have gone further
+            with closing(_Reading(make_source(), None, whole.most - saved.seen, whole.longest_poll)) as resumed:
+                _resume(resumed.node, saved, config)
+                resumed.read(50)
+                whole.check_same(resumed, saved.seen, f"restored from its snapshot at position {saved.seen}{when}")
+
+
+class _Saved(NamedTuple):
+    """What a checkpoint has of a source after `seen` items."""
+
+    seen: int
+    position: int
+    state: EncodedState
+
+
+def _resume(node: Source[Any], saved: _Saved, config: Config | None) -> None:
+    """Do to an opened source what a resumed run does, in the same order."""
+    try:
+        state = saved.state.value(pickled=node.pickled_state)
+        if state is not None:
+            node.restore(state)
+    except Exception as error:
+        raise _broken(f"its snapshot at position {saved.seen} cannot be restored: {show_error(error)}") from error
+    if state is None and saved.position and not _seek(node, saved.position):
+        raise _broken(f"it cannot be resumed at position {saved.seen}; {_HOW_TO_RESUME}")
+    _must(state is not None or bool(saved.position) or not saved.seen, f"it saves no position; {_HOW_TO_RESUME}")
+    if config is not None:
+        node.configure(config)
+
+
+def _seek(node: Source[Any], position: int) -> bool:
+    """Continue from `position`. Return whether the source can do that."""
+    try:
+        node.seek(position)
+    except NotImplementedError:
+        return False
+    return True
 
 
 def _check_no_seek(source: Source[Any], config: Config | None) -> None:
     node = Drive(source, config).node
     try:
-        node.seek(0)
-    except NotImplementedError:
-        return
+        remedy = "leave out resumable=False, or raise NotImplementedError in seek"
+        _must(not _seek(node, 0), f"seek(0) works, so it can be resumed; {remedy}")
     finally:
         node.closed()
-    _must(False, "seek(0) works, so it can be resumed; leave out resumable=False, or raise NotImplementedError in seek")
 
 
 class _Reading:
     """A source that is read as in a run, and its items."""
 
-    def __init__(self, source: Source[Any], config: Config | None, most: int, longest_poll: float) -> None:
+    def __init__(
+        self, source: Source[Any], config: Config | None, most: int, longest_poll: float, *, saves: bool = False
+    ) -> None:
         self._drive = Drive(source, config)
         self.node: Source[Any] = self._drive.node
         self.most, self.longest_poll = most, longest_poll
         self.items: list[Any] = []
         self.ended = False
+        self._saves = saves
+        self.saved: dict[str, _Saved] = {}
+        """With `saves`: the checkpoints at the end of the reading and at a stream's last await, by words for when."""
 
     @property
     def rejected(self) -> list[Any]:
@@ -124,8 +156,10 @@ class _Reading:
             _run(self._stream(self.node))
         else:
             self._poll(limit)
+            self._save()
         counted = self.node.position - start
-        _must(counted == self.seen - seen, f"its position grew by {counted} while {self.seen - seen} items came")
+        if counted or type(self.node).seek is not Source.seek:
+            _must(counted == self.seen - seen, f"its position grew by {counted} while {self.seen - seen} items came")
         if (beyond := self.seen - self.most) > 0:  # a stream chooses the size of its lists itself
             del self.items[-beyond:]
 
@@ -154,14 +188,31 @@ class _Reading:
         stream = node.stream()
         if not hasattr(stream, "__anext__"):
             raise AssertionError(f"stream must be an async generator, not a {type(stream).__name__}")
+        try:
+            await self._take(stream)
+            self._save()  # a run takes its last snapshot before the stream cleans up
+        finally:
+            if hasattr(stream, "aclose"):
+                await stream.aclose()
+
+    async def _take(self, stream: AsyncIterator[list[Any]]) -> None:
         while self.seen < self.most:
             try:
-                items = await anext(stream)
+                items = await _watched(anext(stream), lambda: self._save(" while its stream awaited"))
             except StopAsyncIteration:
                 self.ended = True
                 return
             _must(isinstance(items, list), f"stream yielded {items!r}; it must yield lists")
             self.items += items
+
+    def _save(self, when: str = "") -> None:
+        if self._saves:
+            node = self.node
+            try:
+                state = EncodedState.of(copy_state(node.snapshot()), pickled=node.pickled_state)
+            except StateError as error:
+                raise _broken(f"its snapshot at position {self.seen} cannot be saved: {error}") from error
+            self.saved[when] = _Saved(self.seen, node.position, state)
 
     def check_end(self) -> None:
         """Check that the source stays ended, and can be closed twice."""
@@ -186,6 +237,24 @@ class _Reading:
         self.node.closed()
 
 
+@coroutine
+def _watched(awaited: Awaitable[Any], on_wait: Callable[[], None]) -> Generator[Any, Any, Any]:
+    """Await something, and call `on_wait` whenever it lets the event loop run."""
+    steps = awaited.__await__()
+    try:
+        waits_for = next(steps)
+        while True:
+            on_wait()
+            try:
+                yield waits_for
+            except BaseException as error:  # such as the cancellation by a timeout
+                waits_for = steps.throw(error)
+            else:
+                waits_for = next(steps)
+    except StopIteration as done:
+        return done.value
+
+
 def _run(reading: Coroutine[Any, Any, None]) -> None:
     """Run a coroutine to its end; in another thread if this one has an event loop, as in a notebook."""
     try:
@@ -200,7 +269,11 @@ def _run(reading: Coroutine[Any, Any, None]) -> None:
 
 def _must(right: bool, otherwise: str) -> None:
     if not right:
-        raise AssertionError(f"the source breaks a promise: {otherwise}")
+        raise _broken(otherwise)
+
+
+def _broken(how: str) -> AssertionError:
+    return AssertionError(f"the source breaks a promise: {how}")
 
 
 __all__ = ["check_source"]
