@@ -39,7 +39,7 @@ def draw(spec: str, file: Path | None, config_class: str | None, form: str | Non
     from streamweave_lab.cli.loading import load
     from streamweave_lab.config.sources import parse_file
 
-    if form is None and output is not None and output.suffix and output.suffix not in SUFFIXES:
+    if form is None and output is not None and output.suffix and output.suffix.lower() not in SUFFIXES:
         raise click.UsageError(
             f"-o {output}: {output.suffix} is not a known format; use .svg, .mmd or .txt, or say --as"
         )
@@ -48,7 +48,7 @@ def draw(spec: str, file: Path | None, config_class: str | None, form: str | Non
     if known is None and file is not None:
         parse_file(file)  # this graph needs no configuration, but the user should hear if the file is wrong
     graph = target.graph(known.load(file) if known else None)
-    drawn = _drawn(graph, form or SUFFIXES.get(output.suffix if output else "", "text"))
+    drawn = _drawn(graph, form or SUFFIXES.get(output.suffix.lower() if output else "", "text"))
     if output is None:
         say(drawn)
     else:

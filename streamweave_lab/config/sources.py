@@ -53,11 +53,11 @@ def parse_file(path: Path) -> dict[str, Any]:
     text = ""
     try:
         text = read_text(path)
-        return _parse(path.suffix, text)
+        return _parse(path.suffix.lower(), text)
     except OSError as error:
         raise ConfigError(str(path), (ExternalProblem(_why_unread(path, error)),)) from None
     except ValueError as error:
-        hint = syntax_hint(text, str(error), is_json=path.suffix == ".json") if text else ""
+        hint = syntax_hint(text, str(error), is_json=path.suffix.lower() == ".json") if text else ""
         raise ConfigError(str(path), (f"file {path.name} cannot be understood: {error}{hint}",)) from None
     except RecursionError:
         raise ConfigError(
@@ -68,7 +68,7 @@ def parse_file(path: Path) -> dict[str, Any]:
 def names_set_in(path: Path, content: bytes) -> frozenset[str] | None:
     """Return the dotted names of everything that a TOML or JSON file with this content sets; None if it is invalid."""
     try:
-        return frozenset(_dotted_names(_parse(path.suffix, decode_text(content))))
+        return frozenset(_dotted_names(_parse(path.suffix.lower(), decode_text(content))))
     except (ValueError, RecursionError):
         return None
 
@@ -130,7 +130,7 @@ def _why_unread(path: Path, error: OSError) -> str:
 
 def _config_files(folder: Path) -> list[str]:
     try:
-        return sorted(each.name for each in folder.iterdir() if each.suffix in (".toml", ".json"))
+        return sorted(each.name for each in folder.iterdir() if each.suffix.lower() in (".toml", ".json"))
     except OSError:
         return []
 

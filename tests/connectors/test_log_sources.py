@@ -93,7 +93,7 @@ def test_access_logs_are_common_or_combined_and_keep_requests_that_are_not_http(
         (Syslog, "<192>Mar  5 13:00:00 web a: b", "priority"),
         (Syslog, "Feb 30 13:00:00 web a: b", "no such time"),
         (AccessLog, LINES[Logfmt], "connectors.Logfmt"),
-        (AccessLog, "site:80 " + LINES[AccessLog], "combined"),
+        (AccessLog, "1.2.3.4, " + LINES[AccessLog], "combined"),
     ],
 )
 def test_a_bad_line_leaves_by_error_with_its_number(read, kind, line, words):

@@ -13,7 +13,7 @@ from typing_extensions import is_typeddict
 from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     Builder = Callable[[Sequence[Sequence[Any]]], list[Any]]
 
@@ -94,6 +94,13 @@ def convert(value: Any, kind: Any, *, strict: bool = True) -> Any:
         return msgspec.convert(value, kind, strict=strict)
     except msgspec.ValidationError as error:
         raise ValueError(str(error)) from None
+
+
+def with_added(row: dict[str, Any], added: Mapping[str, Any]) -> dict[str, Any]:
+    """Give a row those of the added columns that it lacks, and return it."""
+    for name, value in added.items():
+        row.setdefault(name, value)
+    return row
 
 
 def builder(types: Any, names: Sequence[str]) -> Builder:

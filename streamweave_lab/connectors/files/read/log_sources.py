@@ -8,12 +8,15 @@ import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, tzinfo
+from ipaddress import ip_address
 from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.file_kinds import reader_hint
 from streamweave_lab.connectors.files.read.file_source import FileSource
+from streamweave_lab.connectors.files.read.syslog_years import LogYears
 from streamweave_lab.connectors.formats.encodings import GuessingParser
+from streamweave_lab.connectors.formats.record_types import with_added
 from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
 from streamweave_lab.errors import GraphError
 
@@ -35,6 +38,8 @@ class _LogParser(GuessingParser[Entry]):
                     entries.append(self._entry(raw))
                 except ValueError as error:
                     entries.append(self.refuse(raw, number, error))
+        if self.added:
+            return [each if isinstance(each, BadText) else with_added(each, self.added) for each in entries]
         return entries
 
     def _entry(self, line: str) -> Entry:
@@ -98,15 +103,22 @@ _FACILITIES = (
 _NAME = r'[^\s="\]]++'
 _PARAMETER = re.compile(rf' ({_NAME})="({_IN_QUOTES})"')
 _ELEMENT = re.compile(rf'\[({_NAME})((?: {_NAME}="{_IN_QUOTES}")*+)\]')
+_WORDS = r"[^\s\[:]++(?: [^\s\[:]++){1,5}"
+"""A program such as "Google Chrome Helper". Only the number of its process tells it from the words of a message."""
 _RFC_5424 = re.compile(
-    r"<(?P<priority>\d{1,3})>1 (?P<stamp>\S+) (?P<host>\S+) (?P<app>\S+) (?P<pid>\S+) (?P<msgid>\S+) "
-    rf"(?P<data>-|(?:{_ELEMENT.pattern})+)(?: \ufeff?(?P<message>.*))?"
+    rf"<(?P<priority>\d{{1,3}})>1 (?P<stamp>\S+) (?P<host>\S+) (?P<app>\S++|{_WORDS}?(?= \d++ )) (?P<pid>\S+) "
+    rf"(?P<msgid>\S+) (?P<data>-|(?:{_ELEMENT.pattern})+)(?: \ufeff?(?P<message>.*))?"
 )
 _TRADITIONAL = re.compile(
     r"(?:<(?P<priority>\d{1,3})>)?"
-    rf"(?:(?P<stamp>\d{{4}}-\d\d-\d\dT[\d:.Z+-]++)|(?P<month>{_MONTH}) +(?P<day>\d\d?) (?P<clock>\d\d:\d\d:[\d.]++))"
-    r"(?: (?P<host>\S++)(?<!:))?(?: ++(?P<app>[^\s\[:]++)(?:\[(?P<pid>[^\]\s]*+)\])?:(?!//)|(?= |$)) ?(?P<message>.*)"
+    rf"(?:(?P<stamp>\d{{4}}-\d\d-\d\dT[\d:.Z+-]++)|(?P<month>{_MONTH}) +(?P<day>\d\d?) "
+    r"(?P<clock>\d\d:\d\d:\d\d(?:\.\d++)?+))"
+    rf"(?: (?P<host>\S++)(?<!:))?(?: ++(?P<app>[^\s\[:]++|{_WORDS}(?=\[\d++\]))"
+    r"(?:\[(?P<pid>[^\]\s]*+)\])?:(?!//)|(?= |$)) ?(?P<message>.*)"
 )
+_WITHOUT_YEAR = re.compile(rf"^(?:<\d{{1,3}}>)?{_MONTH} +\d\d? \d\d:", re.MULTILINE)
+_STAMP = re.compile(r"\d{4}-?\d\d-?\d\dT\d\d:?\d\d(?::?\d\d(?:[.,]\d++)?)?(?:Z|[+-]\d\d(?::?[0-5]\d)?)?")
+"""`fromisoformat` takes more: it reads 12:30.5 as half a second, and the zone +01:99 as +02:39."""
 _CLOCK_SKEW = 2 * 86_400
 """How many seconds a line without a year may be in the future before it counts as last year's."""
 
@@ -115,8 +127,8 @@ class Syslog(FileSource[Entry]):
     """Reads syslog lines as dicts: RFC 3164, RFC 5424, and the files that rsyslog writes.
 
     The keys are time (an aware datetime), host, app, pid, facility, severity, msgid, data and message; a part that the
-    line lacks is None. Times without a zone are in `zone`. For times without a year, `year` is that of the first
-    line of each file; by default a line is from the last twelve months. The other arguments are those of `Lines`.
+    line lacks is None. Times without a zone are in `zone`. For times without a year, `year` is that of the earliest
+    line of all files; by default a line is from the last twelve months. The other arguments are those of `Lines`.
     """
 
     def __init__(
@@ -154,6 +166,7 @@ class Syslog(FileSource[Entry]):
         except (KeyError, ValueError, TypeError, OSError):
             raise GraphError(f'{self!r}: zone must be a name such as "Europe/Paris", not {zone!r}') from None
         self.year, self.zone = year, str(zone)
+        self._judges_together = year is not None
 
     def _new_parser(self) -> TextParser[Entry]:
         return _SyslogParser(self.year, self._tzinfo, guess=not self.encoding)
@@ -164,6 +177,12 @@ class _SyslogParser(_LogParser):
         super().__init__(guess=guess)
         self._year, self._zone = year, zone
         self._month: int | None = None
+        """That of the last line without a year. Before the first, `_year` is the source's, and not yet the file's."""
+
+    def begin(self, sample: str, *, complete: bool) -> None:
+        super().begin(sample, complete=complete)
+        if self._year is not None and (months := _WITHOUT_YEAR.findall(sample)):
+            LogYears(self._year, self.findings).note(self.path, [_MONTHS.index(month) + 1 for month in months])
 
     def snapshot(self) -> dict[str, Any]:
         return {**super().snapshot(), "year": self._year, "month": self._month}
@@ -197,13 +216,19 @@ class _SyslogParser(_LogParser):
             self._report(format="RFC 3164", zone=str(self._zone))
             return self._with_year(_MONTHS.index(parts["month"]) + 1, f"{parts['day']:0>2}T{parts['clock']}")
         self._report(format="RFC 5424" if "data" in parts else "rsyslog")
-        return None if parts["stamp"] == "-" else self._in_zone(parts["stamp"])
+        if parts["stamp"] == "-":
+            return None
+        if not _STAMP.fullmatch(parts["stamp"]):
+            raise ValueError("the time is not written like 2024-03-05T13:00:00+01:00")
+        return self._in_zone(parts["stamp"])
 
     def _with_year(self, month: int, rest: str) -> datetime:
         if self._year is not None:
-            # Around New Year, the lines of several hosts may go back and forth between December and January.
-            step = month - (self._month or month)
-            time = self._in_zone(f"{self._year + (step < -1) - (step == 11)}-{month:02}-{rest}")
+            if self._month is None:
+                year = LogYears(self._year, self.findings).first_year(self.path, month)
+            else:  # around New Year, the lines of several hosts may go back and forth between December and January
+                year = self._year + (month - self._month < -1) - (month - self._month == 11)
+            time = self._in_zone(f"{year}-{month:02}-{rest}")
             self._year, self._month = time.year, month
             return time
         latest = datetime.fromtimestamp(SYSTEM_CLOCK.wall() + _CLOCK_SKEW, UTC)
@@ -231,10 +256,12 @@ def _structured(data: str) -> dict[str, Entry]:
 # --- Access logs ---
 
 _ACCESS = re.compile(
-    rf"(\S++) (\S++) ([^\[]+?) \[(\d\d)/{_MONTH}/(\d{{4}}):(\d\d:\d\d:\d\d) ([+-]\d{{4}})\] "
+    rf"(\S++) (\S++) ([^\[]+?) \[(\d\d)/{_MONTH}/(\d{{4}}):(\d\d:\d\d:\d\d) ([+-]\d\d[0-5]\d)\] "
     rf'"({_IN_QUOTES})" (\d{{3}}|-) (\d++|-)(?: "({_IN_QUOTES})" "({_IN_QUOTES})")?(?: (.*))?'
 )
 _REQUEST = re.compile(r"([A-Z_-]+) (.+?)(?: (HTTP/[\d.]+))?")
+_LIKE_ADDRESS = re.compile(r"[\da-fA-F:.]+")
+_LINES_SAMPLED = 20
 
 
 class AccessLog(FileSource[Entry]):
@@ -242,6 +269,7 @@ class AccessLog(FileSource[Entry]):
 
     The keys are client, ident, user, time (an aware datetime), request, method, path, protocol, status, bytes,
     referer, user_agent, and extra for the rest of the line. A part that is missing or "-" is None, but bytes is 0.
+    A line that begins with a virtual host, as in Apache's vhost_combined, also has the key vhost.
     """
 
     def _new_parser(self) -> TextParser[Entry]:
@@ -249,17 +277,37 @@ class AccessLog(FileSource[Entry]):
 
 
 class _AccessParser(_LogParser):
+    _has_vhosts = False
+    """Whether a line has shown that an address before the client is a virtual host, and not a client behind a proxy."""
+
+    def snapshot(self) -> dict[str, Any]:
+        return {**super().snapshot(), "vhosts": self._has_vhosts}
+
+    def restore(self, state: dict[str, Any]) -> None:
+        super().restore(state)
+        self._has_vhosts = state.get("vhosts", False)
+
+    def begin(self, sample: str, *, complete: bool) -> None:
+        super().begin(sample, complete=complete)
+        for line in sample.split("\n", _LINES_SAMPLED)[:_LINES_SAMPLED]:
+            with suppress(ValueError):
+                self._entry(line.removesuffix("\r"))
+
     def _entry(self, line: str) -> Entry:
         match = _ACCESS.fullmatch(line)
-        if not match or match[3].startswith("- "):  # with a field before the client, all others would be shifted
+        if not match:
             raise ValueError(f"this is not the common or combined log format{reader_hint(line, 'AccessLog')}")
         client, ident, user, day, month, year, clock, zone, request, status, size, referer, agent, extra = (
             match.groups()
         )
-        self._report(format="common" if agent is None else "combined")
+        vhost, form = None, "common" if agent is None else "combined"
+        if " " in user and (ident != "-" or "-" in user.split(" ")):  # else it is the name of a user
+            vhost, client, ident, user = self._with_vhost(client, ident, *user.split(" ", 1))
+            form = f"vhost_{form}"
+        self._report(format=form)
         request = _unescaped(request)
         method, path, protocol = parts.groups() if (parts := _REQUEST.fullmatch(request or "")) else (None, None, None)
-        return {
+        entry = {
             "client": client,
             "ident": _given(ident),
             "user": _given(user),
@@ -274,6 +322,34 @@ class _AccessParser(_LogParser):
             "user_agent": _unescaped(agent),
             "extra": extra or None,
         }
+        return entry if vhost is None else {"vhost": _given(vhost), **entry}
+
+    def _with_vhost(self, vhost: str, client: str, ident: str, user: str) -> tuple[str, str, str, str]:
+        """Check that the one field before the client is a virtual host. With another, the values would be shifted."""
+        is_address = _is_address(vhost)
+        if (
+            vhost.endswith((",", ":"))
+            or client == "-"
+            or (is_address and not self._has_vhosts)
+            or (ident != "-" and not _is_address(client))
+            or (" " in user and "-" in user.split(" "))
+        ):
+            raise ValueError(
+                "this is not the common or combined log format: before the time it has other fields than a virtual "
+                "host, client, ident and user; read it with connectors.Lines"
+            )
+        self._has_vhosts |= not is_address
+        return vhost, client, ident, user
+
+
+def _is_address(text: str) -> bool:
+    if not _LIKE_ADDRESS.fullmatch(text):  # much faster than the exception
+        return False
+    try:
+        ip_address(text)
+    except ValueError:
+        return False
+    return True
 
 
 def _unescaped(text: str | None) -> str | None:

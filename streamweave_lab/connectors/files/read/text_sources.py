@@ -12,7 +12,7 @@ from streamweave_lab.connectors.formats.column_types import Spelling
 from streamweave_lab.connectors.formats.csv.parser import CSVOptions, CSVParser
 from streamweave_lab.connectors.formats.encodings import GuessingParser
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
-from streamweave_lab.connectors.formats.record_types import check_types
+from streamweave_lab.connectors.formats.record_types import check_types, with_added
 from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
     from datetime import datetime
 
-    from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
+    from streamweave_lab.connectors.formats.text_parser import TextParser
 
 Value = TypeVar("Value", default=Any)
 Row = TypeVar("Row", default=dict[str, Any])
@@ -47,8 +47,9 @@ class Lines(FileSource[str]):
 
 
 class _LinesParser(GuessingParser[str]):
-    def parse(self, text: str, line: int) -> list[str | BadText]:
-        return [*text.replace("\r\n", "\n")[:-1].split("\n")]
+    def parse(self, text: str, line: int) -> list[Any]:
+        lines = text.replace("\r\n", "\n")[:-1].split("\n")
+        return [with_added({"line": each}, self.added) for each in lines] if self.added else lines
 
 
 class JSONLines(FileSource[Value]):

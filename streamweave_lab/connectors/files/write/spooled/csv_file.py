@@ -66,7 +66,7 @@ class CSVFile(TableFile):
         super().__init__(name, path, mode, Limits(max_bytes, max_rows, max_seconds))
         check_suffix(self, self.path, (".gz", ".bz2", ".xz", ".zst"), "use .gz, .bz2, .xz or .zst")
         if delimiter is None:
-            delimiter = "\t" if ".tsv" in self.path.suffixes else ","
+            delimiter = "\t" if ".tsv" in map(str.lower, self.path.suffixes) else ","
         if len(delimiter) != 1 or delimiter in '"\r\n':
             raise GraphError(f"{self!r}: delimiter must be one character, and not a quote or a line end")
         if isinstance(columns, str):
