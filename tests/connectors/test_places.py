@@ -137,7 +137,7 @@ def test_storage_options_may_have_the_secrets_of_a_configuration():
 @pytest.mark.parametrize(("answer", "words"), [(404, "no file"), (403, "credentials"), (500, "500"), (b"cut", "read")])
 def test_a_failed_download_is_named_without_credentials(answer, words):
     with serving({f"/a?sig={SECRET}": answer}, missing=5) as host, pytest.raises(OSError, match=words) as caught:
-        read(f"http://me:{SECRET}@{host}/a?sig={SECRET}")
+        read(f"http://me:{SECRET}@{host}/a?sig={SECRET}", retry_seconds=0)
     assert f"http://{host}/a" in str(caught.value)
     assert SECRET not in "".join(traceback.format_exception(caught.value))
 

@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import IO, Any
 
-from streamweave_lab.connectors.files.urls import is_hidden
 from streamweave_lab.extras import needing
 
 PIECE = 64 * 1024
@@ -46,15 +45,15 @@ def recognise(pieces: Iterator[bytes]) -> tuple[str | None, Iterator[bytes]]:
 
 
 def unpack(pieces: Iterator[bytes], kind: str, name: object) -> Iterator[bytes]:
-    """Yield the content of all members of a gzip, bz2, xz or zstd file.
+    """Yield the content of all members of a gzip, bz2, xz or zstd file, or of HTTP's deflate.
 
     Raises: OSError if the file is damaged or cut off, after the content before that place.
     """
     failed = f"{name} cannot be {'gunzipped' if kind == 'gzip' else f'unpacked as {kind}'}"
-    member = None
+    member, padding = None, b"" if kind == "deflate" else b"\0"
     for data in pieces:
-        while member is not None or (data := data.lstrip(b"\0")):  # zeros may pad a member
-            member = member or _decompressor(kind, name)
+        while member is not None or (data := data.lstrip(padding)):
+            member = member or _decompressor(kind, name, data)
             try:
                 content = member.decompress(data, PIECE)
             except Exception as error:  # each library has its own class
@@ -70,7 +69,9 @@ def unpack(pieces: Iterator[bytes], kind: str, name: object) -> Iterator[bytes]:
         raise CutOffError(f"{failed}: it is cut off before its end; wait until it is written, or {_REMEDY}")
 
 
-def _decompressor(kind: str, name: object) -> Any:
+def _decompressor(kind: str, name: object, head: bytes) -> Any:
+    if kind == "deflate":  # some servers leave out zlib's header
+        return zlib.decompressobj(zlib.MAX_WBITS if head[0] & 0xF == zlib.DEFLATED else -zlib.MAX_WBITS)
     if kind == "gzip":
         return zlib.decompressobj(16 + zlib.MAX_WBITS)
     if kind == "bz2":
@@ -87,6 +88,11 @@ def _decompressor(kind: str, name: object) -> Any:
         with needing(f"unpacking the zstd file {name}", "files"):
             from backports import zstd
     return zstd.ZstdDecompressor()
+
+
+def is_hidden(name: str) -> bool:
+    """Return whether a name in an archive or a bucket is not data: a dot file, a folder, or a tool's bookkeeping."""
+    return any(part in ("", "__MACOSX", "_SUCCESS") or part[0] == "." for part in name.removeprefix("./").split("/"))
 
 
 def is_workbook(file: IO[bytes]) -> bool:
@@ -132,4 +138,4 @@ def unzip(file: IO[bytes], name: object) -> Iterator[bytes]:
         raise OSError(f"{name} cannot be unzipped: {error}; unpack it with another program first") from error
 
 
-__all__ = ["HEAD", "PIECE", "CutOffError", "compression_of", "is_workbook", "recognise", "unpack", "unzip"]
+__all__ = ["HEAD", "PIECE", "CutOffError", "compression_of", "is_hidden", "is_workbook", "recognise", "unpack", "unzip"]

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import select
 import sys
-from collections.abc import Generator, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from collections.abc import Callable, Generator, Iterator, Mapping
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from pathlib import Path
 from tempfile import TemporaryFile, gettempdir
 from threading import Event
@@ -14,7 +14,9 @@ from typing import IO, Any
 
 from streamweave_lab.connectors.files.compression import PIECE, is_workbook, recognise, unpack, unzip
 from streamweave_lab.connectors.files.input_size import FileSize
-from streamweave_lab.connectors.files.urls import Url, is_url
+from streamweave_lab.connectors.files.urls import Url, is_url, warn_nobody
+from streamweave_lab.connectors.files.web.charsets import in_charset
+from streamweave_lab.connectors.files.web.pages import unless_page
 from streamweave_lab.state.file_errors import explain_errors
 
 STDIN = Path("-")
@@ -55,6 +57,12 @@ class Content:
         """About how many records it has, once its reader can tell."""
         self.added: Mapping[str, Any] = {}
         """Columns that each row gets unless it has them: the partitions of its folders, and its name."""
+        self.warn: Callable[[str, str], None] = warn_nobody
+        """Gets the event and the message of each warning, such as a retry, in the thread that reads."""
+        self.wants_data = False
+        """Whether each web page is refused. Otherwise only a login page, or one whose address names a file of data."""
+        self.guesses_encoding = False
+        """Whether the reader guesses the encoding of this text. Then the charset of a web server is obeyed."""
         self._size: FileSize | None = None
 
     def estimate_records(self, records: int, offset: int) -> None:
@@ -88,8 +96,10 @@ class Content:
     def _open(self, stack: ExitStack, stop: Event) -> tuple[IO[bytes] | None, Iterator[bytes]]:
         """Return a file with the bytes of the pieces if one can seek, and the pieces, unpacked except for zip."""
         place, waits = self.place, is_pipe(self.place)
+        if isinstance(place, Url) and place.is_web:
+            return None, self._download(place, stack, stop)
         if isinstance(place, Url):
-            file, can_seek = stack.enter_context(place.open())
+            file, can_seek = stack.enter_context(place.open(stop, self.warn))
         else:
             with self._explain_errors():
                 file, can_seek = stack.enter_context(_open_local(place)), not waits
@@ -99,6 +109,23 @@ class Content:
         if isinstance(place, Url):
             file = _ExplainedFile(file, place)  # type: ignore[assignment]  # it passes every method on
         return file if can_seek else None, pieces
+
+    def _download(self, url: Url, stack: ExitStack, stop: Event) -> Iterator[bytes]:
+        def read() -> Generator[bytes, None, None]:
+            with url.explain_errors(), closing(download.pieces()) as pieces:
+                for piece in pieces:
+                    _check_stop(stop)
+                    yield piece
+
+        download = stack.enter_context(url.download(stop, self.warn))
+        pieces = unless_page(download, stack.enter_context(closing(read())), self.name, wants_data=self.wants_data)
+        self.compression, pieces = recognise(pieces)
+        if self.compression is None and self.guesses_encoding:
+            content_type = download.headers.get("Content-Type", "")
+            return in_charset(pieces, content_type, self.name, lambda said: self.warn("source.charset", said))
+        if self.compression is None or self.compression == "zip":
+            return pieces
+        return unpack(pieces, self.compression, self.name)
 
     def _read(self, file: IO[bytes], stop: Event, *, waits: bool) -> Iterator[bytes]:
         with self._explain_errors():

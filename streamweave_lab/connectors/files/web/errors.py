@@ -1,0 +1,22 @@
+"""Why a download has failed, in words that have no credentials."""
+
+from __future__ import annotations
+
+
+class DownloadError(OSError):
+    """A failure that another try would not cure. `status` is the server's answer, if that is the cause."""
+
+    def __init__(self, reason: str, status: int | None = None) -> None:
+        super().__init__(reason)
+        self.status = status
+
+
+class OutageError(DownloadError):
+    """A failure that may pass. `retry_after` is the number of seconds that the server has asked to wait."""
+
+    def __init__(self, reason: str, retry_after: float = 0.0) -> None:
+        super().__init__(reason)
+        self.retry_after = retry_after
+
+
+__all__ = ["DownloadError", "OutageError"]
