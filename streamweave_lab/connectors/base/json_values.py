@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import fields, is_dataclass
@@ -62,8 +63,10 @@ def values_of(
     return values
 
 
-def to_jsonable(value: Any) -> Any:
+def to_jsonable(value: Any, *, base64: bool = False) -> Any:
     """Return `value` as JSON can hold it: named fields as an object, an error as its repr, a time as ISO 8601 text.
+
+    Bytes become text, or with `base64` that; a pydantic model decides for its own.
 
     Raises: ValueError if JSON cannot hold it.
     """
@@ -75,13 +78,15 @@ def to_jsonable(value: Any) -> Any:
         named = fields_of(value)
         if PLAIN_TYPES.issuperset(map(type, named.values())) and PLAIN_TYPES.issuperset(map(type, named)):
             return named
-        return {to_plain(name): to_jsonable(field) for name, field in named.items()}
+        return {to_plain(name): to_jsonable(field, base64=base64) for name, field in named.items()}
     if isinstance(value, list | tuple | set | frozenset):
-        return [to_jsonable(each) for each in value]
+        return [to_jsonable(each, base64=base64) for each in value]
     if isinstance(value, BaseModel):
         return value.model_dump(mode="json")
     if isinstance(value, BaseException):
         return repr(value)
+    if base64 and isinstance(value, bytes | bytearray):
+        return b64encode(value).decode()
     return _single_value(value)
 
 
@@ -129,10 +134,10 @@ _encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",",
 _encode_with_nan = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 
 
-def to_json_line(value: Any, *, allow_nan: bool = False) -> str:
+def to_json_line(value: Any, *, allow_nan: bool = False, base64: bool = False) -> str:
     """Return `value` as one line of JSON. Raises: ValueError or TypeError if JSON cannot hold it."""
     with suppress(RecursionError):  # the encoder goes as deep as the decoder does, and names a cycle as such
-        value = to_jsonable(value)
+        value = to_jsonable(value, base64=base64)
     return _encode_with_nan(value) if allow_nan else _encode(value)
 
 

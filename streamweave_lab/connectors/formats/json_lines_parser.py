@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import json
 from contextlib import suppress
-from io import BytesIO
+from functools import cached_property
+from io import BytesIO, StringIO
 from typing import Any
 
-import msgspec
-
-from streamweave_lab.connectors.formats.record_types import converter, is_model
+from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.text_parser import TextParser
 from streamweave_lab.errors import GraphError
-
-_ERRORS = (msgspec.DecodeError, ValueError, RecursionError)
 
 
 class JSONLinesParser(TextParser[Any]):
@@ -22,12 +18,11 @@ class JSONLinesParser(TextParser[Any]):
     sample_size = 64 * 1024
 
     def __init__(self, types: Any, *, guess: bool) -> None:
-        self._guess, self._convert = guess, converter(types)
-        self._wants_arrays = types is list
-        if is_model(types):
-            self._decode = types.model_validate_json
-        else:
-            self._decode = msgspec.json.Decoder(types if isinstance(types, type) else Any).decode
+        self._guess, self._types = guess, types
+
+    @cached_property
+    def _rows(self) -> JSONRows:
+        return JSONRows(self._types, self.added)
 
     def begin(self, sample: str, *, complete: bool) -> None:
         """Check that the file is not one JSON array. Raises: GraphError."""
@@ -37,7 +32,7 @@ class JSONLinesParser(TextParser[Any]):
         first = "".join(first.split())
         has_objects = first.startswith('[{"')
         spans_lines = first == "[" or (has_objects and not first.endswith("]"))
-        alone = has_objects and not rest and not self._wants_arrays
+        alone = has_objects and not rest and self._types is not list
         # With its line end, one array is also what JSONLinesFile writes for one batch. `json.dump` writes none.
         if spans_lines or (alone and not self.sample_has_line_end):
             raise GraphError(
@@ -45,14 +40,15 @@ class JSONLinesParser(TextParser[Any]):
             )
         if alone:
             self.detected_format = {"first line": "an array, read as one item (JSONArray reads its elements)"}
+        self._rows.inspect(StringIO(sample), self.findings, self.path)
 
     def parse_bytes(self, data: bytes, line: int) -> list[Any]:
         """Return the values of a block, without making text of it if every line is good."""
         if self.encoding == "utf-8":
-            with suppress(*_ERRORS):
+            with suppress(*ERRORS):
                 if not data.isascii():
                     data.decode()  # msgspec does not check the fields that a class leaves out
-                return list(map(self._decode, BytesIO(data)))
+                return list(map(self._rows.fast_decoder(data), BytesIO(data)))
         return super().parse_bytes(data, line)
 
     def parse(self, text: str, line: int) -> list[Any]:
@@ -60,14 +56,12 @@ class JSONLinesParser(TextParser[Any]):
         lines = text.split("\n")
         try:
             # decode_lines would accept two values in a line, and a value over several lines.
-            return list(map(self._decode, filter(None, lines)))
-        except _ERRORS:
+            return list(map(self._rows.fast_decoder(text), filter(None, lines)))
+        except ERRORS:
             return [self._value(each, number) for number, each in enumerate(lines, line) if each.strip()]
 
     def _value(self, text: str, line: int) -> Any:
-        with suppress(*_ERRORS):
-            return self._decode(text)
         try:
-            return self._convert(json.loads(text))
-        except _ERRORS as error:
+            return self._rows.item(text)
+        except ValueError as error:
             return self.refuse(text, line, error)

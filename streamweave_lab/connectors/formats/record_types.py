@@ -81,13 +81,6 @@ def _model_fields(model: Any) -> list[Field]:
     return fields
 
 
-def converter(types: Any, *, strict: bool = True) -> Callable[[Any], Any]:
-    """Return a function that turns a JSON value into an item, and raises ValueError if the value does not fit."""
-    if types in (None, "guess"):
-        return lambda value: value
-    return types.model_validate if is_model(types) else partial(convert, kind=types, strict=strict)
-
-
 def convert(value: Any, kind: Any, *, strict: bool = True) -> Any:
     """Convert a value with msgspec. Raises: ValueError."""
     try:

@@ -17,19 +17,24 @@ from typing import Any
 from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.record_source import BadRecord, Records, RecordSource, with_types
-from streamweave_lab.connectors.formats.record_types import check_types, converter
+from streamweave_lab.connectors.files.read.record_source import BadRecord, Records, RecordSource
+from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows, may_overflow
+from streamweave_lab.connectors.formats.record_types import check_types
+from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.errors import GraphError
 
 LONGEST_ELEMENT = 16 * 2**20
 """How many characters of one element are kept while its end has not come."""
 
 _BATCH = 512
+_FIRST_BATCH = 20
 _MOST_NAMED_KEYS = 12
 _SPACE = re.compile(r"[ \t\r\n]*")
 _COMMA = re.compile(r"[ \t\r\n]*,[ \t\r\n]*")
 _TOKEN = re.compile(r'"(?:[^"\\\n]++|\\.)*+(?:["\n]|(\\?\Z))|[\[\]{},:]', re.DOTALL)
 """Punctuation, or a string. Its group matches if the rest of the string has not been read yet."""
+_UNTYPED = JSONRows(None, {})
+_decode = json.JSONDecoder().scan_once  # type: ignore[attr-defined]  # `raw_decode` without a call in Python
 
 
 class JSONArray(RecordSource):
@@ -73,24 +78,30 @@ class JSONArray(RecordSource):
             raise GraphError(f'{self!r}: the encoding {encoding!r} is unknown; give one such as "cp1252"') from None
         check_types(self, types)
         self.key, self.types, self.encoding = key, types, encoding
+        self._judges_together = has_defaults(types)
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
         keys = self.key.split(".") if isinstance(self.key, str) else list(self.key or ())
-        convert = None if self.types is None else converter(self.types)
+        rows = JSONRows(self.types, content.added)
         with closing(content.pieces(stop)) as pieces:
-            document = _Document(pieces, content.name, self.encoding)
+            document = _Document(pieces, content.name, self.encoding, rows)
             document.enter(keys)
             for records in document.elements():
                 content.estimate_records(records.first + len(records.items), document.offset)
-                yield with_types(records, convert, f"{content.name}, element")
-            document.leave(len(keys))
+                if document.first_texts:
+                    rows.inspect(document.first_texts, self._findings, content.name)
+                    document.first_texts.clear()
+                yield records
+            document.leave(keys)
 
 
 class _Document:
     """A position in a JSON text that comes in pieces. Only the value at the position is held."""
 
-    def __init__(self, pieces: Iterator[bytes], name: str, encoding: str | None) -> None:
-        self._name, self._head = name, b""
+    def __init__(self, pieces: Iterator[bytes], name: str, encoding: str | None, rows: JSONRows) -> None:
+        self._name, self._head, self._rows = name, b"", rows
+        self.first_texts: list[str] = []
+        """The texts of the first elements."""
         while len(self._head) < 4 and (piece := next(pieces, b"")):
             self._head += piece
         self._encoding = encoding or json.detect_encoding(self._head).removesuffix("-sig")
@@ -126,11 +137,8 @@ class _Document:
         """Move to the value of a key of the object that has begun, or raise an error that names the useful keys."""
         useful: list[str] = []
         while not self._accept("}"):
-            try:
-                key = json.loads(self._pass_value(ends=",:"))
-            except json.JSONDecodeError:
-                key = None
-            if not isinstance(key, str) or not self._accept(":"):
+            key = self._key()
+            if key is None or not self._accept(":"):
                 raise ValueError(f"{self._name} is not JSON: a key must be in double quotes, with a colon after it")
             if not (first := self._peek()):
                 raise self._cut_off()
@@ -141,33 +149,61 @@ class _Document:
             self._pass_value(keep=False)
             self._accept(",")
         if not above:
-            self.leave(0)
+            self.leave([])
         problem = "has an object where an array is expected" if wanted is None else f"has no key {wanted!r}"
         remedy = f"give key= one of {', '.join(useful)}" if useful else "try connectors.JSONLines"
         raise ValueError(f"{self._name} {problem}; {remedy}")
 
+    def _key(self) -> str | None:
+        """Move past the key of an object and return it; None if something else is there."""
+        text = self._pass_value(ends=",:")
+        with suppress(ValueError):
+            if text.startswith('"'):
+                return str(json.loads(text))
+        return None
+
     def elements(self) -> Iterator[Records]:
         """Yield the elements of the array that has begun, and move past its end."""
         while not self._accept("]"):
-            items, checksums = self._whole_elements()
-            if not items:
-                items, checksums = [self._next_element()], [self._checksum]
-            yield Records(self._count, items, checksums, {"encoding": self._encoding})
-            self._count += len(items)
+            if not (records := self._whole_elements()).items:
+                records = records._replace(items=[self._next_element()], checksums=[self._checksum])
+            yield records
+            self._count += len(records.items)
 
-    def _whole_elements(self) -> tuple[list[Any], list[int]]:
+    def _whole_elements(self) -> Records:
         """Take the valid elements that have been read together with their commas. This is the fast way."""
-        items, checksums, text, decode = [], [], self._text, json.JSONDecoder().raw_decode
-        with suppress(ValueError, RecursionError):  # `_next_element` finds out why
-            for _ in range(_BATCH):
-                item, end = decode(text, self._at)
+        values, raws, checksums = [], [], []
+        text, at, checksum, decode, crc32 = self._text, self._at, self._checksum, _decode, zlib.crc32
+        with suppress(ValueError, RecursionError, StopIteration):  # `_next_element` finds out why
+            for _ in range(_BATCH if self._count else _FIRST_BATCH):
+                value, end = decode(text, at)
                 if not (comma := _COMMA.match(text, end)):
                     break
-                self._checksum = zlib.crc32(text[self._at : end].encode(), self._checksum)
-                self._at = comma.end()
-                items.append(item)
-                checksums.append(self._checksum)
-        return items, checksums
+                checksum = crc32((raw := text[at:end]).encode(), checksum)
+                at = comma.end()
+                values.append(value)
+                raws.append(raw)
+                checksums.append(checksum)
+        self._at, self._checksum = at, checksum
+        self.first_texts += raws[: max(0, _FIRST_BATCH - self._count)]
+        return Records(self._count, self._items(values, raws), checksums, {"encoding": self._encoding})
+
+    def _items(self, values: list[Any], texts: list[str]) -> list[Any]:
+        if not may_overflow(joined := ",".join(texts)):
+            with suppress(*ERRORS):
+                return values if self._rows.keeps_values else list(map(self._rows.fast_decoder(joined), texts))
+        return [self._item(text, number) for number, text in enumerate(texts, self._count + 1)]
+
+    def _item(self, text: str, number: int) -> Any:
+        try:
+            return self._rows.item(text)
+        except json.JSONDecodeError as error:
+            return BadRecord(text, f"{self._name}, element {number}: this is not JSON ({error})")
+        except ValueError as error:
+            refused = text
+            with suppress(ValueError):
+                refused = _UNTYPED.item(text)
+            return BadRecord(refused, f"{self._name}, element {number}: {error}")
 
     def _next_element(self) -> Any:
         text, place = self._pass_value().rstrip(" \t\r\n"), f"{self._name}, element {self._count + 1}"
@@ -176,34 +212,44 @@ class _Document:
         raw = text.encode("utf-8", "surrogateescape")
         self._checksum = zlib.crc32(raw, self._checksum)
         try:
-            return json.loads(raw.decode())
+            text = raw.decode()
         except UnicodeError:
             return BadRecord(raw, f"{place}: this is not {self._encoding}; give the file's encoding=")
-        except (ValueError, RecursionError) as error:
-            return BadRecord(text, f"{place}: this is not JSON ({error})")
+        if self._count < _FIRST_BATCH:
+            self.first_texts.append(text)
+        return self._item(text, self._count + 1)
 
-    def leave(self, depth: int) -> None:
-        """Move past the ends of `depth` objects, and check that nothing follows."""
-        for _ in range(depth):
-            self._pass_value(ends="", keep=False)
+    def leave(self, keys: list[str]) -> None:
+        """Move past the ends of the objects that have `keys`, and check that nothing follows."""
+        for key in reversed(keys):
+            self._pass_value(keep=False)
+            while self._accept(","):
+                if self._peek() == '"' and self._key() == key:
+                    raise ValueError(f"{self._name} has the key {key!r} twice, and only the first was read; rename one")
+                self._pass_value(keep=False)
             self._at += 1
         if self._peek():
             raise ValueError(f"{self._name} goes on after its first value; try connectors.JSONLines")
 
     def _pass_value(self, *, ends: str = ",", keep: bool = True) -> str:
         """Move to the next of `ends` or closing bracket on this level. With `keep`, return the text up to there."""
-        depth, at = 0, self._at
+        depth, at, length, ends = 0, self._at, 0, f"{ends}]}}"
+        parts: list[str] = []
         while True:
             token = _TOKEN.search(self._text, at)
             if token is None or token[1] is not None:
-                at = len(self._text) if token is None else token.start()
-                self._at = self._at if keep else at
-                at -= self._at
+                # A quote stands for the beginning of an open string, so that no part of it is searched again.
+                end, opening = (len(self._text), "") if token is None else (token.start(1), '"')
+                if keep:
+                    parts.append(self._text[self._at : end])
+                    self._check_length(length := length + end - self._at)
+                self._text, self._at, at = opening + self._text[end:], 0, 0
                 if not self._read_more():
                     raise self._cut_off()
-            elif depth == 0 and token[0] in f"{ends}]}}":
+                self._at = len(opening)
+            elif depth == 0 and token[0] in ends:
                 begin, self._at = self._at, token.start()
-                return self._text[begin : self._at]
+                return "".join([*parts, self._text[begin : self._at]])
             else:
                 depth, at = depth + (token[0] in "[{") - (token[0] in "]}"), token.end()
 
@@ -220,12 +266,14 @@ class _Document:
             if self._at < len(self._text) or not self._read_more():
                 return self._text[self._at : self._at + 1]
 
-    def _read_more(self) -> bool:
-        if len(self._text) - self._at > LONGEST_ELEMENT:
+    def _check_length(self, length: int) -> None:
+        if length > LONGEST_ELEMENT:
             raise ValueError(
                 f"{self._name}, element {self._count + 1}: it has more than {LONGEST_ELEMENT:,} characters; "
                 f"check it for a quote or bracket that is not closed"
             )
+
+    def _read_more(self) -> bool:
         try:
             more = next(self._texts, "")
         except UnicodeError as error:

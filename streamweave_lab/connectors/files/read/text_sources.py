@@ -13,6 +13,7 @@ from streamweave_lab.connectors.formats.csv.parser import CSVOptions, CSVParser
 from streamweave_lab.connectors.formats.encodings import GuessingParser
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
 from streamweave_lab.connectors.formats.record_types import check_types, with_added
+from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
@@ -87,7 +88,7 @@ class JSONLines(FileSource[Value]):
         )
         if types is not list:
             check_types(self, types)
-        self._types = types
+        self._types, self._judges_together = types, has_defaults(types)
         if isinstance(types, type):
             _declare_items(self, types)
 

@@ -16,26 +16,16 @@ def range_indexes(schema: Any) -> dict[str, range]:
     }
 
 
-def with_index_and_periods(batch: Any, first: int) -> Any:
-    """Return a batch with columns for such indexes, and periods as texts such as "2026-01"."""
-    import pyarrow
-
-    for name, numbers in range_indexes(batch.schema).items():
-        if len(own := numbers[first : first + batch.num_rows]) == batch.num_rows:  # else the metadata is outdated
-            batch = batch.append_column(name, pyarrow.array(own, pyarrow.int64()))
-    for place, field in enumerate(batch.schema):
-        if frequency := _frequency(field):
-            import pandas as pd
-
-            ordinals = batch.column(place).to_pylist()
-            texts = [None if each is None else str(pd.Period(ordinal=each, freq=frequency)) for each in ordinals]
-            batch = batch.set_column(place, field.name, pyarrow.array(texts, pyarrow.string()))
-    return batch
-
-
-def _frequency(field: Any) -> str | None:
+def period_frequency(field: Any) -> str | None:
     """Return the frequency of a column of periods. pyarrow knows their type only after pandas has registered it."""
     metadata = field.metadata or {}
     if metadata.get(b"ARROW:extension:name") == b"pandas.period":
         return str(json.loads(metadata[b"ARROW:extension:metadata"])["freq"])
     return str(field.type.freq) if getattr(field.type, "extension_name", "") == "pandas.period" else None
+
+
+def period_texts(frequency: str, column: Any) -> list[str | None]:
+    """Return periods as texts such as "2026-01"."""
+    import pandas as pd
+
+    return [None if each is None else str(pd.Period(ordinal=each, freq=frequency)) for each in column.to_pylist()]

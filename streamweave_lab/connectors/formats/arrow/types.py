@@ -60,6 +60,11 @@ def completed(kind: Any, value: Any, depth: int = 0) -> Any:
         for each in value:
             inner = completed(inner, each, depth + 1)
         return pa.list_(kind.value_field.with_type(inner))
+    if pa.types.is_map(kind) and isinstance(value, Mapping):
+        inner = kind.item_type
+        for each in value.values():
+            inner = completed(inner, each, depth + 1)
+        return pa.map_(kind.key_field, kind.item_field.with_type(inner), kind.keys_sorted)
     return kind
 
 
@@ -94,6 +99,24 @@ def _annotated(owner: Any, inside: tuple[Any, ...]) -> dict[str, Any]:
     return {name: _of_hint(hints.get(name), (*inside, owner)) for name in names_in(owner)}
 
 
+def _has_one_type(hint: Any) -> bool:
+    """Return whether all values of an annotation fit one column. If those of a dict do not, it becomes a struct."""
+    origin, parts = get_origin(hint), {each for each in get_args(hint) if each not in (NoneType, ...)}
+    if origin is None:
+        return isinstance(hint, type) and hint not in (Any, object, dict, list, tuple, set, frozenset)
+    if origin in (Union, UnionType, tuple) and len(parts) > 1:
+        return parts == {int, float}
+    return bool(parts) and all(map(_has_one_type, parts))
+
+
+def _of_key(hint: Any) -> Any:
+    """Return the type for the keys of a map; None if the annotation does not tell it."""
+    if isinstance(hint, type) and issubclass(hint, Enum):
+        kinds = {type(each.value) for each in hint}
+        hint = kinds.pop() if len(kinds) == 1 else None
+    return _TYPES.get(str if hint is UUID else hint)
+
+
 def _of_hint(hint: Any, inside: tuple[Any, ...]) -> Any:
     """Return the type for an annotation. That of a datetime stays open: only a value shows if it has a time zone."""
     origin, parts = get_origin(hint), [each for each in get_args(hint) if each is not NoneType]
@@ -103,8 +126,8 @@ def _of_hint(hint: Any, inside: tuple[Any, ...]) -> Any:
         return _of_hint(parts[0], inside) if len(parts) == 1 else pa.null()
     if origin in (list, set, frozenset) and parts:
         return pa.list_(_of_hint(parts[0], inside))
-    if origin in (dict, Mapping) and parts and all(each in _TYPES for each in parts):
-        return pa.map_(*(_TYPES[each] for each in parts))
+    if origin in (dict, Mapping) and len(parts) == 2 and _has_one_type(parts[1]) and (key := _of_key(parts[0])):
+        return pa.map_(key, _of_hint(parts[1], inside))
     if isinstance(hint, type) and hint not in inside and names_in(hint):
         return pa.struct(_annotated(hint, inside))
     return _TYPES.get(hint, pa.null())

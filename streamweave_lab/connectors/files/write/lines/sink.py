@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import os
+from dataclasses import is_dataclass
 from itertools import chain
 from json import JSONEncoder
 from typing import Any
+
+from msgspec import Struct
 
 from streamweave_lab.connectors.base.destination import Destination
 from streamweave_lab.connectors.base.json_values import to_json_line
@@ -33,7 +36,7 @@ class JSONLinesFile(FileSink):
     forbids; with `allow_nan=False` such items leave by the port `error`. So do items that JSON cannot hold, such as a
     key that is neither text nor a number. A `Failure` is always written: its error, and each part of its item that JSON
     cannot hold, become their repr. Lines are in the file right after the node's turn, and on the disk with each
-    checkpoint and at the end.
+    checkpoint and at the end. Bytes become base64 if the item is a dataclass or Struct, and otherwise UTF-8 text.
 
     **An existing file.** `mode` says what a run that is not resumed does with files that are not empty: "new" refuses
     them, "append" continues at the end, and "replace" begins anew.
@@ -78,8 +81,9 @@ class JSONLinesFile(FileSink):
 
     def line_for(self, item: Any) -> bytes:
         """Return the line of an item, with its end. Raises: ValueError or TypeError if JSON cannot hold it."""
+        base64 = type(item) is not dict and (is_dataclass(item) or isinstance(item, Struct))  # as `types=` reads them
         # A lone surrogate becomes \ud800, which is also its escape in JSON.
-        return to_json_line(item, allow_nan=self.allow_nan).encode(errors="backslashreplace") + b"\n"
+        return to_json_line(item, allow_nan=self.allow_nan, base64=base64).encode(errors="backslashreplace") + b"\n"
 
     def _lines_for(self, items: list[Any]) -> list[bytes] | None:
         """Return what `line_for` would, but sooner, if all items are dicts of plain values. Otherwise return None."""

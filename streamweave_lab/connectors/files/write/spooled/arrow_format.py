@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import IO, Any
@@ -52,7 +53,8 @@ class ArrowFormat:
 
     def continues(self, schema: Any) -> bool:
         """Return whether the given schema, if any, is that of a checkpoint."""
-        return self._given in ("", schema[1], str(pa.struct(_columns(schema))))
+        earlier = re.escape(schema[1]).replace("null", "(?:null|map<.+>)")  # earlier releases left some maps open
+        return self._given in ("", str(pa.struct(_columns(schema)))) or bool(re.fullmatch(earlier, self._given))
 
     def write(self, spool: IO[bytes], file: IO[bytes], schema: Any) -> None:
         """Write a whole file, one row group at a time."""

@@ -1,0 +1,215 @@
+"""Open Parquet and Arrow files, and read their record batches from any row on. Both need pyarrow."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Callable, Generator, Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from threading import Event
+from typing import IO, Any, NamedTuple
+
+import pyarrow as pa
+from pyarrow import ipc, parquet
+
+from streamweave_lab.connectors.files.compression import PIECE, CutOffError
+from streamweave_lab.connectors.files.file_kinds import wrong_format
+from streamweave_lab.connectors.files.places import Content, is_pipe, spooled
+from streamweave_lab.connectors.files.read.record_source import identify
+
+_PARQUET_ROWS = 1024
+_PARQUET_BYTES = 512 * 1024
+"""A batch of Parquet has fewer rows if these would have more bytes."""
+
+
+class Batch(NamedTuple):
+    """Some rows of a file."""
+
+    first: int
+    """How many rows are before them."""
+    rows: Any
+    checksum: int
+    """Of the file up to their end."""
+    finer: Any = None
+    """The columns with INT96 times again, in nanoseconds."""
+
+
+class ColumnarFile(NamedTuple):
+    """An open file."""
+
+    schema: Any
+    count: Callable[[], int | None]
+    """Returns the number of rows, which may take long; None for a stream."""
+    batches: Callable[[list[str] | None, int], Generator[Batch, None, None]]
+    """Yields at least the given columns, by default all, and at least the rows after the given number."""
+
+
+@contextmanager
+def open_parquet(content: Content, stop: Event) -> Iterator[ColumnarFile]:
+    """Give a Parquet file. Raises: ValueError for another format; CutOffError; OSError."""
+    with content.seekable(stop) as file:
+        checksum = _checksum(content, file, b"PAR1", partial(wrong_format, wanted="a Parquet file", own="Parquet"))
+        with _explain_damage(content):
+            opened = partial(parquet.ParquetFile, file, buffer_size=PIECE, pre_buffer=False)
+            reader = opened(coerce_int96_timestamp_unit="us")
+            schema, stored, fine = reader.schema_arrow, reader.schema, None
+            if any(stored.column(index).physical_type == "INT96" for index in range(len(stored))):
+                fine = opened(metadata=reader.metadata)
+            content.records = rows = reader.metadata.num_rows
+        yield ColumnarFile(schema, lambda: rows, partial(_parquet_batches, content, reader, fine, checksum))
+
+
+def _parquet_batches(
+    content: Content, reader: Any, fine: Any, checksum: int, columns: list[str] | None, start: int
+) -> Generator[Batch, None, None]:
+    first, twice = 0, []
+    with _explain_damage(content):
+        if fine is not None:
+            pairs = zip(reader.schema_arrow, fine.schema_arrow, strict=True)
+            twice = [one.name for one, other in pairs if one != other and (columns is None or one.name in columns)]
+        for number in range(reader.num_row_groups):
+            group = reader.metadata.row_group(number)
+            if first + group.num_rows <= start:
+                first += group.num_rows
+                continue
+            size = max(8, min(_PARQUET_ROWS, _PARQUET_BYTES * group.num_rows // max(1, group.total_byte_size)))
+            finer = fine.iter_batches(size, [number], list(dict.fromkeys(twice)), use_threads=False) if twice else None
+            for rows in reader.iter_batches(size, [number], columns, use_threads=False):
+                yield Batch(first, rows, checksum, finer and next(finer))
+                first += rows.num_rows
+
+
+@contextmanager
+def open_arrow(content: Content, stop: Event) -> Iterator[ColumnarFile]:
+    """Give an Arrow file or stream. Raises: as `open_parquet`."""
+    with ExitStack() as stack:
+        pieces = stack.enter_context(closing(content.pieces(stop)))
+        stream = _Stream(pieces)
+        refusal = partial(wrong_format, wanted="an Arrow file or stream", own="Arrow")
+        if stream.peek(8).startswith(b"\xff" * 4):
+            with _explain_end(content, stream):
+                reader = ipc.open_stream(stream, options=ipc.IpcReadOptions(use_threads=False))
+            yield ColumnarFile(reader.schema, lambda: None, lambda *_: _stream_batches(content, reader, stream))
+            return
+        if not stream.peek(8).startswith(b"ARROW1"):
+            raise refusal(content.name, stream.peek(8))
+        if isinstance(content.place, Path) and not is_pipe(content.place):
+            pieces.close()
+            file = stack.enter_context(content.seekable(stop))
+        else:
+            file = stack.enter_context(spooled(iter(lambda: stream.read(PIECE), b""), stop))
+        opened = _ArrowFile(content, file, _checksum(content, file, b"ARROW1", refusal))
+        yield ColumnarFile(opened.schema, opened.count, opened.batches)
+
+
+class _ArrowFile:
+    def __init__(self, content: Content, file: IO[bytes], checksum: int) -> None:
+        self._content, self._file, self._checksum = content, file, checksum
+        with _explain_damage(content):
+            self.schema = self._reader(None).schema
+            self._narrow = self._reader([0] if len(self.schema) else None)
+            """The index of the file does not say how many rows a batch has, but one column does."""
+
+    def _reader(self, fields: list[int] | None) -> Any:
+        return ipc.open_file(self._file, options=ipc.IpcReadOptions(use_threads=False, included_fields=fields))
+
+    def _rows_in(self, number: int) -> int:
+        return int(self._narrow.get_batch(number).num_rows)
+
+    def count(self) -> int:
+        with _explain_damage(self._content):
+            return sum(map(self._rows_in, range(self._narrow.num_record_batches)))
+
+    def batches(self, columns: list[str] | None, start: int) -> Generator[Batch, None, None]:
+        with _explain_damage(self._content):
+            reader = self._reader(None if columns is None else [*map(self.schema.get_field_index, columns)] or [0])
+            first, rest, last = 0, 0, reader.num_record_batches - 1
+            with suppress(Exception):  # damage is reported when that batch is read
+                rest = self._rows_in(last) if last > 0 else 0  # the others mostly have one size
+            for number in range(last + 1):
+                if first < start and first + (count := self._rows_in(number)) <= start:
+                    first += count
+                    continue
+                rows = reader.get_batch(number)
+                rows.validate(full=True)  # a damaged offset would crash the process
+                count = rows.num_rows
+                self._content.records = first + count + (count * (last - number - 1) + rest) * (number < last)
+                yield Batch(first, rows, self._checksum)
+                first += count
+
+
+def _stream_batches(content: Content, reader: Any, stream: _Stream) -> Generator[Batch, None, None]:
+    first = 0
+    with _explain_end(content, stream):
+        for rows in reader:
+            rows.validate(full=True)
+            content.estimate_records(first + rows.num_rows, stream.offset)
+            yield Batch(first, rows, stream.checksum)
+            first += rows.num_rows
+    if stream.peek(1):
+        raise ValueError(f"{content.name} has more bytes after its Arrow stream; put each stream in a file of its own")
+
+
+class _Stream:
+    """Pieces as a file for pyarrow, with a checksum of the bytes that were read."""
+
+    closed = False
+
+    def __init__(self, pieces: Iterator[bytes]) -> None:
+        self._pieces, self._held = pieces, bytearray()
+        self.checksum, self.offset, self.ended = 0, 0, False
+
+    def peek(self, least: int) -> bytes:
+        while len(self._held) < least and not self.ended:
+            piece = next(self._pieces, b"")
+            self._held += piece
+            self.ended = not piece
+        return bytes(self._held)
+
+    def read(self, size: int) -> bytes:
+        data = self.peek(size)[:size]
+        del self._held[:size]
+        self.offset += len(data)
+        self.checksum = zlib.crc32(data, self.checksum)
+        return data
+
+
+def _checksum(content: Content, file: IO[bytes], mark: bytes, refusal: Callable[[str, bytes], Exception]) -> int:
+    """Check that a file begins and ends with the mark of its format, and return what identifies it."""
+    head, tail, checksum = identify(file)
+    if not head.startswith(mark):
+        raise refusal(content.name, head)
+    if not tail[len(mark) :].endswith(mark):
+        raise _cut_off(content)
+    return checksum
+
+
+def _cut_off(content: Content) -> CutOffError:
+    return CutOffError(f"{content.name} is cut off before its end; wait until it is written, or copy it again")
+
+
+@contextmanager
+def _explain_end(content: Content, stream: _Stream) -> Iterator[None]:
+    try:
+        with _explain_damage(content):
+            yield
+    except OSError as error:
+        if stream.ended:
+            raise _cut_off(content) from error
+        raise
+
+
+@contextmanager
+def _explain_damage(content: Content) -> Iterator[None]:
+    try:
+        yield
+    except (pa.ArrowException, OSError, UnicodeError) as error:
+        if str(error).startswith(content.name):
+            raise
+        raise OSError(
+            f"{content.name} cannot be read: {str(error).strip()}; if it is damaged, copy it again"
+        ) from error
+
+
+__all__ = ["Batch", "ColumnarFile", "open_arrow", "open_parquet"]

@@ -1,0 +1,109 @@
+"""ColumnarRows: turns the record batches of one Parquet or Arrow file into dicts. It needs pyarrow."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from contextlib import closing
+from functools import partial
+from typing import Any
+
+from streamweave_lab.connectors.files.read.columnar_files import Batch, ColumnarFile
+from streamweave_lab.connectors.files.read.record_source import BadRecord, Records
+from streamweave_lab.connectors.formats.arrow.pandas_metadata import range_indexes
+from streamweave_lab.connectors.formats.arrow.values import Values, fields_in, int96_values, values_for
+
+_CELLS = 4096
+"""How many cells become Python objects at once. The event loop cannot run meanwhile."""
+_FEWEST_ROWS = 16
+"""So many rows come first, for a reader that only wants a look, and at least so many in each step."""
+
+
+class ColumnarRows:
+    """The rows of an open file. `name` is for messages."""
+
+    def __init__(self, file: ColumnarFile, name: str) -> None:
+        self._file, self._name = file, name
+        self._fields = dict(zip(_unique(file.schema.names), file.schema, strict=True))
+        # A program that filters or divides a table keeps its metadata, whose numbers are then those of other rows.
+        indexes = range_indexes(file.schema)
+        self._indexes = {name: numbers for name, numbers in indexes.items() if file.count() in (None, len(numbers))}
+        self.names = [*self._fields, *self._indexes]
+        """The names of the columns. One that comes again has a number."""
+
+    def keys(self) -> str:
+        """Return all names, also the nested ones, each in double quotes."""
+        nested = (each.name for field in self._fields.values() for each in fields_in(field))
+        return "".join(f'"{name}"' for name in (*self.names, *nested))
+
+    def read(self, names: Sequence[str], same: Mapping[str, Any], start: int) -> Generator[Records, None, None]:
+        """Yield the rows after `start` with the columns `names`. Those in `same` have that value in each row."""
+        stored = {name: values_for(self._fields[name]) for name in names if name in self._fields}
+        has_repeats = len(set(self._file.schema.names)) < len(self._fields)
+        wanted = None if has_repeats or len(stored) == len(self._fields) else list(stored)
+        step = _FEWEST_ROWS
+        with closing(self._file.batches(wanted, start)) as batches:
+            for batch in batches:
+                if (at := max(0, start - batch.first)) >= batch.rows.num_rows:
+                    continue
+                columns = list(self._columns(batch, names, stored, same))
+                while count := min(step, batch.rows.num_rows - at):
+                    rows = self._rows(columns, batch.first, at, count)
+                    yield Records(batch.first + at, rows, [batch.checksum] * count, {})
+                    at, step = at + count, max(_FEWEST_ROWS, _CELLS // max(4, len(names)))
+
+    def _columns(
+        self, batch: Batch, names: Sequence[str], stored: Mapping[str, Values], same: Mapping[str, Any]
+    ) -> Iterator[tuple[str, Values, list[Any]]]:
+        """Yield for each column its name, a function that gives values, and the sequences that this takes."""
+        arrays, finer = _by_name(batch.rows), {} if batch.finer is None else _by_name(batch.finer)
+        count = batch.rows.num_rows
+        for name in names:
+            if name in same:
+                yield name, list, [[same[name]] * count]
+            elif name in self._indexes:
+                if len(numbers := self._indexes[name][batch.first : batch.first + count]) == count:
+                    yield name, list, [numbers]
+            elif name in finer:
+                yield name, partial(int96_values, stored[name]), [arrays[name], finer[name]]
+            else:
+                yield name, stored[name], [arrays[name]]
+
+    def _rows(self, columns: list[tuple[str, Values, list[Any]]], first: int, at: int, count: int) -> list[Any]:
+        """Return rows as dicts. A row with a value that Python cannot hold, such as the year 10000, is refused."""
+        cells, problems = {}, {}
+        for name, values, arrays in columns:
+            try:
+                cells[name] = values(*(array[at : at + count] for array in arrays))
+            except (ValueError, OverflowError):
+                cells[name] = [None] * count
+                for index in range(count):
+                    try:
+                        [cells[name][index]] = values(*(array[at + index : at + index + 1] for array in arrays))
+                    except (ValueError, OverflowError) as error:
+                        problems[index] = f"the value of {name!r} cannot be read ({error}); leave it out with columns="
+        rows: list[Any] = [dict(zip(cells, row, strict=False)) for row in zip(*cells.values(), strict=True)]
+        rows = rows or [{} for _ in range(count)]
+        for index, problem in problems.items():
+            rows[index] = BadRecord(rows[index], f"{self._name}, row {first + at + index + 1}: {problem}")
+        return rows
+
+
+def _by_name(batch: Any) -> dict[str, Any]:
+    return dict(zip(_unique(batch.schema.names), batch.columns, strict=True))
+
+
+def _unique(given: list[str]) -> list[str]:
+    if len(taken := set(given)) == len(given):
+        return given
+    names, numbers = [], Counter[str]()
+    for name in given:
+        numbers[name] += 1
+        while numbers[name] > 1 and f"{name}_{numbers[name]}" in taken:
+            numbers[name] += 1
+        names.append(name if numbers[name] == 1 else f"{name}_{numbers[name]}")
+        taken.add(names[-1])
+    return names
+
+
+__all__ = ["ColumnarRows"]

@@ -1,0 +1,159 @@
+"""TypedRows: turns the values of JSON, Parquet and Arrow files into items of the class that `types=` names."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
+from datetime import date, datetime
+from difflib import get_close_matches
+from functools import lru_cache, partial
+from typing import Any
+
+import msgspec
+from pydantic import PydanticUserError, TypeAdapter
+from pydantic_core import to_jsonable_python
+from typing_extensions import is_typeddict
+
+from streamweave_lab.connectors.formats.adapters import Adapters, members_of, takes_none
+from streamweave_lab.connectors.formats.findings import Findings
+from streamweave_lab.connectors.formats.record_types import Field, fields_of, is_model
+
+Convert = Callable[[Any], Any]
+
+_DAY = re.compile(r"(?:1[6-9]|2\d)\d\d-?[01]\d-?[0-3]\d")
+_LEADING_ZEROS = re.compile(r"^0+(?=\d)")
+_MOST_UNUSED = 50
+"""How many of the columns that the class does not use are compared, to find one that was renamed."""
+
+
+class TypedRows:
+    """Converts the rows of one file. `types` is a class with fields, or `list`.
+
+    `spelling` returns the text of a number in JSON, and is None for Parquet and Arrow. Their values are converted less
+    strictly, because pandas saves whole numbers with gaps as floats.
+    """
+
+    def __init__(self, types: Any, added: Mapping[str, Any], spelling: Convert | None = None) -> None:
+        self.fields = [] if types is list else fields_of(types)
+        self._adapters = adapters = Adapters(types, spelling)
+        self._convert = _converter(types, is_json=spelling is not None)
+        self._is_native = not is_model(types) and _is_native(types)
+        self._never_plain = adapters.has_bytes and (is_typeddict(types) or not self._is_native)
+        self._added = {f.column: _from_folder(added[f.column], f.kind) for f in self.fields if f.column in added}
+        self.has_decimals = adapters.has_decimals
+        self.decode: Convert | None = None
+        """Makes an item straight from JSON text that `is_plain`, if no columns are added. It is the fastest way."""
+        if is_model(types):
+            self.decode = types.model_validate_json
+        elif self._is_native:
+            self.decode = msgspec.json.Decoder(types, dec_hook=_other_type).decode
+
+    def is_plain(self, text: str | bytes) -> bool:
+        """Return whether rows that are accepted as they are, are also right. `text` has their keys in double quotes."""
+        keys = [f'"{name}"' for name in self._adapters.own_names]
+        return not self._never_plain and not any(
+            key in text if isinstance(text, str) else key.encode() in text for key in keys
+        )
+
+    def convert(self, row: Any) -> Any:
+        """Return the item for a row. Raises: ValueError if it does not fit."""
+        try:
+            if self._added and type(row) is dict:
+                row = self._added | row
+            return self._convert(self._adapters.adapt(row))
+        except msgspec.ValidationError as error:
+            raise ValueError(str(error)) from None
+
+    def convert_plain(self, row: Any) -> Any:
+        """Do what `convert` does, but sooner, for a row that `is_plain` and whose numbers need no `spelling`."""
+        try:
+            return self._convert(self._added | row if self._added and type(row) is dict else row)
+        except (msgspec.ValidationError, ValueError):
+            return self.convert(row)
+
+    def optional(self) -> list[Field]:
+        """Return the fields that have no default, but may be None."""
+        return [field for field in self.fields if field.required and takes_none(field.kind)]
+
+    def note_defaults(self, findings: Findings, path: str, names: Collection[str]) -> None:
+        """Warn if a field gets its default in a file with the columns `names`, and its column seems to be renamed."""
+        used = {field.column for field in self.fields} | self._adapters.own_names
+        unused = [name for name in names if name not in used][:_MOST_UNUSED]
+        for field in self.fields:
+            if field.required or (column := field.column) in self._added:
+                continue
+            if column in names or field.name in names:
+                findings.known.setdefault(f"with {column}", [path, unused])
+            elif unused:
+                findings.known[f"without {column}"] = [path, unused]
+            if not (lacking := findings.known.get(f"without {column}")):
+                continue
+            if having := findings.known.get(f"with {column}"):
+                others = [name for name in lacking[1] if name not in having[1]]
+            else:
+                lower = {name.lower(): name for name in lacking[1] if name not in self._adapters.own_names}
+                others = [lower[name] for name in get_close_matches(column.lower(), lower, 1, 0.85)]
+            if others:
+                text = f"{lacking[0]} has no column {column!r}, so its rows get the default of that field"
+                remedy = f"if the column is called {others[0]!r} there, give the class a field of that name"
+                findings.warn("source.columns_changed", f"{text}; {remedy}", about=(column, others[0]))
+
+
+def has_defaults(types: Any) -> bool:
+    """Return whether `types` is a class that could hide a missing column."""
+    return types not in (None, "guess", list) and not all(field.required for field in fields_of(types))
+
+
+def _is_native(types: Any) -> bool:
+    """Return whether msgspec knows a class. It refuses some, such as one with an Enum of floats."""
+    try:
+        msgspec.json.Decoder(types)
+    except TypeError as error:
+        try:
+            _pydantic_adapter(types)
+        except PydanticUserError:
+            raise error from None
+        return False
+    return True
+
+
+def _converter(types: Any, *, is_json: bool) -> Convert:
+    if is_model(types) and is_json:  # a strict model takes a text for a date only from JSON
+        return lambda row: types.model_validate_json(json.dumps(row, default=to_jsonable_python))
+    if is_model(types):
+        return partial(types.model_validate, strict=False)
+    if _is_native(types):
+        return partial(msgspec.convert, type=types, strict=is_json, str_keys=is_json, dec_hook=_other_type)
+    return _pydantic_adapter(types).validate_python
+
+
+@lru_cache(maxsize=64)
+def _pydantic_adapter(kind: Any) -> TypeAdapter[Any]:
+    return TypeAdapter(kind)
+
+
+def _other_type(kind: Any, value: Any) -> Any:
+    """Make a value that msgspec does not know, such as a Path or a pydantic model."""
+    try:
+        return _pydantic_adapter(kind).validate_python(value)
+    except PydanticUserError:
+        return value
+
+
+def _from_folder(text: Any, kind: Any) -> Any:
+    """Return the value of an added column for a field. A text that does not fit stays, so each row is refused."""
+    if type(text) is not str:
+        return text
+    with suppress(msgspec.ValidationError, TypeError):
+        return msgspec.convert(text, kind)
+    with suppress(msgspec.ValidationError, TypeError, ValueError):
+        for member in members_of(kind):
+            if member in (date, datetime) and _DAY.fullmatch(text):  # msgspec would take 20240305 for a Unix time
+                return member.fromisoformat(text)
+        return msgspec.convert(_LEADING_ZEROS.sub("", text), kind, strict=False)
+    return text
+
+
+__all__ = ["TypedRows", "has_defaults"]
