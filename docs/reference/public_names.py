@@ -109,10 +109,11 @@ def _promised_by(value: Any) -> Iterator[type]:
             if inspect.isfunction(function):
                 yield from _classes_in(function.__annotations__.get("return"), function)
         for base in filter(is_ours, value.__mro__):
-            method = next((each for each in vars(base).values() if inspect.isfunction(each)), None)
+            methods = (each for each in vars(base).values() if inspect.isfunction(each))
+            written = next((each for each in methods if each.__module__.startswith(PACKAGE)), base)
             for name, annotation in inspect.get_annotations(base).items():
-                if name in members(value) and method:
-                    yield from _classes_in(annotation, method)
+                if name in members(value):
+                    yield from _classes_in(annotation, written)
 
 
 def _classes_in(annotation: Any, function: Any) -> Iterator[type]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from streamweave_lab.status.document import (
@@ -10,10 +11,12 @@ from streamweave_lab.status.document import (
     ConfigStatus,
     DrainStatus,
     EventStatus,
+    HoldingSplit,
     LoopStatus,
     ProgressStatus,
     ReasonCause,
     RunState,
+    SplitsStatus,
     Standstill,
     WorkAhead,
 )  # fmt: skip
@@ -87,5 +90,8 @@ class Counters(NamedTuple):
     standstill: Standstill | None
     to_drain: WorkAhead | None
     awaited: AwaitedStatus | None
+    frontier_split: HoldingSplit | None
+    splits: Mapping[str, SplitsStatus]
+    """Of the sources that have some."""
     stale_seconds: None = None
     """Always None, because the run is in this process."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from math import inf
 from typing import NamedTuple
 
@@ -17,9 +18,17 @@ from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.events import reading
 from streamweave_lab.engine.in_flight import workloads
 from streamweave_lab.status.bottleneck import Bottleneck, EdgeUse, NodeUse, find_bottleneck
-from streamweave_lab.status.document import ProgressStatus, Standstill, WorkAhead
+from streamweave_lab.status.document import HoldingSplit, ProgressStatus, SplitsStatus, Standstill, WorkAhead
 from streamweave_lab.status.in_flight import work_ahead
-from streamweave_lab.status.standstill import SILENT_SECONDS, first_of, future_time, same_time, silent_source
+from streamweave_lab.status.splits import has_items, holding_split
+from streamweave_lab.status.standstill import (
+    SILENT_SECONDS,
+    first_of,
+    future_time,
+    quiet_split,
+    same_time,
+    silent_source,
+)
 
 _SHORTEST_LOOK = 0.2
 """Seconds. In the first moments of a run, any node may seem to be the busiest."""
@@ -39,6 +48,7 @@ class Diagnosis(NamedTuple):
     bottleneck: Bottleneck | None = None
     standstill: Standstill | None = None
     to_drain: WorkAhead | None = None
+    split: HoldingSplit | None = None
 
 
 class Estimates(NamedTuple):
@@ -48,10 +58,11 @@ class Estimates(NamedTuple):
     state: str
     diagnosis: Diagnosis
     progress: ProgressStatus
+    splits: Mapping[str, SplitsStatus]
 
 
-def diagnose(core: Core, state: str) -> Diagnosis:
-    """Return the diagnosis of a run that is in `state`. From any thread."""
+def diagnose(core: Core, state: str, splits: Mapping[str, SplitsStatus]) -> Diagnosis:
+    """Return the diagnosis of a run that is in `state`, and whose sources have these splits. From any thread."""
     if not core.begun or core.halted:
         return Diagnosis([], [])
     recent = core.recent.growth()
@@ -60,7 +71,8 @@ def diagnose(core: Core, state: str) -> Diagnosis:
     nodes = [
         NodeUse(
             each.node.name, each.slot_count or None, 0.0 if each.ended else min(1.0, worked * per_second),
-            0.0 if each.ended else min(1.0, occupied * per_second), bool(per_second) and _is_late_source(each),
+            0.0 if each.ended else min(1.0, occupied * per_second),
+            bool(per_second) and _is_late_source(each, splits.get(each.node.name)),
         )
         for each, worked, occupied in zip(core.states, recent.worked, recent.occupied, strict=True)
     ]  # fmt: skip
@@ -78,8 +90,9 @@ def diagnose(core: Core, state: str) -> Diagnosis:
             for each, edge in zip(core.channels, edges, strict=True)
         ]
     bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes if node.slots is None))
-    standstill = _standstill(core, core.clock.now()) if state == "running" else None
-    return Diagnosis(nodes, edges, recent, bottleneck, standstill, work_ahead(workloads(core, recent, None)))
+    standstill = _standstill(core, splits) if state == "running" else None
+    to_drain = work_ahead(workloads(core, recent, None))
+    return Diagnosis(nodes, edges, recent, bottleneck, standstill, to_drain, _holding_split(core, splits))
 
 
 def waiting_for_a_source(core: Core) -> set[Channel]:
@@ -98,36 +111,62 @@ def waiting_for_a_source(core: Core) -> set[Channel]:
     return waiting
 
 
-def _is_late_source(state: NodeRunner) -> bool:
+def _is_late_source(state: NodeRunner, splits: SplitsStatus | None) -> bool:
     """Return whether this source awaits items that exist already. Others may just have none."""
     if not isinstance(state, AsyncSourceRunner) or state.finished or state.source.pauses:
+        return False
+    if splits is not None and _is_held_by_quiet(splits):  # its backlog waits for that split
         return False
     total, position = reading(state.source, "total"), reading(state.source, "position")
     return bool(reading(state.source, "backlog")) or (total is not None and total > (position or 0))
 
 
-def _standstill(core: Core, now: float) -> Standstill | None:
+def _timed_sources(core: Core) -> list[SourceRunner]:
+    """Return the sources that count for the frontier."""
+    return [each for each in core.sources if each.source.time is not None and not each.finished and not each.idle]
+
+
+def _holding_split(core: Core, splits: Mapping[str, SplitsStatus]) -> HoldingSplit | None:
+    lowest = min(_timed_sources(core), key=lambda each: each.promised, default=None)
+    return None if lowest is None else holding_split(lowest.node.name, splits.get(lowest.node.name))
+
+
+def _standstill(core: Core, splits: Mapping[str, SplitsStatus]) -> Standstill | None:
     """Return the source that keeps event time from advancing."""
-    timed = [each for each in core.sources if each.source.time is not None and not each.finished and not each.idle]
+    timed = _timed_sources(core)
     lowest = min((each.promised for each in timed), default=inf)
-    found = (_standstill_of(each, now, is_lowest=each.promised <= lowest) for each in timed)
+    found = (
+        _standstill_of(core, each, splits.get(each.node.name), is_lowest=each.promised <= lowest) for each in timed
+    )
     return first_of(each for each in found if each is not None)
 
 
-def _standstill_of(source: SourceRunner, now: float, *, is_lowest: bool) -> Standstill | None:
+def _standstill_of(
+    core: Core, source: SourceRunner, splits: SplitsStatus | None, *, is_lowest: bool
+) -> Standstill | None:
     name, newest = source.node.name, None if source.newest == -inf else source.newest
     since = source.items_out["out"] - source.sent_when_advanced
     is_stuck = since >= _STUCK_ITEMS and source.quiet_since - source.advanced_at >= _STUCK_SECONDS
-    behind = source.newest - source.source.lag - source.latest
+    behind = _watermark(source, splits) - source.latest
     # Such items may keep coming, each a little later than the one before.
     is_far_ahead = behind > _DAY and source.newest > SYSTEM_CLOCK.wall() + _DAY
     if newest is not None and (is_far_ahead or (is_stuck and behind > 0)):
         return future_time(name, source.newest)
     if not is_lowest:
         return None
-    if _is_silent(source, now):
+    if _is_silent(source, core.clock.now()) and (splits is None or not has_items(splits)):
         return silent_source(name, newest)
+    if splits is not None and _is_held_by_quiet(splits):
+        held = holding_split(name, splits)
+        return quiet_split(held) if held is not None and _has_waited_long(core, source, splits) else None
     return same_time(name, source.newest) if is_stuck and source.latest == source.newest else None
+
+
+def _watermark(source: SourceRunner, splits: SplitsStatus | None) -> float:
+    """Return the event time before which the source's own items make others late. Splits each go at their own pace."""
+    if splits is None:
+        return source.newest - source.source.lag
+    return -inf if splits.holder is None or splits.holder.watermark is None else splits.holder.watermark
 
 
 def _is_silent(source: SourceRunner, now: float) -> bool:
@@ -135,6 +174,26 @@ def _is_silent(source: SourceRunner, now: float) -> bool:
         return False
     if source.activity is not IDLE and source.is_flowing:
         return False
+    return now - source.quiet_since >= _patience(source, source.quiet_since, source.deliveries)
+
+
+def _is_held_by_quiet(splits: SplitsStatus) -> bool:
+    return splits.holder is not None and splits.holder.state == "quiet"
+
+
+def _has_waited_long(core: Core, source: SourceRunner, splits: SplitsStatus) -> bool:
+    """Return whether the holder has kept event time where it is for longer than is usual between its items."""
+    if source.activity is BLOCKED or splits.holder is None:  # a source without room does not look for new items
+        return False
+    seconds = core.recent.seconds_standing(source)
+    return seconds >= max(
+        _patience(source, source.quiet_since, source.deliveries),
+        _patience(source, core.clock.now() - seconds, splits.holder.items) if splits.holder.items > 1 else 0.0,
+    )
+
+
+def _patience(source: SourceRunner, until: float, arrivals: int) -> float:
+    """Return after how many seconds a gap is unusual, if there were so many arrivals from the source's first item."""
     first = source.first_sent_at
-    gap = 0.0 if first is None else (source.quiet_since - first) / max(1, source.deliveries - 1)
-    return now - source.quiet_since >= max(SILENT_SECONDS, _USUAL_GAPS * gap)
+    gap = 0.0 if first is None else (until - first) / max(1, arrivals - 1)
+    return max(SILENT_SECONDS, _USUAL_GAPS * gap)

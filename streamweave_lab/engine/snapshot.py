@@ -27,6 +27,7 @@ from streamweave_lab.engine.in_flight import items_owed, seconds_each, workloads
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.losses import read_losses
 from streamweave_lab.engine.parts import Draining, Pausing, Reloads
+from streamweave_lab.engine.splits import read_splits
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import Source
@@ -43,6 +44,7 @@ from streamweave_lab.status.document import (
     LoopStatus,
     NodeStatus,
     ReasonCause,
+    SplitsStatus,
     Status,
 )  # fmt: skip
 from streamweave_lab.status.document import NodeState as Doing
@@ -253,7 +255,9 @@ def _estimates(run: Execution, state: str, now: float, *, is_fresh: bool) -> Est
         and now - last.made_at < _ESTIMATE_SECONDS
     ):
         return last
-    made = Estimates(now, state, diagnose(run.core, state), run.progress.read(state, run.reloads.version))
+    splits = read_splits(run)
+    diagnosis = diagnose(run.core, state, splits)
+    made = Estimates(now, state, diagnosis, run.progress.read(state, run.reloads.version), splits)
     if not is_fresh:
         run.estimates = made
     return made
@@ -268,7 +272,7 @@ def _read(run: Execution, *, each: bool) -> tuple[Counters, Diagnosis]:
     failed = run.failure.node if over and run.failure is not None else None
     timed = run.started_now is not None and not over
     frontier, holder = frontier_of(core)
-    _, _, diagnosis, progress = _estimates(run, state.value, now, is_fresh=each)
+    _, _, diagnosis, progress, splits = _estimates(run, state.value, now, is_fresh=each)
     slow, full, sentence = diagnosis.bottleneck or (None, None, None)
     names, channels = (core.graph.nodes, core.channels) if each else ((), ())
     counters = Counters(
@@ -297,6 +301,8 @@ def _read(run: Execution, *, each: bool) -> tuple[Counters, Diagnosis]:
         standstill=diagnosis.standstill,
         to_drain=diagnosis.to_drain,
         awaited=_awaited_status(run, diagnosis, now),
+        frontier_split=diagnosis.split,
+        splits=splits,
     )
     return counters, diagnosis
 
@@ -357,7 +363,10 @@ def build_status(run: Execution) -> Status:
     (seen, diagnosis), core, now = _read(run, each=True), run.core, run.core.clock.now()
     timed = seen.started_at is not None and seen.ended_at is None
     newest = max((node.newest for node in seen.nodes if node.newest is not None), default=None)
-    states = (core.by_name[name] for name in core.graph.nodes)
+    nodes = (
+        _node_status(core.by_name[name], counts, seen.splits.get(name), run, diagnosis, now, timed)
+        for name, counts in zip(core.graph.nodes, seen.nodes, strict=True)
+    )
     waited: list[float | None] = [edge.waited for edge in diagnosis.edges] or [None] * len(core.channels)
     return document(
         Status,
@@ -378,7 +387,7 @@ def build_status(run: Execution) -> Status:
         bottleneck=seen.bottleneck,
         bottleneck_edge=seen.bottleneck_edge,
         config=seen.config,
-        nodes=tuple(_node_status(*each, run, diagnosis, now, timed) for each in zip(states, seen.nodes, strict=True)),
+        nodes=tuple(nodes),
         edges=tuple(map(_edge_status, core.channels, seen.edges, waited)),
         events=seen.events,
         loop=seen.loop,
@@ -394,12 +403,14 @@ def build_status(run: Execution) -> Status:
         bottleneck_node=seen.bottleneck_node,
         standstill=seen.standstill,
         to_drain=seen.to_drain,
+        frontier_split=seen.frontier_split,
     )
 
 
 def _node_status(
-    state: NodeRunner, counts: NodeCounts, run: Execution, diagnosis: Diagnosis, now: float, timed: bool
-) -> NodeStatus:
+    state: NodeRunner, counts: NodeCounts, splits: SplitsStatus | None, run: Execution, diagnosis: Diagnosis,
+    now: float, timed: bool,
+) -> NodeStatus:  # fmt: skip
     node, source = state.node, isinstance(state, SourceRunner)
     due = run.core.restarts.due.get(state.index)
     use, recent = diagnosis.nodes[state.index] if diagnosis.nodes else None, diagnosis.recent
@@ -429,6 +440,7 @@ def _node_status(
         occupied=use and use.occupied,
         seconds_each=seconds_each(state, recent, now) if recent and (state.done or state.unfinished) else None,
         owed=0 if recent is None else items_owed(state, ends=True),
+        splits=splits,
     )
 
 

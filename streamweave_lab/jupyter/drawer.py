@@ -1,4 +1,4 @@
-"""Serve the drawers of a console: the latest items of a port, and the refused items and settings of a node."""
+"""Serve the drawers of a console: the latest items of a port, and the refusals, splits and settings of a node."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.engine.insight import insight_into
 from streamweave_lab.engine.peek import LONGEST_TEXT, Peek, Peeked
 from streamweave_lab.engine.run import LocalRun
+from streamweave_lab.engine.splits import read_splits
 from streamweave_lab.showing import show_error, show_text
+from streamweave_lab.status.splits import splits_of
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
 
     from streamweave_lab.engine.node_settings import NodeSettings
     from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.status.document import RefusalStatus
+    from streamweave_lab.status.document import RefusalStatus, SplitsStatus
 
 LEASE_SECONDS = 15.0
 """A drawer whose page has vanished counts as open for this long. Open drawers report every 5 s."""
@@ -35,10 +37,13 @@ class _View:
     """The page counts its wishes, so that it can ignore news for an earlier one."""
     peek: Peek
     refusers: list[str]
+    source: str
+    """The source whose splits it shows; empty if it shows none."""
     until: float = 0.0
     asking: Future[Peeked] | None = None
     retry_at: float = 0.0
     told: dict[tuple[str, str, str], RefusalStatus] = field(default_factory=dict)
+    told_splits: SplitsStatus | None = None
 
 
 class DrawerService:
@@ -55,6 +60,7 @@ class DrawerService:
         self._insight = insight_into(run)
         self._views: dict[str, _View] = {}
         self._last_refusals: dict[str, tuple[RefusalStatus, ...]] = {}
+        self._last_splits: dict[str, SplitsStatus] = {}
         self._settings: dict[str, NodeSettings] = {}
 
     def handle(self, message: dict[str, Any]) -> None:
@@ -68,10 +74,11 @@ class DrawerService:
         if view is None or view.turn < turn:
             if not peek.port:
                 self._close(name)
-            view = self._views[name] = _View(turn, peek, list(map(str, message.get("refusers", ()))))
+            refusers, source = list(map(str, message.get("refusers", ()))), str(message.get("splits", ""))
+            view = self._views[name] = _View(turn, peek, refusers, source)
         view.until = self._clock.now() + LEASE_SECONDS
         self._send({"answer": message["id"], "stage": "done", "news": self._news_for(view)})
-        if self._run is None or not (view.peek.port or view.refusers):
+        if self._run is None or not (view.peek.port or view.refusers or view.source):
             del self._views[name]
 
     def news(self) -> dict[str, Any]:
@@ -82,10 +89,11 @@ class DrawerService:
         return {"drawer": found} if found else {}
 
     def end(self) -> None:
-        """Keep the refusals and the settings of the ended run, and let go of it."""
+        """Keep the refusals, splits and settings of the ended run, and let go of it."""
         if self._run is None:
             return
-        nodes = self._run.status().nodes
+        status = self._run.status()
+        nodes, self._last_splits = status.nodes, splits_of(status)
         self._last_refusals = {node.name: node.refusals for node in nodes}
         if self._insight is not None and hasattr(self._run, "graph"):
             for node in nodes:
@@ -105,6 +113,9 @@ class DrawerService:
         news = self._items(view)
         if refusals := [change for node in view.refusers for change in self._changed_refusals(view, node)]:
             news["refusals"] = refusals
+        if view.source and (splits := self._splits().get(view.source)) and splits != view.told_splits:
+            view.told_splits = splits
+            news["splits"] = _splits_message(splits)
         return news and {"turn": view.turn, **news}
 
     def _items(self, view: _View) -> dict[str, Any]:
@@ -146,6 +157,11 @@ class DrawerService:
             return () if state is None else self._run.execution.events.examples.status(node, state.error_kinds)
         return next((each.refusals for each in self._run.status().nodes if each.name == node), ())
 
+    def _splits(self) -> dict[str, SplitsStatus]:
+        if self._run is None:
+            return self._last_splits
+        return read_splits(self._run.execution) if isinstance(self._run, LocalRun) else splits_of(self._run.status())
+
     def _with_format(self, node: str, settings: NodeSettings) -> NodeSettings:
         """Add how a source reads its files, which may not have been given to it."""
         found = None if self._run is None else self._run.status().node(node).detected_format
@@ -170,6 +186,11 @@ class DrawerService:
             answer(asked)
         else:
             asked.add_done_callback(lambda done: loop.is_closed() or loop.call_soon_threadsafe(answer, done))
+
+
+def _splits_message(splits: SplitsStatus) -> dict[str, Any]:
+    listed = [each.model_dump() | {"holds": each == splits.holder} for each in splits.listed]
+    return {"counts": splits.counts, "listed": listed}
 
 
 def _reason(error: Exception) -> str:

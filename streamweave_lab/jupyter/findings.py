@@ -33,7 +33,8 @@ def marks(status: Status) -> dict[str, str]:
     if status.bottleneck_node is not None:
         found[status.bottleneck_node] = "bottleneck"
     if standstill := status.standstill:
-        found[standstill.source] = "silent" if standstill.cause == "silent source" else standstill.cause
+        silent = "silent" if standstill.split is None else "quiet split"
+        found[standstill.source] = silent if standstill.cause == "silent source" else standstill.cause
     return found
 
 

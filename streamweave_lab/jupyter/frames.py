@@ -24,6 +24,7 @@ from streamweave_lab.status.ending import ENDED, ending
 from streamweave_lab.status.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
 from streamweave_lab.status.progress import ProgressMeter, progress_of
 from streamweave_lab.status.shards import shard_troubles
+from streamweave_lab.status.splits import splits_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -104,6 +105,8 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "waiting": _waiting(waiting_in(status)),
         "to_drain": _to_drain(status.to_drain),
         "holder": status.frontier_held_by,
+        "split": status.frontier_split and status.frontier_split.model_dump(exclude={"state"}),
+        "in_splits": list(status.splits) if isinstance(status, Counters) else list(splits_of(status)),
         "started": status.started_at,
         "ended": status.ended_at,
         "stall": {"by": status.loop.blocked_by, "longest": status.loop.longest_stall_seconds},
@@ -345,6 +348,7 @@ class Feed:
             status.events[:1],
             status.bottleneck_node,
             status.standstill,
+            status.frontier_split,
             waiting_in(status),
             _to_drain(status.to_drain),
         )

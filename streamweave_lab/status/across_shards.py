@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from math import inf
 from typing import Any
 
 from streamweave_lab.graph.shape import split_port
 from streamweave_lab.status.bottleneck import EdgeUse, NodeUse, find_bottleneck
-from streamweave_lab.status.document import EdgeStatus, NodeStatus, Standstill, Status
+from streamweave_lab.status.document import EdgeStatus, HoldingSplit, NodeStatus, Standstill, Status
 from streamweave_lab.status.in_flight import Workload, gain_of, work_ahead
-from streamweave_lab.status.standstill import first_of
+from streamweave_lab.status.splits import has_items, holding_split
+from streamweave_lab.status.standstill import SILENT_SECONDS, first_of, quiet_split, silent_source
 
 
 class Loads:
@@ -54,24 +56,63 @@ def diagnosis_of(
         for edge in edges
     ]  # fmt: skip
     node, edge, sentence = find_bottleneck(node_uses, edge_uses, loads.busiest_loop) or (None, None, None)
+    sources = {each.name: each for each in nodes if each.role == "source"}
+    lowest = _lowest_frontier(sources, shards)
     return {
         "bottleneck": sentence,
         "bottleneck_node": node,
         "bottleneck_edge": edge,
-        "standstill": first_of(_standstills(nodes, shards)),
+        "standstill": first_of(_standstills(sources, shards, lowest)),
+        "frontier_split": _frontier_split(sources, shards, lowest),
         "to_drain": work_ahead(_workloads(nodes, edges)),
     }
 
 
-def _standstills(nodes: Sequence[NodeStatus], shards: Sequence[Status]) -> Iterator[Standstill]:
+def _lowest_frontier(sources: Mapping[str, NodeStatus], shards: Sequence[Status]) -> float:
+    """Return how far the part of a source has come that is furthest behind, of those that count."""
+    frontiers = (
+        node.frontier
+        for status in shards
+        for node in status.nodes
+        if node.name in sources and node.state != "ended" and (node.splits is None or node.splits.holder is not None)
+        # A shard knows which of its sources are idle, and names a split only if no other source is behind it.
+        if status.frontier_split is None or status.frontier_split.source == node.name
+    )
+    return min((time for time in frontiers if time is not None), default=inf)
+
+
+def _is_last(part: NodeStatus, lowest: float) -> bool:
+    return part.frontier is None or part.frontier <= lowest
+
+
+def _frontier_split(sources: Mapping[str, NodeStatus], shards: Sequence[Status], lowest: float) -> HoldingSplit | None:
+    parts = [status.node(status.frontier_split.source) for status in shards if status.frontier_split is not None]
+    last = min(parts, key=lambda part: -inf if part.frontier is None else part.frontier, default=None)
+    return holding_split(last.name, sources[last.name].splits) if last and _is_last(last, lowest) else None
+
+
+def _standstills(sources: Mapping[str, NodeStatus], shards: Sequence[Status], lowest: float) -> Iterator[Standstill]:
     """Yield what the shards have found, without sources that wait for others which are further behind."""
-    live = [node for node in nodes if node.role == "source" and node.state != "ended" and node.frontier is not None]
-    lowest = min((node.frontier for node in live if node.frontier is not None), default=None)
     for status in shards:
-        if (found := status.standstill) is not None:
-            own = status.node(found.source).frontier
-            if found.cause == "time in the future" or own is None or lowest is None or own <= lowest:
-                yield found
+        if (found := status.standstill) is None:
+            continue
+        part = status.node(found.source)
+        if found.cause == "time in the future":
+            yield found
+        elif _is_last(part, lowest):
+            yield from _among_splits(found, part, sources.get(found.source, part))
+
+
+def _among_splits(found: Standstill, part: NodeStatus, whole: NodeStatus) -> Iterator[Standstill]:
+    """Yield what the standstill of one shard's part means for the whole source, whose other splits may have items."""
+    if part.splits is None or whole.splits is None or found.cause != "silent source":
+        yield found
+    elif part.splits.holder == whole.splits.holder:
+        is_active = found.split is not None or has_items(whole.splits) or (whole.quiet_seconds or 0.0) < SILENT_SECONDS
+        if not is_active:
+            yield silent_source(whole.name, whole.newest)
+        elif (held := holding_split(whole.name, whole.splits)) is not None and held.state == "quiet":
+            yield quiet_split(held)
 
 
 def _workloads(nodes: Sequence[NodeStatus], edges: Sequence[EdgeStatus]) -> Iterator[Workload]:

@@ -122,6 +122,10 @@ def frontier(status: Status) -> Explanation:
     """Return what holds the frontier of the run back. Of several causes it names the one to deal with first."""
     facts: dict[str, Any] = {"frontier": status.frontier, "held_by": status.frontier_held_by, "lag": status.lag}
     cause, because, more = _held_back_by(status)
+    if (held := status.frontier_split) is not None:
+        facts |= {"split": held.split, "split_of": held.source, "split_state": held.state}
+        # Whichever node has the items now, the frontier will not pass this split.
+        because += "" if held.sentence in because else f"; {held.sentence}"
     at = "there is no frontier yet" if status.frontier is None else f"the frontier is at {instant(status.frontier)}"
     return Explanation("frontier", f"{at}: {because}", {"cause": cause} | facts | more)
 
@@ -171,14 +175,17 @@ def _source(status: Status, node: NodeStatus) -> Found:
         "source": node.name, "state": node.state, "newest": node.newest, "position": node.position,
         "backlog": node.backlog, "quiet_seconds": node.quiet_seconds,
     }  # fmt: skip
-    if node.newest is None:
+    found = status.standstill if status.standstill and status.standstill.source == node.name else None
+    if node.newest is None and not (found and found.split):
         return "missing watermark", f"{node.name} has not sent an item yet", facts
     ahead = [n.name for n in status.nodes if n.role == "source" and n.frontier is not None and _is_ahead(n, node)]
-    if (found := status.standstill) is not None and found.source == node.name:
+    if found is not None:
         said = found.sentence
-        if ahead and found.cause == "silent source":
+        if ahead and found.cause == "silent source" and node.splits is None:
             said += f"; with idle_after= the run would continue with {', '.join(ahead)} alone"
         return found.cause, said, facts | {"ahead": ahead}
+    if (held := status.frontier_split) is not None and held.source == node.name:
+        return "source at work", held.sentence, facts | {"ahead": ahead}
     said = f"{node.name} is furthest behind, and sends items" if ahead else f"it follows {node.name}, which sends items"
     return "source at work", said, facts | {"ahead": ahead}
 

@@ -29,6 +29,7 @@ from streamweave_lab.status.losses import (
 )
 from streamweave_lab.status.progress import progress_of
 from streamweave_lab.status.refusals import continued_refusals, merged
+from streamweave_lab.status.splits import combined_splits
 
 SEND, RECEIVE = ".send", ".receive"
 """How the two ends of an edge between shards are named after the edge."""
@@ -117,9 +118,15 @@ def combine(
 
 def nodes_of_shard(status: Status) -> tuple[NodeStatus, ...]:
     """Return the nodes of the graph in the Status of a shard, without the ends of edges between shards."""
-    own = (node for node in status.nodes if not node.name.endswith((SEND, RECEIVE)))
-    # Tracebacks and examples are long, so only the sums have them.
-    return tuple(node.model_copy(update={"refusals": ()}) if node.refusals else node for node in own)
+    return tuple(_short(node) for node in status.nodes if not node.name.endswith((SEND, RECEIVE)))
+
+
+def _short(node: NodeStatus) -> NodeStatus:
+    """Leave out tracebacks, examples and the list of splits. They are long, so only the sums have them."""
+    if not node.refusals and node.splits is None:
+        return node
+    splits = node.splits and node.splits.model_copy(update={"listed": ()})
+    return node.model_copy(update={"refusals": (), "splits": splits})
 
 
 _ABOUT_SHARDS = frozenset({"checkpoint.committed", "run.started"})
@@ -179,6 +186,7 @@ def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | No
         advice=advice,
         detected_format=next((each.detected_format for each in found if each.detected_format), None),
         refusals=merged(refusal for each in found for refusal in each.refusals),
+        splits=combined_splits(each.splits for each in found),
         **counts,
     )
 

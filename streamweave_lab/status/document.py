@@ -8,6 +8,7 @@ from typing import Any, Literal, Self, TypeVar
 
 from pydantic import BaseModel, ConfigDict, computed_field
 
+from streamweave_lab.graph.split_facts import SplitState
 from streamweave_lab.showing import how_many, printable, raised_where
 from streamweave_lab.status.losses import (
     Loss,
@@ -66,6 +67,35 @@ class RefusalStatus(_Document):
     def __str__(self) -> str:
         example = f", such as {self.examples[0].error}" if self.examples else ""
         return printable(f"{how_many(self.count, 'item')}: {self.kind}{raised_where(self.place)}{example}")
+
+
+class SplitStatus(_Document):
+    """One split of a source, such as a file of a folder or a partition of a topic."""
+
+    name: str
+    state: SplitState
+    """Its items are being sent ("reading"), or wait for splits that are behind in event time ("ahead"); its turn has
+    not come ("unopened"); it has nothing now, and holds event time back ("quiet") or no longer does ("idle"); or all
+    its items were sent ("ended")."""
+    items: int
+    """Items it has sent."""
+    watermark: float | None = None
+    """It promises no item before this event time; None without event times, or while it can promise nothing."""
+    backlog: int | None = None
+    """Items it knows to be waiting outside the graph."""
+
+
+class SplitsStatus(_Document):
+    """The splits of one source."""
+
+    counts: dict[SplitState, int]
+    """How many splits are in each state. States without a split are left out."""
+    listed: tuple[SplitStatus, ...] = ()
+    """At most 20: first the holder, then those that matter most. Empty in the nodes of `Status.shards`."""
+    holder: SplitStatus | None = None
+    """The split that holds the event time of the source back."""
+    idle_after: float | None = None
+    """After how many seconds without an item a split is idle; None: never."""
 
 
 class NodeStatus(_Document):
@@ -141,6 +171,8 @@ class NodeStatus(_Document):
     """How long it has lately needed for an item, with all its slots in use; None before its first item."""
     owed: int = 0
     """Items that it would send if its input ended now, such as the results of open windows."""
+    splits: SplitsStatus | None = None
+    """Of a source that reads several files or partitions, each at its own pace."""
 
     @property
     def sent(self) -> int:
@@ -273,6 +305,18 @@ class Standstill(_Document):
     cause: Literal["silent source", "time in the future", "same time"]
     """It sends nothing; its items are all late after one from the future; or they all have the same event time."""
     sentence: str
+    split: str | None = None
+    """Of a "silent source" of which only some splits are silent: the one that holds event time back."""
+
+
+class HoldingSplit(_Document):
+    """The split that is furthest behind in event time, of the source that is furthest behind."""
+
+    source: str
+    split: str
+    state: SplitState
+    sentence: str
+    """Why it holds event time back, and the remedy if there is one."""
 
 
 class AwaitedStatus(_Document):
@@ -427,6 +471,8 @@ class Status(_Document):
     """None unless a source keeps event time from advancing."""
     to_drain: WorkAhead | None = None
     """What a drain has to wait for, whether it is under way or would begin now; None if nothing is in flight."""
+    frontier_split: HoldingSplit | None = None
+    """The split that the frontier cannot pass; None unless the source that is furthest behind has splits."""
 
     def __str__(self) -> str:
         return text_of(self)

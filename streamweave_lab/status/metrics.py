@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Literal, get_args
 
+from streamweave_lab.graph.split_facts import SplitState
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, RunState, ShardState, Status
 
 # --- Read the numbers ---
@@ -76,6 +77,14 @@ def committed(status: Status) -> Rows:
     """Return the position of each source in the newest checkpoint, or else in the one the run was resumed from."""
     positions = {} if status.checkpoint is None else status.checkpoint.positions
     return (((status.graph, source, "0"), position) for source, position in positions.items())
+
+
+def splits(status: Status) -> Iterator[Row]:
+    """Return how many splits are in each state, for each source that has splits."""
+    for node in status.nodes:
+        if node.splits is not None:
+            counts = node.splits.counts
+            yield from (((status.graph, node.name, state), counts.get(state, 0)) for state in get_args(SplitState))
 
 
 def ready(status: Status) -> Rows:
@@ -246,6 +255,10 @@ FAMILIES = (
     Family(
         "backlog_size", "gauge", "Items a source knows to be waiting outside.",
         NODE, of_nodes("backlog"), "{item}",
+    ),
+    Family(
+        "source_splits", "gauge", "Splits of a source, such as the files of a folder, by state.",
+        (*NODE, "state"), splits, "{split}",
     ),
     Family(
         "source_committed_offset", "gauge",

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.showing import instant
-from streamweave_lab.status.document import Standstill
+from streamweave_lab.status.document import HoldingSplit, Standstill
 
 SILENT_SECONDS = 2.0
 """A source that has sent an item within this time is not silent."""
@@ -19,6 +19,12 @@ def silent_source(source: str, newest: float | None) -> Standstill:
     """Return the standstill of a source that sends nothing. `newest` is None if it never has."""
     said = "has not sent an item yet" if newest is None else f"has sent nothing since the item at {instant(newest)}"
     return Standstill(source=source, cause="silent source", sentence=f"{source} {said}")
+
+
+def quiet_split(held: HoldingSplit) -> Standstill:
+    """Return the standstill of a source that has items, but none in the split that is furthest behind."""
+    # Older clients refuse a Status with a cause that they do not know.
+    return Standstill(source=held.source, cause="silent source", sentence=held.sentence, split=held.split)
 
 
 def future_time(source: str, newest: float) -> Standstill:

@@ -138,6 +138,7 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "occupied": None,
         "seconds_each": None,
         "owed": 0,
+        "splits": None,
         "held": 0,
         "restarts": 0,
         "busy_seconds": 0.0,

@@ -4,8 +4,14 @@ import { about, capital } from "./format.js";
 import type { Standstill, Summary } from "./messages.js";
 
 /** As in jupyter/findings.py. */
-export function causeOf({ cause }: Standstill): string {
+export function causeOf({ cause, split }: Standstill): string {
+  if (split) return "quiet split";
   return cause === "silent source" ? "silent" : cause;
+}
+
+/** Other sentences begin with the name of a node, which stays as it is written. */
+export function standstillText({ sentence, split }: Standstill): string {
+  return split ? capital(sentence) : sentence;
 }
 
 /** Return the words that mark a node in the drawing; "" if nothing was found there. */
@@ -19,7 +25,7 @@ export function markOf({ slowest, standstill, waiting }: Summary, node: string):
 /** Return the whole sentences about a node. */
 export function findingsAt({ slowest, bottleneck, standstill, waiting }: Summary, node: string): string[] {
   const found = [
-    standstill?.source === node && standstill.sentence,
+    standstill?.source === node && standstillText(standstill),
     slowest === node && bottleneck?.replaceAll(" -> ", " → "),
     waiting?.node === node && capital(waiting.text),
   ];

@@ -27,6 +27,8 @@ export interface Standstill {
   source: string;
   cause: "silent source" | "time in the future" | "same time";
   sentence: string;
+  /** Set if only some splits of a "silent source" are silent. */
+  split?: string | null;
 }
 
 export interface Summary {
@@ -47,6 +49,10 @@ export interface Summary {
   /** Of the nodes that await calls or have workers: how many items they can work on at once. */
   slots?: [node: string, slots: number][];
   holder?: string | null;
+  /** The split that the frontier cannot pass, and why. */
+  split?: { source: string; split: string; sentence: string } | null;
+  /** The sources that have splits. */
+  in_splits?: string[];
   started?: number | null;
   /** The uptime at which the run was last resumed. */
   resumed?: number | null;

@@ -1,8 +1,8 @@
-// The tab Progress: the frontier of each node, how far it is behind, and which node holds it back.
+// The tab Progress: the frontier of each node, how far it is behind, and which node and split hold it back.
 
 import { barCell, Table } from "../shared/table.js";
-import { h, type Part, setLongText } from "./dom.js";
-import { duration, eventTime } from "./format.js";
+import { h, type Part, setLongText, setText, setVisible } from "./dom.js";
+import { capital, duration, eventTime } from "./format.js";
 import type { Selection } from "./selection.js";
 import type { Store } from "./store.js";
 
@@ -12,6 +12,7 @@ export function progressPanel(store: Store, selection: Selection): Part {
   const frontier = (node: number) => store.last?.frontiers[node] ?? NaN;
   const lag = (node: number) => Math.max(0, (store.last?.newest ?? NaN) - frontier(node));
   const holds = (node: number) => isBehind(store) && store.summary.holder === nodes[node].name;
+  const why = h("p", { class: "sw-split-note" });
   let most = 0;
   const table = new Table<number>({
     label: "Progress",
@@ -57,10 +58,13 @@ export function progressPanel(store: Store, selection: Selection): Part {
   const update = () => {
     most = Math.max(0, ...rows.map(lag).filter(Number.isFinite));
     table.update(rows);
-    const { standstill } = store.summary;
-    setLongText(note, standstill ? `${standstill.sentence}.` : heldBy(store));
+    const { standstill, split } = store.summary;
+    setLongText(note, standstill && !standstill.split ? `${standstill.sentence}.` : heldBy(store));
+    setText(why, split ? `${capital(split.sentence)}.` : "");
+    setVisible(why, Boolean(split));
   };
-  return { element: table.element, update };
+  // Below the table, so that its rows stay where they are when the sentence changes.
+  return { element: h("div", {}, table.element, why), update };
 }
 
 function isBehind({ last, over }: Store): boolean {

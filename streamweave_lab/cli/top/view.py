@@ -146,6 +146,8 @@ def _findings(status: Status) -> list[Text]:
         lines.append(_labelled("bottleneck", printable_line(status.bottleneck), FOUND_STYLE))
     if status.standstill:
         lines.append(_labelled("standstill", printable_line(status.standstill.sentence), FOUND_STYLE))
+    if status.frontier_split and not (status.standstill and status.standstill.split):
+        lines.append(_labelled("split", printable_line(status.frontier_split.sentence)))
     return lines
 
 

@@ -41,6 +41,8 @@ class Recent:
         self._core = core
         self._readings: tuple[Reading, ...] = ()
         """Replaced as a whole, because any thread may ask for a Status."""
+        self._promises: dict[int, tuple[float, float]] = {}
+        """By source: the event time that it has promised, and the `seconds` of the first reading that saw it."""
         self.due = inf
 
     def begin(self) -> None:
@@ -54,6 +56,14 @@ class Recent:
         readings = (*self._readings, reading := self._read(now))
         self._readings = readings[_first_needed(readings, reading) :]
         self.due = now + _SECONDS_BETWEEN_READINGS
+        for state in self._core.states:
+            if not state.ins and self._promises.get(state.index, (None,))[0] != state.promised:
+                self._promises[state.index] = state.promised, reading.seconds
+
+    def seconds_standing(self, source: NodeRunner) -> float:
+        """Return for at least how long the event time of a source has not advanced, without pauses. From any thread."""
+        promised, since = self._promises.get(source.index, (None, 0.0))
+        return self._core.held_clock.now() - since if promised == source.promised else 0.0
 
     def growth(self) -> Reading:
         """Return by how much the counters have grown in the last two seconds or a little more. From any thread."""

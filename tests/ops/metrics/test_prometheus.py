@@ -12,7 +12,7 @@ from prometheus_client.parser import text_string_to_metric_families as parse_tex
 
 from streamweave_lab import Status
 from streamweave_lab.ops.prometheus import exposition, registry
-from streamweave_lab.status.document import CheckpointStatus, DrainStatus, LoopStatus
+from streamweave_lab.status.document import CheckpointStatus, DrainStatus, LoopStatus, SplitsStatus
 from tests.status.example import on_cluster
 
 PROMTOOL = os.environ.get("PROMTOOL", "promtool")
@@ -44,6 +44,7 @@ LABELS = {
     "streamweave_run_started_timestamp_seconds": {"graph_id"},
     "streamweave_metrics_folded_nodes": {"graph_id"},
     "streamweave_backlog_size": {"graph_id", "node_id"},
+    "streamweave_source_splits": {"graph_id", "node_id", "state"},
     "streamweave_drain_duration_seconds": {"graph_id"},
     "streamweave_checkpoints_total": {"graph_id", "result"},
     "streamweave_checkpoint_interval_seconds": {"graph_id"},
@@ -95,7 +96,7 @@ def samples(status: Status) -> Samples:
 
 def everything(document: Document) -> Status:
     """A Status that has something to say about every family."""
-    waiting = document().node("departures").model_copy(update={"backlog": 12})
+    waiting = document().node("departures").model_copy(update={"backlog": 12, "splits": SplitsStatus(counts={})})
     nodes = (waiting, *document().nodes[1:])
     return document(checkpoint=KEPT, drain=DRAINED, nodes=nodes, **on_cluster("running", "missing"))
 

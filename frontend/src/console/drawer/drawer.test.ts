@@ -2,6 +2,7 @@ import { expect, test, vi } from "vitest";
 import type { Content, Fields, GraphNode } from "../messages.js";
 import { heldBack } from "./frontier.js";
 import { tallyText } from "./items.js";
+import { restText } from "./splits.js";
 import { subjectOf } from "./subject.js";
 import { Subscription } from "./subscription.js";
 
@@ -36,6 +37,14 @@ test.each([
 test.each([true, false])("a list is called a sample only if items were left out", (searching) => {
   expect(tallyText({ passed: 9, skipped: 1, found: 8 }, searching)).toContain("sample");
   expect(tallyText({ passed: 9, skipped: 0, found: 9 }, searching)).not.toContain("sample");
+});
+
+test("the splits that are not listed are counted by state", () => {
+  const listed = [{ name: "a", state: "quiet", items: 1, watermark: 1, backlog: 0, holds: true } as const];
+  expect(restText({ counts: { quiet: 1 }, listed })).toBe("");
+  expect(restText({ counts: { ended: 980, quiet: 1, unopened: 9000 }, listed })).toBe(
+    "and 9,980 more: 9,000 not opened, 980 finished",
+  );
 });
 
 test("a subscription ignores news for an earlier wish, and is silent once it wants nothing", () => {

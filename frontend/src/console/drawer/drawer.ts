@@ -15,6 +15,7 @@ import { frontierText } from "./frontier.js";
 import { itemsTab } from "./items.js";
 import { refusedBy, refusedTab } from "./refused.js";
 import { settingsTab } from "./settings.js";
+import { splitsTab } from "./splits.js";
 import { type Subject, subjectOf } from "./subject.js";
 import { Subscription, type Want } from "./subscription.js";
 
@@ -89,10 +90,12 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
   const node = store.topology.nodes[subject.node];
   const labels = subject.ports.length ? subject.ports : [subject.name];
   const ports = store.portsOfNode[subject.node].filter((port) => labels.includes(store.ports[port].label));
+  const hasSplits = () => subject.kind === "node" && Boolean(store.live.in_splits?.includes(node.name));
   const body = tabs(
     [
       { name: "Items", make: () => itemsTab(store, subject, want, redraw) },
       { name: "Refused", make: () => refusedTab(store, subject, want) },
+      { name: "Splits", make: () => splitsTab(store, node.name, want), applies: hasSplits },
       { name: "Flow", make: () => flowTab(store, subject, ports) },
       { name: "Arguments", make: () => settingsTab(link, node.name) },
       { name: "By shard", make: () => nodeShards(store, { node: node.name }), applies: () => store.shards.size > 0 },
@@ -102,9 +105,9 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
   );
   body.element.querySelector("[role=tablist]")?.setAttribute("aria-label", `Details of ${subject.name}`);
   for (const panel of body.element.querySelectorAll("[role=tabpanel]")) panel.setAttribute("tabindex", "0");
-  if (subject.refusalsFirst && subject.refusers.some((name) => refusedBy(store, name))) {
-    body.element.querySelector<HTMLElement>("[data-tab=Refused]")?.click();
-  }
+  const hasRefused = subject.refusalsFirst && subject.refusers.some((name) => refusedBy(store, name));
+  const first = hasRefused ? "Refused" : hasSplits() && "Splits";
+  if (first) body.element.querySelector<HTMLElement>(`[data-tab=${first}]`)?.click();
   const title = subject.name.replace(" -> ", " → ");
   const facts = h("p", { class: "sw-drawer-note" });
   const found = h("p", { class: "sw-drawer-found" });

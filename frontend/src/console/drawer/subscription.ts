@@ -8,6 +8,8 @@ export interface Wish {
   port?: string;
   text?: string;
   refusers?: string[];
+  /** The source whose splits are shown. */
+  splits?: string;
 }
 
 export interface Refusal {
@@ -19,6 +21,22 @@ export interface Refusal {
   examples?: { at: number; item: string; error: string }[];
 }
 
+export type SplitState = "reading" | "ahead" | "unopened" | "quiet" | "idle" | "ended";
+
+export interface Split {
+  name: string;
+  state: SplitState;
+  items: number;
+  watermark: number | null;
+  backlog: number | null;
+  holds: boolean;
+}
+
+export interface Splits {
+  counts: Partial<Record<SplitState, number>>;
+  listed: Split[];
+}
+
 export interface DrawerNews {
   turn?: number;
   items?: [text: string, time: number | null][];
@@ -27,6 +45,7 @@ export interface DrawerNews {
   problem?: string;
   /** Only the kinds and fields that have changed. */
   refusals?: Refusal[];
+  splits?: Splits;
 }
 
 export type Hear = (news: DrawerNews) => void;

@@ -1,0 +1,92 @@
+// The tab Splits: the files or partitions of a source, and the one that holds its event time back.
+
+import { h, type Part, setAttribute, setLongText, setText, setVisible } from "../dom.js";
+import { bareTime, count, counted, isDate } from "../format.js";
+import type { Store } from "../store.js";
+import type { DrawerNews, Split, SplitState, Splits, Want } from "./subscription.js";
+
+const STATES: Record<SplitState, [words: string, hint: string]> = {
+  reading: ["being read", "its items are being sent"],
+  ahead: ["waiting", "its items wait until the other splits have come as far in event time"],
+  unopened: ["not opened", "its turn has not come"],
+  quiet: ["quiet", "it has nothing now, and still holds event time back"],
+  idle: ["idle", "it has had nothing for so long that it holds nothing back"],
+  ended: ["finished", "all its items were sent"],
+};
+const TAIL = 16; // characters at the end of a name that stay when it is shortened: files of a folder differ there
+
+/** Count the splits that are not listed, such as "and 9,980 more: 9,000 not opened, 980 finished". */
+export function restText({ counts, listed }: Splits): string {
+  const rest = (Object.keys(STATES) as SplitState[])
+    .map((state) => ({ state, n: (counts[state] ?? 0) - listed.filter((each) => each.state === state).length }))
+    .filter(({ n }) => n > 0);
+  const all = rest.reduce((sum, { n }) => sum + n, 0);
+  const each = rest.map(({ state, n }) => `${count(n)} ${STATES[state][0]}`);
+  return all ? `and ${count(all)} more: ${each.join(", ")}` : "";
+}
+
+/** Two lines, because the drawer is too narrow for a path next to four figures. */
+function rowOf() {
+  const [start, end] = [h("span", { class: "sw-short" }), h("span")];
+  const name = h("span", { class: "sw-split-name" }, start, end);
+  const mark = h("span", { class: "sw-split-mark" }, "holds event time back");
+  const [state, items, watermark, backlog] = [h("td"), h("td"), h("td"), h("td")];
+  const element = h(
+    "tbody",
+    {},
+    h("tr", {}, h("th", { scope: "rowgroup", colspan: 4 }, h("div", {}, name, mark))),
+    h("tr", {}, state, items, watermark, backlog),
+  );
+  const update = (split: Split) => {
+    const letters = [...split.name];
+    setText(start, letters.slice(0, -TAIL).join(""));
+    setText(end, letters.slice(-TAIL).join(""));
+    setAttribute(name, "title", split.name);
+    setVisible(mark, split.holds);
+    setAttribute(element, "data-holds", split.holds);
+    setText(state, STATES[split.state][0]);
+    setAttribute(state, "title", STATES[split.state][1]);
+    setLongText(items, count(split.items));
+    setLongText(watermark, bareTime(split.watermark ?? NaN));
+    setLongText(backlog, split.backlog === null ? "–" : count(split.backlog));
+  };
+  return { element, update };
+}
+
+export function splitsTab(store: Store, source: string, want: Want): Part {
+  const head = (title: string, hint?: string) => h("th", { scope: "col", title: hint }, title);
+  const time = head("Watermark", "it promises no item before this event time");
+  const heads = [head("State"), head("Items", "sent so far"), time, head("Backlog", "items that wait outside")];
+  const table = h(
+    "table",
+    { "aria-label": `Splits of ${source}`, hidden: true },
+    h("thead", {}, h("tr", {}, ...heads)),
+  );
+  const [note, rest] = [h("p", { class: "sw-drawer-note" }), h("p", { class: "sw-drawer-note" })];
+  const rows: ReturnType<typeof rowOf>[] = [];
+  let said = "Asking the run…";
+  const say = () => setText(note, store.moment === null ? said : `${said} Splits are shown as they are now.`);
+  const hear = ({ splits, problem }: DrawerNews) => {
+    if (problem) said = `The splits are not known: ${problem}.`;
+    if (splits) {
+      const { counts, listed } = splits;
+      const all = Object.values(counts).reduce((sum, n) => sum + n, 0);
+      said = all ? `${source} has ${counted(all, "split")}.` : `${source} has no splits yet.`;
+      while (rows.length < listed.length) rows.push(rowOf());
+      for (const { element } of rows.splice(listed.length)) element.remove();
+      for (const [i, { element, update }] of rows.entries()) {
+        if (!element.parentNode) table.append(element);
+        update(listed[i]);
+      }
+      setText(time, listed.some(({ watermark }) => isDate(watermark ?? NaN)) ? "Watermark, UTC" : "Watermark");
+      setVisible(table, listed.length > 0);
+      setText(rest, restText(splits));
+    }
+    say();
+  };
+  const update = () => {
+    want({ splits: source }, hear);
+    say();
+  };
+  return { element: h("div", { class: "sw-splits" }, note, table, rest), update };
+}

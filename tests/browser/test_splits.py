@@ -1,0 +1,64 @@
+"""The splits of a source in JupyterLab."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.browser.axe import findings
+from tests.browser.cells import live, open_tab
+
+if TYPE_CHECKING:
+    from tests.browser.lab import Lab
+
+pytestmark = pytest.mark.browser
+
+CELL = """
+import streamweave_lab as sw
+from tests.status.in_splits import AHEAD, QUIET, InSplits, many
+
+NOON = 1_700_000_000.0
+odd = "<img src=x>" + "-a-very-long-name" * 12 + "-web-2.log"
+source = InSplits(
+    QUIET._replace(watermark=NOON), AHEAD._replace(name=odd, items=1_234_567, watermark=NOON + 90), *many(9998),
+    times=[NOON],
+)
+minutes = sw.Window("minutes", sw.count(), sw.Tumbling(seconds=60))
+run = sw.Graph("visits", source >> minutes >> sw.Count("done")).start()
+run
+"""
+FITS = "element => element.scrollWidth <= element.clientWidth"
+
+
+def test_the_drawer_lists_splits_and_progress_names_the_one_that_holds_the_frontier(lab: Lab) -> None:
+    book = lab.open([CELL], height=1100)
+    book.run(0)
+    console = live(book)
+    progress = open_tab(console, "Progress")
+    expect(progress).to_contain_text("The split 'old.log' holds back the event time of logs: it is quiet")
+    expect(progress).to_contain_text("idle_after=")
+
+    console.locator("[data-do='why-standstill']").click()
+    splits = console.locator(".sw-drawer section[aria-label='Splits']")
+    expect(splits.locator("tbody")).to_have_count(20)
+    expect(splits.locator("[data-holds]")).to_contain_text("old.log")
+    expect(splits.locator("[data-holds]")).to_contain_text("2023-11-14 22:13:20")
+    expect(splits).to_contain_text("and 9,980 more: 9,980 not opened")
+    expect(splits).to_contain_text("<img src=x>")
+    assert splits.evaluate(FITS)
+    for theme in ("dark", "light"):
+        book.theme(theme)
+        book.screenshot(f"splits-{theme}", of=console)
+        assert findings(book.page, ".sw-console") == []
+
+    console.locator(".sw-drawing [data-name='minutes']").press("Enter")
+    expect(console.locator(".sw-drawer [data-tab='Splits']")).to_be_hidden()
+    book.add("await run.stop()")
+    book.show(0)
+    expect(progress.get_by_text("holds back the event time")).to_have_count(0)
+    console.locator(".sw-drawing [data-name='logs']").press("Enter")
+    expect(splits.locator("tbody")).to_have_count(20)
+    assert book.problems == []
+    book.shut_down()
