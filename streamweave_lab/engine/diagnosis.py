@@ -28,6 +28,7 @@ from streamweave_lab.status.standstill import (
     quiet_split,
     same_time,
     silent_source,
+    silent_splits,
 )
 
 _SHORTEST_LOOK = 0.2
@@ -155,7 +156,7 @@ def _standstill_of(
     if not is_lowest:
         return None
     if _is_silent(source, core.clock.now()) and (splits is None or not has_items(splits)):
-        return silent_source(name, newest)
+        return silent_source(name, newest) if splits is None else silent_splits(name)
     if splits is not None and _is_held_by_quiet(splits):
         held = holding_split(name, splits)
         return quiet_split(held) if held is not None and _has_waited_long(core, source, splits) else None

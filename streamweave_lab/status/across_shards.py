@@ -12,7 +12,7 @@ from streamweave_lab.status.bottleneck import EdgeUse, NodeUse, find_bottleneck
 from streamweave_lab.status.document import EdgeStatus, HoldingSplit, NodeStatus, Standstill, Status
 from streamweave_lab.status.in_flight import Workload, gain_of, work_ahead
 from streamweave_lab.status.splits import has_items, holding_split
-from streamweave_lab.status.standstill import SILENT_SECONDS, first_of, quiet_split, silent_source
+from streamweave_lab.status.standstill import SILENT_SECONDS, first_of, quiet_split, silent_splits
 
 
 class Loads:
@@ -110,7 +110,7 @@ def _among_splits(found: Standstill, part: NodeStatus, whole: NodeStatus) -> Ite
     elif part.splits.holder == whole.splits.holder:
         is_active = found.split is not None or has_items(whole.splits) or (whole.quiet_seconds or 0.0) < SILENT_SECONDS
         if not is_active:
-            yield silent_source(whole.name, whole.newest)
+            yield silent_splits(whole.name)
         elif (held := holding_split(whole.name, whole.splits)) is not None and held.state == "quiet":
             yield quiet_split(held)
 

@@ -176,7 +176,7 @@ def _source(status: Status, node: NodeStatus) -> Found:
         "backlog": node.backlog, "quiet_seconds": node.quiet_seconds,
     }  # fmt: skip
     found = status.standstill if status.standstill and status.standstill.source == node.name else None
-    if node.newest is None and not (found and found.split):
+    if node.newest is None and not (node.splits and node.sent):  # one split without items leaves it no event time
         return "missing watermark", f"{node.name} has not sent an item yet", facts
     ahead = [n.name for n in status.nodes if n.role == "source" and n.frontier is not None and _is_ahead(n, node)]
     if found is not None:

@@ -15,6 +15,7 @@ _DOING: dict[SplitState, str] = {
     "ahead": "is next to be read",
     "unopened": "has not been opened yet",
 }
+"""The states of a split that has items."""
 
 
 def splits_of(status: Status) -> dict[str, SplitsStatus]:
@@ -39,7 +40,7 @@ def holding_split(source: str, splits: SplitsStatus | None) -> HoldingSplit | No
 
 def has_items(splits: SplitsStatus) -> bool:
     """Return whether some split has items now, whether or not they may be sent."""
-    return bool(splits.counts.get("reading") or splits.counts.get("ahead"))
+    return any(splits.counts.get(state) for state in _DOING)
 
 
 def combined_splits(parts: Iterable[SplitsStatus | None]) -> SplitsStatus | None:

@@ -21,6 +21,11 @@ def silent_source(source: str, newest: float | None) -> Standstill:
     return Standstill(source=source, cause="silent source", sentence=f"{source} {said}")
 
 
+def silent_splits(source: str) -> Standstill:
+    """Return the standstill of a source whose splits all have nothing. Each has a last item of its own."""
+    return Standstill(source=source, cause="silent source", sentence=f"{source} has no items in any split now")
+
+
 def quiet_split(held: HoldingSplit) -> Standstill:
     """Return the standstill of a source that has items, but none in the split that is furthest behind."""
     # Older clients refuse a Status with a cause that they do not know.

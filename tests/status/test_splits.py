@@ -120,9 +120,10 @@ def test_a_quiet_split_is_the_cause_of_a_standstill_whatever_the_others_do(times
         (InSplits(QUIET, AHEAD), 1),
         (InSplits(QUIET, AHEAD, times=range(100, 199)), 5),
         (InSplits(READING, AHEAD), 5),
+        (InSplits(*many(2), times=[]), 5),
         (InSplits(READING, AHEAD, times=[200, *range(101, 199)]), 5),
     ],
-    ids=["not for long", "event time advances", "others wait", "behind the newest"],
+    ids=["not for long", "event time advances", "others wait", "being opened", "behind the newest"],
 )
 def test_splits_that_go_at_their_own_pace_are_no_standstill(source: InSplits, after: float) -> None:
     assert seen(counted(source), after=after).standstill is None
@@ -131,6 +132,7 @@ def test_splits_that_go_at_their_own_pace_are_no_standstill(source: InSplits, af
 def test_a_source_whose_splits_all_have_nothing_is_silent() -> None:
     found = seen(counted(InSplits(QUIET, QUIET._replace(name="other.log")))).standstill
     assert (found.cause, found.split) == ("silent source", None)
+    assert "any split" in found.sentence
 
 
 def test_a_time_in_the_future_is_found_in_a_split() -> None:
