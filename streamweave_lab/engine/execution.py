@@ -74,6 +74,7 @@ class Execution:
         self.secrets = Secrets()
         self.secrets.learn(config)
         self.events = Events(graph.name, clock, graph.redact, self.secrets, self.lifecycle.lock)
+        self.core.clean_ups.report = self.events.add
         self.peeks = Peeks(self.core, self.events)
         self.progress = ProgressReader(self.core)
         self.estimates: Estimates | None = None
@@ -237,8 +238,9 @@ class Execution:
         callback()
 
     async def over(self) -> None:
-        """Wait until the run has ended, in whatever way."""
+        """Wait until the run has ended, in whatever way, and its tasks have cleaned up."""
         await asyncio.shield(asyncio.wrap_future(self._over))
+        await self.core.clean_ups.over()
 
     @property
     def is_suspending(self) -> bool:

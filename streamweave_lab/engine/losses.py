@@ -31,8 +31,12 @@ def is_unwatched() -> bool:
 
 
 def warn_if_unwatched(run: str, happened: EventStatus) -> None:
-    """Observe a run, and show its warnings about data at once, because it may never end. Also say when a wait ends."""
-    if (warns_of_data(happened.event, happened.level) or happened.event.endswith(".continued")) and is_unwatched():
+    """Observe a run, and show its warnings about data at once, because it may never end.
+
+    Also say when a wait ends, and when a node could not close.
+    """
+    is_news = happened.event.endswith((".continued", ".close_failed"))
+    if (warns_of_data(happened.event, happened.level) or is_news) and is_unwatched():
         warn(f"run {run!r}: {happened.message}")
 
 

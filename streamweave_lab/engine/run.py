@@ -311,7 +311,15 @@ class LocalRun:
         After `timeout` seconds the run is stopped by force. The report says what was dropped on which edge, and which
         nodes held items. This works in any state. A second call waits for the same drain. A call during a suspend waits
         for the suspend, which cannot be called off; `complete` is then False if nodes hold items.
+
+        As with every end, the tasks of async nodes are cancelled once, and this waits up to 5 s more for what they
+        await in a `finally` or `__aexit__`. The event node.close_failed reports a clean-up that fails or is cut off.
         """
+        report = await self._drained(timeout)
+        await self.core.clean_ups.over()
+        return report
+
+    async def _drained(self, timeout: float) -> Drained:
         execution = self.execution
         if self._drain is None:
             if self._suspend is not None and not self.lifecycle.over:
@@ -359,14 +367,16 @@ class LocalRun:
         self._kept_somewhere("suspend")
         if self._suspend is None:
             self._suspend = Suspend(self.execution, timeout)
-        return self._suspend.report or await asyncio.shield(self._suspend.reported)
+        report = self._suspend.report or await asyncio.shield(self._suspend.reported)
+        await self.core.clean_ups.over()
+        return report
 
     @on_own_loop
     async def stop(self) -> Stopped:
         """Stop now. Items in flight are lost; the report counts them by edge and by node.
 
         If a checkpoint is being written, this waits for it for at most 5 s, so that another run can then use the store.
-        For a write of a sink that is under way it waits at most 1 s.
+        For a write of a sink that is under way it waits at most 1 s, and for the clean-up of async nodes 5 s.
         """
         began = self.core.clock.now()
         if not self.lifecycle.over:
@@ -374,6 +384,7 @@ class LocalRun:
             if self._scheduler is not None:
                 await self._scheduler.written_within(5.0)
                 await self._scheduler.commits.closed_within(1.0)
+        await self.core.clean_ups.over()
         return Stopped(
             self.core.clock.now() - began, self.dropped, self.execution.events.replaced_by, self.execution.losses
         )
@@ -497,7 +508,7 @@ class LocalRun:
         """
         check_verb(verb)
         loop, asked = self.loop, getattr(self, verb)
-        if self.settled:
+        if self.settled and not self.core.clean_ups.under_way:
             return _carried_out_at_once(asked(*args, **kwargs))
         if loop is None or loop.is_closed():
             raise IllegalMoveError(self.name, verb, self.lifecycle.state.value)

@@ -154,7 +154,9 @@ class AsyncSource(Source[O_co]):
     def stream(self) -> AsyncIterator[list[O_co]]:
         """Yield lists of items as they come, and return when there are no more.
 
-        If this raises an exception, the run fails.
+        If this raises an exception, the run fails. When the run ends or restarts this source, the stream is cancelled
+        once. What it then awaits in a `finally` or `__aexit__` has 5 s to finish, before `closed` is called. The event
+        node.close_failed reports a clean-up that raises an exception or is cut off.
         """
         raise NotImplementedError(f"{type(self).__name__} must define stream")
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import sys
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
+from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
 from datetime import datetime
+from inspect import isasyncgen
 from itertools import islice
 from math import inf
 from numbers import Real
@@ -232,15 +234,20 @@ class _AsyncReplay(Replay[O_co], AsyncSource[O_co]):
     def _start_at(self, position: int) -> None:
         self.position = position
 
+    def _iterating(self) -> AbstractAsyncContextManager[AsyncIterable[Any]]:
+        """Give the items. A generator is closed afterwards, so that its clean-up is part of the run."""
+        return aclosing(self._items) if isasyncgen(self._items) else nullcontext(self._items)
+
     async def stream(self) -> AsyncIterator[list[O_co]]:
         """Yield each item as soon as it is there."""
         to_skip = self.position
-        async for item in self._items:
-            if to_skip:
-                to_skip -= 1
-                continue
-            self.position += 1
-            yield [item]
+        async with self._iterating() as items:
+            async for item in items:
+                if to_skip:
+                    to_skip -= 1
+                    continue
+                self.position += 1
+                yield [item]
         self._check_skipped(self.position - to_skip)
 
 
@@ -261,12 +268,13 @@ class PacedAsyncReplay(_AsyncReplay[O_co]):
     async def read_ahead(self) -> AsyncGenerator[None]:
         """Read one item at each step. `position` counts it only when it is sent, so a checkpoint does not skip it."""
         to_skip = self.position
-        async for item in self._items:
-            if to_skip:
-                to_skip -= 1
-                continue
-            self._next_item.put(item)
-            yield
+        async with self._iterating() as items:
+            async for item in items:
+                if to_skip:
+                    to_skip -= 1
+                    continue
+                self._next_item.put(item)
+                yield
         self._check_skipped(self.position - to_skip)
 
     def _read_into(self, ahead: NextItem) -> bool:

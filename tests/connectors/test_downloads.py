@@ -253,8 +253,9 @@ def test_closing_ends_the_wait_for_a_retry():
 
 def test_closing_ends_the_wait_for_a_silent_server():
     stop, over = threading.Event(), threading.Event()
-    with server(lambda _: (stop.set(), over.wait(50))) as (base, _), pytest.raises(OSError, match="closed"):
-        read(f"{base}/a", stop)
+    with server(lambda _: (stop.set(), over.wait(50))) as (base, _):
+        with pytest.raises(OSError, match="closed"):
+            read(f"{base}/a", stop)
         over.set()
 
 

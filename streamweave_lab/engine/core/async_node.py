@@ -8,7 +8,7 @@ from functools import cached_property
 from itertools import groupby, takewhile
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.engine.core.contained_exits import contain_exits, is_loop_ending
+from streamweave_lab.engine.core.contained_exits import is_loop_ending
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Turns
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
@@ -234,13 +234,12 @@ class AsyncRunner(NodeRunner):
         super().cancel()
         self._cancelled = True
         workers, self.workers = self.workers, []  # the traceback of an ended task's error keeps the run alive
-        for worker in workers:
-            worker.cancel()
+        self.core.clean_ups.end(self.node.name, workers)
 
     async def _work(self) -> None:
         work, todo = self.node.work, self.todo
         loop = asyncio.get_running_loop()
-        contain_exits()
+        self.core.clean_ups.begin_task(self.node.name)
         while not self._cancelled:
             while not todo or self.core.paused or self.reopening is not None:
                 sleeper = loop.create_future()
@@ -263,6 +262,8 @@ class AsyncRunner(NodeRunner):
             except BaseException as error:
                 if issubclass(type(error), GeneratorExit) and not _is_running(loop):
                     raise  # the loop has ended, and this coroutine is being closed
+                if self._cancelled:
+                    self.core.clean_ups.failed(self.node.name, error)
                 slot.error = error
             self.in_flight -= 1
             self._calls_done += 1

@@ -8,7 +8,8 @@ from typing import Any
 
 from streamweave_lab.actor import clear_actor
 from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.contained_exits import contain_exits, is_loop_ending
+from streamweave_lab.engine.core.clean_ups import current_task
+from streamweave_lab.engine.core.contained_exits import is_loop_ending
 from streamweave_lab.engine.core.interfaces import IDLE, NodeSnapshot, Turns
 from streamweave_lab.engine.core.node import NodeFailed
 from streamweave_lab.engine.core.source import SourceRunner
@@ -29,7 +30,7 @@ class AsyncSourceRunner(SourceRunner):
     def __init__(self, core: Turns, index: int, node: Source[Any]) -> None:
         super().__init__(core, index, node)
         self.task: asyncio.Task[None] | None = None
-        self._cancelled = False
+        """None once it was told to end."""
         self.is_flowing = False
         self._in_hand: list[Any] = []
         self._asked: asyncio.Future[None] | None = None
@@ -57,23 +58,18 @@ class AsyncSourceRunner(SourceRunner):
             self._send_in_hand()
         super().inject(barrier)
         if barrier.last:
-            self._end_task()
+            self.rest()
 
     def cancel(self) -> None:
         """End the task and cancel all timers."""
-        self._end_task()
+        self.rest()
         super().cancel()
-
-    def _end_task(self) -> None:
-        self._cancelled = True
-        if self.task is not None and self.task is not _current_task():
-            self.task.cancel()
 
     def rest(self) -> None:
         """End the task. Items that it had ready are still sent."""
         task, self.task = self.task, None
-        if task is not None and task is not _current_task():
-            task.cancel()
+        if task is not None:
+            self.core.clean_ups.end(self.node.name, [task])
 
     def begin_again(self, kept: NodeSnapshot | None) -> None:
         """Open the source again where it was, with a new task."""
@@ -128,7 +124,7 @@ class AsyncSourceRunner(SourceRunner):
 
     async def _bring(self) -> None:
         clear_actor()  # else everything the task does would count as asked for by the author of the restart
-        contain_exits()
+        self.core.clean_ups.begin_task(self.node.name)
         try:
             await self._bring_all(self.source.stream())
             if self._is_over():
@@ -144,6 +140,10 @@ class AsyncSourceRunner(SourceRunner):
             raise
         except BaseException as error:  # the run fails, and reports the error
             interrupted = isinstance(error, KeyboardInterrupt)
+            if not interrupted and self._is_over():
+                if not isinstance(error, GeneratorExit):  # else the loop has ended, and this coroutine is being closed
+                    self.core.clean_ups.failed(self.node.name, error)
+                return
             if not interrupted and self.core.restarts.tolerate(self, error):
                 self.core.restarts.begin_again()
                 return
@@ -153,7 +153,7 @@ class AsyncSourceRunner(SourceRunner):
 
     def _is_over(self) -> bool:
         """Return whether the task that calls this has been replaced or cancelled."""
-        return self._cancelled or self.task is not _current_task()
+        return self.task is not current_task()
 
     async def _bring_all(self, stream: AsyncIterator[list[Any]]) -> None:
         try:
@@ -177,12 +177,6 @@ class AsyncSourceRunner(SourceRunner):
             if close is not None:
                 try:
                     await close()
-                except user_failure():
-                    pass  # it has ended, or its first failure is known
-
-
-def _current_task() -> asyncio.Task[Any] | None:
-    try:
-        return asyncio.current_task()
-    except RuntimeError:
-        return None
+                except user_failure() as error:  # it has ended, or its first failure is known
+                    if not isinstance(error, asyncio.CancelledError | GeneratorExit):  # else it was cut off
+                        self.core.clean_ups.failed(self.node.name, error)

@@ -6,11 +6,12 @@ asyncio lets the SystemExit of any task out of the event loop. That would end th
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine, Generator
+from collections.abc import Callable, Coroutine, Generator
 from contextvars import ContextVar
 from typing import Any
 
 _IS_CONTAINED: ContextVar[bool] = ContextVar("is_contained", default=False)
+_ADOPT: ContextVar[Callable[[asyncio.Task[Any]], None] | None] = ContextVar("adopt", default=None)
 
 
 def contain_exits() -> None:
@@ -20,6 +21,11 @@ def contain_exits() -> None:
     earlier = loop.get_task_factory()
     if not isinstance(earlier, _Factory):
         loop.set_task_factory(_Factory(earlier))
+
+
+def adopt_closing_generators(adopt: Callable[[asyncio.Task[Any]], None]) -> None:
+    """After `contain_exits`: give `adopt` each task in which asyncio closes a generator that this context has left."""
+    _ADOPT.set(adopt)
 
 
 def is_loop_ending() -> bool:
@@ -37,11 +43,16 @@ class _Factory:
         self._earlier = earlier
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
+        adopt = _ADOPT.get() if type(coroutine).__name__ == "async_generator_athrow" else None
         if _IS_CONTAINED.get() and asyncio.iscoroutine(coroutine):
             coroutine = _Contained(coroutine)
         if self._earlier is not None:
-            return self._earlier(loop, coroutine, **options)
-        return asyncio.Task(coroutine, loop=loop, **options)
+            task = self._earlier(loop, coroutine, **options)
+        else:
+            task = asyncio.Task(coroutine, loop=loop, **options)
+        if adopt is not None:
+            adopt(task)
+        return task
 
 
 class _Contained(Coroutine[Any, Any, Any]):

@@ -13,6 +13,7 @@ from streamweave_lab.clock import Clock, HeldClock
 from streamweave_lab.engine.core.admission import Admission
 from streamweave_lab.engine.core.async_node import AsyncRunner
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
+from streamweave_lab.engine.core.clean_ups import CleanUps
 from streamweave_lab.engine.core.error_kinds import ErrorKind
 from streamweave_lab.engine.core.failed_frames import FailedFrames
 from streamweave_lab.engine.core.fusion import chains
@@ -109,6 +110,7 @@ class Core:
         self.failing: list[Failing] = []
         """Nodes that failed in this turn. Supervision decides about them when the turn is over."""
         dice = Random(0 if batch_size else None)  # noqa: S311 - for waits
+        self.clean_ups = CleanUps(graph.error_shown)
         self.restarts = Restarts(self, Supervisor(graph.supervise, dice))
         self.failed_frames = FailedFrames()
         self.restarting = 0

@@ -8,6 +8,7 @@ from enum import IntEnum
 from typing import Any, Protocol
 
 from streamweave_lab.clock import Clock, HeldClock
+from streamweave_lab.engine.core.clean_ups import CleanUps
 from streamweave_lab.engine.core.error_kinds import OTHER_ERRORS, ErrorKind
 from streamweave_lab.engine.core.failed_frames import FailedFrames
 from streamweave_lab.engine.core.watermarks import Frontier
@@ -163,6 +164,7 @@ class Turns(Protocol):
     grid: Grid | None
     progress: Frontier[int]
     failed_frames: FailedFrames
+    clean_ups: CleanUps
     states: list[Any]
     judge_rows: list[Any]
     failing: list[Any]

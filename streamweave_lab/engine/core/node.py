@@ -489,7 +489,10 @@ class NodeRunner:
         self._wakeups = []
 
     def close(self) -> None:
-        """Cancel what is under way and release what the node holds outside. Calling this again does nothing."""
+        """Cancel what is under way and release what the node holds outside. Calling this again does nothing.
+
+        `closed` is called after the node's tasks have cleaned up, because they may need what it releases.
+        """
         with suppress(RuntimeError):  # the loop may be closed already
             self.cancel()
         if (reopening := self.reopening) is not None:
@@ -498,13 +501,18 @@ class NodeRunner:
         if not self.open:
             return
         self.open = False
+        if not self.core.clean_ups.postpone(self.node.name, self._close_after_clean_up):
+            self._close_logic(self.core.report)
+
+    def _close_after_clean_up(self) -> None:
+        self._close_logic(self.core.clean_ups.report)
+
+    def _close_logic(self, report: Callable[..., object]) -> None:
         try:
             self.node.closed()
         except user_failure() as error:
             name, said = self.node.name, self.core.graph.error_shown(error)
-            self.core.report(
-                "node.close_failed", f"{name}: {said} while closing", level="error", node=name, quotes=said
-            )
+            report("node.close_failed", f"{name}: {said} while closing", level="error", node=name, quotes=said)
 
     # Inside
 

@@ -165,8 +165,11 @@ class Restarts:
 
     def _over(self, rest: _Rest) -> None:
         core = self._core
-        if core.halted:
+        if core.halted or rest not in self.rests:
             return
+        again = partial(self._over, rest)
+        if any(core.clean_ups.postpone(state.node.name, again) for state in rest.states if not state.finished):
+            return  # else the old stream could close what the new one has opened
         self.rests.remove(rest)
         core.restarting &= ~rest.bits
         rested = {state.index for state in rest.states}
