@@ -236,7 +236,9 @@ class _AsyncReplay(Replay[O_co], AsyncSource[O_co]):
 
     def _iterating(self) -> AbstractAsyncContextManager[AsyncIterable[Any]]:
         """Give the items. A generator is closed afterwards, so that its clean-up is part of the run."""
-        return aclosing(self._items) if isasyncgen(self._items) else nullcontext(self._items)
+        if isasyncgen(self._items):
+            return aclosing(self._items)
+        return nullcontext(self._items)
 
     async def stream(self) -> AsyncIterator[list[O_co]]:
         """Yield each item as soon as it is there."""

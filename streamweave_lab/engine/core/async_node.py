@@ -262,14 +262,18 @@ class AsyncRunner(NodeRunner):
             except BaseException as error:
                 if issubclass(type(error), GeneratorExit) and not _is_running(loop):
                     raise  # the loop has ended, and this coroutine is being closed
-                if self._cancelled:
-                    self.core.clean_ups.failed(self.node.name, error)
+                self._report_if_ended(error)
                 slot.error = error
             self.in_flight -= 1
             self._calls_done += 1
             slot.done = True
             self._finished_slots.append(slot)
             self.core.mark_changed(self.bit)
+
+    def _report_if_ended(self, error: BaseException) -> None:
+        """Report the error of a cancelled call, whose item cannot leave by the port `error` any more."""
+        if self._cancelled:
+            self.core.clean_ups.failed(self.node.name, error)
 
     def _worker_ended(self, worker: asyncio.Task[None]) -> None:
         """Fail the run if an error ended a worker. Otherwise the run would wait for its item for ever."""

@@ -110,7 +110,7 @@ class Core:
         self.failing: list[Failing] = []
         """Nodes that failed in this turn. Supervision decides about them when the turn is over."""
         dice = Random(0 if batch_size else None)  # noqa: S311 - for waits
-        self.clean_ups = CleanUps(graph.error_shown)
+        self.clean_ups: CleanUps = CleanUps(graph.error_shown)
         self.restarts = Restarts(self, Supervisor(graph.supervise, dice))
         self.failed_frames = FailedFrames()
         self.restarting = 0
