@@ -141,6 +141,13 @@ def test_a_decimal_keeps_all_digits_of_a_number(read, kind, types):
 
 
 @each_json
+@pytest.mark.parametrize("types", [Price, PriceModel])
+def test_a_number_that_is_too_large_for_its_field_is_refused(read, kind, types):
+    items, refusals, _ = read(kind, ['{"price": 1, "rate": 1e400}'] * 2, types=types)
+    assert (items, ["too large" in each for each in refusals]) == ([], [True] * 2)
+
+
+@each_json
 def test_a_repeated_key_is_reported_once(read, kind):
     items, _, [event] = read(kind, ['{"a": {"b": 1, "b": 2}}'], ['{"c": 1, "c": 2}'])
     assert items == [{"a": {"b": 2}}, {"c": 2}]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import cached_property
-from io import BytesIO, StringIO
+from io import BytesIO
 from typing import Any
 
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
@@ -40,7 +40,7 @@ class JSONLinesParser(TextParser[Any]):
             )
         if alone:
             self.detected_format = {"first line": "an array, read as one item (JSONArray reads its elements)"}
-        self._rows.inspect(StringIO(sample), self.findings, self.path)
+        self._rows.inspect(sample, self.findings, self.path)
 
     def parse_bytes(self, data: bytes, line: int) -> list[Any]:
         """Return the values of a block, without making text of it if every line is good."""

@@ -6,9 +6,8 @@ import json
 import re
 import sys
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
-from itertools import islice
 from math import isinf
 from typing import Any
 
@@ -20,7 +19,7 @@ from streamweave_lab.connectors.formats.typed_rows import TypedRows
 
 ERRORS = (msgspec.DecodeError, ValueError, RecursionError)
 
-_SAMPLED = 20
+_SAMPLED = 5
 _LONGEST_SAMPLED = 64 * 1024
 _SHAPES = bytes.maketrans(b"123456789E", b"000000000e")
 _HUGE_EXPONENT = re.compile(rb"e000++(?![^\s,\]}])")
@@ -37,9 +36,7 @@ class JSONRows:
         self._has_decimals = typed is not None and typed.has_decimals
         self._parse = json.JSONDecoder(parse_float=self._float).decode
         self._untyped = msgspec.json.Decoder().decode
-        self._direct = None if added else self._untyped if typed is None else typed.decode
-        self.keeps_values = typed is None and not added
-        """Whether each item is the value itself."""
+        self._direct = typed.decode if typed is not None else None if added else self._untyped
 
     def fast_decoder(self, text: str | bytes) -> Callable[[Any], Any]:
         """Return a function for the JSON texts in `text`. It is right if it succeeds; if not, ask `item`."""
@@ -47,9 +44,18 @@ class JSONRows:
             return self._exact
         if self._direct is None:
             return self._exact if self._has_decimals else self._from_value
-        if self._is_model and self._has_decimals and b"0" * 16 in _shapes(text, b"."):  # pydantic makes a float first
+        # pydantic reads each number as a float first, and one that is too large as infinity.
+        if self._is_model and (_may_overflow(text) or (self._has_decimals and b"0" * 16 in _shapes(text, b"."))):
             return self._exact
         return self._direct
+
+    def from_values(self, values: list[Any], text: str) -> list[Any] | None:
+        """Return the items for the values that `json` has found in `text`; None if they must be made from the text."""
+        if self._has_decimals or _may_overflow(text):
+            return None
+        if self._typed is None:
+            return None if self._added else values
+        return self._typed.convert_all(values) if self._typed.is_plain(text) else None
 
     def _from_value(self, text: str | bytes) -> Any:
         value = self._checked(self._untyped(text))
@@ -57,7 +63,7 @@ class JSONRows:
 
     def item(self, text: str) -> Any:
         """Return the item for any JSON text, also with NaN. Raises: ValueError."""
-        if (decode := self.fast_decoder(text)) != self._exact and not (self._is_model and may_overflow(text)):
+        if (decode := self.fast_decoder(text)) != self._exact:
             with suppress(*ERRORS):
                 return decode(text)
         return self._exact(text)
@@ -87,8 +93,8 @@ class JSONRows:
             raise ValueError(f"this is not a JSON object, so it cannot get the column {next(iter(self._added))!r}")
         return value
 
-    def inspect(self, texts: Iterable[str], findings: Findings, path: str) -> None:
-        """Warn if the first values of a file repeat a key, or seem to have renamed one."""
+    def inspect(self, sample: str, findings: Findings, path: str) -> None:
+        """Warn if the first values of a file, one in each line, repeat a key or seem to have renamed one."""
 
         def checked(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
             if len(found := dict(pairs)) < len(pairs):
@@ -99,15 +105,16 @@ class JSONRows:
 
         names: dict[str, Any] = {}
         parse = json.JSONDecoder(object_pairs_hook=checked).decode
-        for text in islice(texts, _SAMPLED):
+        for text in sample.split("\n", _SAMPLED)[:_SAMPLED]:
             with suppress(*ERRORS):
                 if len(text) <= _LONGEST_SAMPLED and type(value := parse(text)) is dict:
                     names |= value
         if self._typed is not None and names:
-            self._typed.note_defaults(findings, path, names)
+            later = [f.column for f in self._typed.fields if f.column not in names and f'"{f.column}"' in sample]
+            self._typed.note_defaults(findings, path, [*names, *later])
 
 
-def may_overflow(text: str) -> bool:
+def _may_overflow(text: str | bytes) -> bool:
     """Return whether JSON may have a number that is too large for a float. `json` turns it into infinity."""
     shapes = _shapes(text, b"+")
     return bool(_HUGE_EXPONENT.search(shapes)) or b"0" * 200 in shapes
@@ -118,4 +125,4 @@ def _shapes(text: str | bytes, without: bytes) -> bytes:
     return (text.encode(errors="replace") if isinstance(text, str) else text).translate(_SHAPES, without)
 
 
-__all__ = ["ERRORS", "JSONRows", "may_overflow"]
+__all__ = ["ERRORS", "JSONRows"]

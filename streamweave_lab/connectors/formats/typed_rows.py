@@ -9,10 +9,11 @@ from contextlib import suppress
 from datetime import date, datetime
 from difflib import get_close_matches
 from functools import lru_cache, partial
-from typing import Any
+from types import GenericAlias
+from typing import Any, NamedTuple
 
 import msgspec
-from pydantic import PydanticUserError, TypeAdapter
+from pydantic import BaseModel, PydanticUserError, TypeAdapter
 from pydantic_core import to_jsonable_python
 from typing_extensions import is_typeddict
 
@@ -24,8 +25,20 @@ Convert = Callable[[Any], Any]
 
 _DAY = re.compile(r"(?:1[6-9]|2\d)\d\d-?[01]\d-?[0-3]\d")
 _LEADING_ZEROS = re.compile(r"^0+(?=\d)")
+_VALIDATE = ("model_validate", "model_validate_json")
 _MOST_UNUSED = 50
 """How many of the columns that the class does not use are compared, to find one that was renamed."""
+
+
+class _Plan(NamedTuple):
+    """What all files with one class share. The adapters are not for use if they need the spelling of numbers."""
+
+    fields: list[Field]
+    adapters: Adapters
+    convert: Convert
+    convert_all: Convert
+    decode: Convert | None
+    is_ever_plain: bool
 
 
 class TypedRows:
@@ -36,24 +49,18 @@ class TypedRows:
     """
 
     def __init__(self, types: Any, added: Mapping[str, Any], spelling: Convert | None = None) -> None:
-        self.fields = [] if types is list else fields_of(types)
-        self._adapters = adapters = Adapters(types, spelling)
-        self._convert = _converter(types, is_json=spelling is not None)
-        self._is_native = not is_model(types) and _is_native(types)
-        self._never_plain = adapters.has_bytes and (is_typeddict(types) or not self._is_native)
+        self._plan = plan = _plan_for(types, is_json=spelling is not None)
+        self._adapters = Adapters(types, spelling) if plan.adapters.has_decimals else plan.adapters
+        self._convert, self.fields = plan.convert, plan.fields
         self._added = {f.column: _from_folder(added[f.column], f.kind) for f in self.fields if f.column in added}
-        self.has_decimals = adapters.has_decimals
-        self.decode: Convert | None = None
-        """Makes an item straight from JSON text that `is_plain`, if no columns are added. It is the fastest way."""
-        if is_model(types):
-            self.decode = types.model_validate_json
-        elif self._is_native:
-            self.decode = msgspec.json.Decoder(types, dec_hook=_other_type).decode
+        self.has_decimals = plan.adapters.has_decimals
+        self.decode = None if self._added else plan.decode
+        """Makes an item straight from JSON text that `is_plain`, which is the fastest way, if that is possible."""
 
     def is_plain(self, text: str | bytes) -> bool:
         """Return whether rows that are accepted as they are, are also right. `text` has their keys in double quotes."""
         keys = [f'"{name}"' for name in self._adapters.own_names]
-        return not self._never_plain and not any(
+        return self._plan.is_ever_plain and not any(
             key in text if isinstance(text, str) else key.encode() in text for key in keys
         )
 
@@ -72,6 +79,14 @@ class TypedRows:
             return self._convert(self._added | row if self._added and type(row) is dict else row)
         except (msgspec.ValidationError, ValueError):
             return self.convert(row)
+
+    def convert_all(self, rows: list[Any]) -> list[Any] | None:
+        """Return the items for dicts that `is_plain`, all at once; None if one of them needs `convert`."""
+        try:
+            items: list[Any] = self._plan.convert_all([self._added | row for row in rows] if self._added else rows)
+        except (msgspec.ValidationError, ValueError, TypeError, RecursionError):
+            return None
+        return items
 
     def optional(self) -> list[Field]:
         """Return the fields that have no default, but may be None."""
@@ -96,7 +111,7 @@ class TypedRows:
                 lower = {name.lower(): name for name in lacking[1] if name not in self._adapters.own_names}
                 others = [lower[name] for name in get_close_matches(column.lower(), lower, 1, 0.85)]
             if others:
-                text = f"{lacking[0]} has no column {column!r}, so its rows get the default of that field"
+                text = f"{lacking[0]} seems to have no column {column!r}, so its rows get that field's default"
                 remedy = f"if the column is called {others[0]!r} there, give the class a field of that name"
                 findings.warn("source.columns_changed", f"{text}; {remedy}", about=(column, others[0]))
 
@@ -106,27 +121,36 @@ def has_defaults(types: Any) -> bool:
     return types not in (None, "guess", list) and not all(field.required for field in fields_of(types))
 
 
-def _is_native(types: Any) -> bool:
-    """Return whether msgspec knows a class. It refuses some, such as one with an Enum of floats."""
+@lru_cache(maxsize=64)
+def _plan_for(types: Any, *, is_json: bool) -> _Plan:
+    adapters = Adapters(types, str if is_json else None)
+    fields, has_text_bytes = [] if types is list else fields_of(types), adapters.has_bytes and is_typeddict(types)
+    if is_model(types):
+        # The methods of a model only call its validator, unless the model has its own.
+        is_usual = all(getattr(types, name).__func__ is getattr(BaseModel, name).__func__ for name in _VALIDATE)
+        validator = types.__pydantic_validator__
+        decode = validator.validate_json if is_usual else types.model_validate_json
+        validate = validator.validate_python if is_usual else types.model_validate
+        if is_usual and not is_json:
+            validate = partial(validate, strict=False)
+        # A strict model takes a text for a date only from JSON.
+        convert = partial(_through_json, decode) if is_json else validate
+        return _Plan(fields, adapters, convert, lambda rows: list(map(validate, rows)), decode, is_ever_plain=True)
     try:
-        msgspec.json.Decoder(types)
-    except TypeError as error:
+        decode = msgspec.json.Decoder(types, dec_hook=_other_type).decode
+    except TypeError as error:  # msgspec refuses some classes, such as one with an Enum of floats
         try:
-            _pydantic_adapter(types)
+            one, many = (_pydantic_adapter(kind).validate_python for kind in (types, GenericAlias(list, types)))
         except PydanticUserError:
             raise error from None
-        return False
-    return True
+        return _Plan(fields, adapters, one, many, None, is_ever_plain=not adapters.has_bytes)
+    to = partial(msgspec.convert, strict=is_json, str_keys=is_json, dec_hook=_other_type)
+    one, many = partial(to, type=types), partial(to, type=GenericAlias(list, types))
+    return _Plan(fields, adapters, one, many, decode, is_ever_plain=not has_text_bytes)
 
 
-def _converter(types: Any, *, is_json: bool) -> Convert:
-    if is_model(types) and is_json:  # a strict model takes a text for a date only from JSON
-        return lambda row: types.model_validate_json(json.dumps(row, default=to_jsonable_python))
-    if is_model(types):
-        return partial(types.model_validate, strict=False)
-    if _is_native(types):
-        return partial(msgspec.convert, type=types, strict=is_json, str_keys=is_json, dec_hook=_other_type)
-    return _pydantic_adapter(types).validate_python
+def _through_json(decode: Convert, row: Any) -> Any:
+    return decode(json.dumps(row, default=to_jsonable_python))
 
 
 @lru_cache(maxsize=64)

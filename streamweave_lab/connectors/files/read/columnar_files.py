@@ -39,7 +39,7 @@ class ColumnarFile(NamedTuple):
     """An open file."""
 
     schema: Any
-    count: Callable[[], int | None]
+    count_rows: Callable[[], int | None]
     """Returns the number of rows, which may take long; None for a stream."""
     batches: Callable[[list[str] | None, int], Generator[Batch, None, None]]
     """Yields at least the given columns, by default all, and at least the rows after the given number."""

@@ -27,7 +27,8 @@ class ColumnarRows:
         self._fields = dict(zip(_unique(file.schema.names), file.schema, strict=True))
         # A program that filters or divides a table keeps its metadata, whose numbers are then those of other rows.
         indexes = range_indexes(file.schema)
-        self._indexes = {name: numbers for name, numbers in indexes.items() if file.count() in (None, len(numbers))}
+        count = file.count_rows() if indexes else None
+        self._indexes = {name: numbers for name, numbers in indexes.items() if count in (None, len(numbers))}
         self.names = [*self._fields, *self._indexes]
         """The names of the columns. One that comes again has a number."""
 

@@ -76,15 +76,18 @@ class _ColumnarSource(RecordSource):
             if isinstance(self.types, type):
                 typed = TypedRows(self.types, added)
                 typed.note_defaults(self._findings, content.name, dict.fromkeys(names))
-                convert = typed.convert_plain if typed.is_plain(rows.keys()) else typed.convert
+                is_plain = typed.is_plain(rows.keys())
                 optional = [field.column for field in typed.optional() if not self.columns or field.column in listed]
                 same = dict.fromkeys(self._in_other_files(optional, name, own | added, stop))
             else:
-                convert = None
+                typed, is_plain = None, False
                 same = {each: None for each in self.columns or () if each not in own} | added
             with closing(rows.read([*names, *same], same, start)) as batches:
                 for records in batches:
-                    yield with_types(records, convert, f"{content.name}, row")
+                    if typed and is_plain and (items := typed.convert_all(records.items)):
+                        yield records._replace(items=items)
+                    else:
+                        yield with_types(records, typed.convert if typed else None, f"{content.name}, row")
 
     def _check_columns(self, content: Content, name: str, there: list[str], stop: Event) -> None:
         """Raise ValueError if `columns` has a name that no file has."""

@@ -18,7 +18,7 @@ from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.record_source import BadRecord, Records, RecordSource
-from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows, may_overflow
+from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.errors import GraphError
@@ -89,7 +89,8 @@ class JSONArray(RecordSource):
             for records in document.elements():
                 content.estimate_records(records.first + len(records.items), document.offset)
                 if document.first_texts:
-                    rows.inspect(document.first_texts, self._findings, content.name)
+                    sample = "\n".join(text.replace("\n", " ") for text in document.first_texts)
+                    rows.inspect(sample, self._findings, content.name)
                     document.first_texts.clear()
                 yield records
             document.leave(keys)
@@ -189,9 +190,10 @@ class _Document:
         return Records(self._count, self._items(values, raws), checksums, {"encoding": self._encoding})
 
     def _items(self, values: list[Any], texts: list[str]) -> list[Any]:
-        if not may_overflow(joined := ",".join(texts)):
-            with suppress(*ERRORS):
-                return values if self._rows.keeps_values else list(map(self._rows.fast_decoder(joined), texts))
+        if (items := self._rows.from_values(values, joined := ",".join(texts))) is not None:
+            return items
+        with suppress(*ERRORS):
+            return list(map(self._rows.fast_decoder(joined), texts))
         return [self._item(text, number) for number, text in enumerate(texts, self._count + 1)]
 
     def _item(self, text: str, number: int) -> Any:

@@ -207,7 +207,7 @@ class _SyslogParser(_LogParser):
             "facility": facility,
             "severity": severity,
             "msgid": _given(parts.get("msgid")),
-            "data": _structured(parts.get("data", "")) or None,
+            "data": _structured(parts["data"]) or None if "data" in parts else None,
             "message": parts["message"] or "",
         }
 
