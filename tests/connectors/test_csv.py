@@ -94,7 +94,6 @@ def test_a_clean_file_is_read_as_dictreader_reads_it(read, content):
         ("a,b;c\nd,e;f\n", {"delimiter": ";"}, {"a,b": "d,e", "c": "f"}),
         ("Staff\nname,city\nAnn,Lyon\n", {"skip_rows": 1}, {"name": "Ann", "city": "Lyon"}),
         ("Ann,34\nBob,28\n", {"header": False}, {"column_1": "Ann", "column_2": "34"}),
-        ("a,a\n1,2\n", {"columns": ["a", "b"], "header": True}, {"a": "1", "b": "2"}),
         ('id,"size" in\n1,2\n', {"quote": ""}, {"id": "1", '"size" in': "2"}),
         ('id,"size\n1,2\n', {"columns": ["a", "b"], "header": True}, {"a": "1", "b": "2"}),
         ("id,имя\n1,Аня\n".encode("cp1251"), {"encoding": "cp1251"}, {"id": "1", "имя": "Аня"}),
@@ -145,8 +144,8 @@ def test_a_quiet_file_gives_up_a_quote_only_if_rows_follow_it():
 
 
 def test_lines_that_all_open_a_quote_are_parsed_at_most_twice(monkeypatch):
-    calls, reader = [], csv.reader
-    monkeypatch.setattr(csv, "reader", lambda lines, **options: calls.append(1) or reader(lines, **options))
+    calls, reader = [], Dialect.reader
+    monkeypatch.setattr(Dialect, "reader", lambda self, lines: calls.append(1) or reader(self, lines))
     records = CSVRecords(Dialect(), 2)
     assert len(records.feed(['a","b'] * 500, 1) + records.give_up()) == 500
     assert len(calls) <= 1000

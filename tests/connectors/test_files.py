@@ -149,11 +149,11 @@ def test_columns_can_be_named_where_the_file_does_not(read, folder):
     assert read(CSV("rows", file, columns=["a", "b"]))[0] == [{"a": "1", "b": "2"}, {"a": "3", "b": "4"}]
 
 
-def test_two_columns_of_one_name_are_refused(read, folder):
+def test_two_columns_cannot_be_given_one_name(read, folder):
     file = folder / "rows.csv"
     file.write_text("a,b,a\n1,2,3\n")
     with pytest.raises(GraphError, match=wording("two columns named 'a'")):
-        read(CSV("rows", file))
+        read(CSV("rows", file, columns=["a", "b", "a"], header=True))
 
 
 @given(count=st.integers(0, 60), position=st.integers(0, 70), piece=pieces)

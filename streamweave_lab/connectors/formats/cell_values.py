@@ -8,7 +8,7 @@ from datetime import datetime, time
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
 MISSING = frozenset({"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "\\N"})
 """The texts that stand for a missing value."""
@@ -16,21 +16,41 @@ MISSING = frozenset({"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "\\
 _TRUTH = dict.fromkeys(("true", "t", "yes", "y", "1"), True) | dict.fromkeys(("false", "f", "no", "n", "0"), False)
 _NUMBER = {
     decimal: re.compile(
-        rf"[-+]?(?=[{decimal}]?\d)(?:\d*|[1-9]\d{{0,2}}([{group} '’\xa0\u202f])(?:\d{{3}}\1|\d\d,)*\d{{3}})"
+        rf"[-+]?(?=[{decimal}]?\d)(?:\d*|[1-9]\d{{0,2}}([{group} '’\xa0\u202f])(?:\d{{3}}\1{lakh})*\d{{3}})"
         rf"(?:[{decimal}]\d*)?(?:[eE][-+]?\d{{1,3}})?",
         re.ASCII,
     )
-    for decimal, group in (".,", ",.")
+    for decimal, group, lakh in ((".", ",", r"|(?<=,)\d\d,"), (",", ".", ""))
 }
+_LONGEST_NUMBER = 4300
+"""How many digits Python's `int` reads, because more take quadratic time."""
 _TO_ASCII = str.maketrans("０１２３４５６７８９．，－−", "0123456789.,--")
 _TO_ONES = str.maketrans("23456789", "1" * 8)
 _NOT_FINITE = re.compile(r"[-+]?(?:nan|NaN|inf|Inf|Infinity)")
-_CODE = re.compile(r"0\d+|\+\d{7,}|\d{20,}|\d+[eE]\d+")
+_CODE = re.compile(r"0\d[\d.,]*|\+\d{7,}|\+\d+(?: \d{3}){2,}|\d{20,}|\d+[eE]\d+")
 _DATE = re.compile(r"(\d{4}|\d\d?)([-./])(\d\d?)\2(\d{4}|\d\d?)(?:,?[ T](\d\d?:\d\d.*))?", re.ASCII)
+# `fromisoformat` takes more than these two: it reads 10.30 as ten o'clock and 0.3 seconds, the zone of 2024-01-02+01:00
+# as a time of day, the week 2024-W01 as its Monday, the span 10:00-11:00 as a time with a zone, and some Unix times.
+_ISO_TIME = re.compile(
+    r"(?!\d\d:\d\d ?-\d\d:\d\d$)\d\d(?:(:?)\d\d(?:\1\d\d(?:[.,]\d+)?)?)?(?: ?(?:Z|[-+]\d\d(?::?[0-5]\d){0,2}))?",
+    re.ASCII,
+)
+_ISO_MOMENT = re.compile(
+    rf"\d{{4}}(?:-\d\d-\d\d|\d{{4}}|-?W\d\d-?\d)(?:[Tt_ ]{_ISO_TIME.pattern}|T\d\d:\d\d-\d\d:[0-5]\d)?", re.ASCII
+)
+_PLAIN_MOMENTS = re.compile(r"(?:\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:[0-5]\d)?;)+", re.ASCII)
+
+
+class Exact(str):
+    """The text of a value that no locale has spelled, such as a number in a workbook: 1.5, or ISO 8601."""
+
+    __slots__ = ()
 
 
 def _plain(text: str, decimal: str) -> str | None:
     """Return a number as Python writes it, or None if the text is not a number with this decimal mark."""
+    if len(text) > _LONGEST_NUMBER:
+        return None
     found = _NUMBER[decimal].fullmatch(text := text.translate(_TO_ASCII))
     if found is None:
         return text if _NOT_FINITE.fullmatch(text) else None
@@ -46,7 +66,8 @@ def plain_number(text: str, decimal: str | None, *, prefer_point: bool) -> str:
     if len(readings) == 1:
         return readings.pop()
     if not readings:
-        raise ValueError(f"is not a number with decimal={decimal!r}" if is_number(text) else "is not a number")
+        other = f" with decimal={decimal!r}, which was given or which other values prove" if is_number(text) else ""
+        raise ValueError(f"is not a number{other}")
     if prefer_point and "." in text:
         return text.translate(_TO_ASCII)
     raise ValueError(f"may be {' or '.join(sorted(readings))}; give decimal='.' or decimal=','")
@@ -57,11 +78,11 @@ def number_shapes(texts: Iterable[str]) -> set[str]:
     return set("\0".join(texts).translate(_TO_ONES).split("\0"))
 
 
-def decimal_mark(texts: Iterable[str]) -> str | None:
-    """Return the decimal mark that some of the numbers prove and none contradicts."""
+def decimal_marks(texts: Iterable[str]) -> set[str]:
+    """Return the decimal marks that some of the numbers prove, and "" if one of them can have either."""
     marked = (text for text in number_shapes(texts) if "." in text or "," in text)
-    proven = {"".join(mark for mark in ".," if _plain(text, mark)) for text in marked} & {".", ","}
-    return proven.pop() if len(proven) == 1 else None
+    fitting = {"".join(mark for mark in ".," if _plain(text, mark)) for text in marked} - {""}
+    return {marks if len(marks) == 1 else "" for marks in fitting}
 
 
 def is_number(text: str) -> bool:
@@ -80,11 +101,20 @@ def is_date(text: str) -> bool:
     return found is not None and (len(found[1]) == 4) != (len(found[4]) == 4)
 
 
-def day_comes_first(texts: Iterable[str]) -> bool | None:
-    """Return whether dates such as 13/01/2024 prove that the day comes before the month; None if nothing is proven."""
-    pairs = [(int(found[1]), int(found[3])) for found in map(_DATE.fullmatch, texts) if found and len(found[1]) < 4]
-    proven = {first > 12 for first, second in pairs if (first > 12) != (second > 12)}
-    return proven.pop() if len(proven) == 1 else None
+def is_iso(text: str) -> bool:
+    """Return whether the text has the form of a date in ISO 8601, with or without a time."""
+    return bool(_ISO_MOMENT.fullmatch(text))
+
+
+def date_orders(texts: Iterable[str]) -> dict[str, set[bool]]:
+    """Return, for each separator of dates with the year at the end, what they prove: whether the day comes first."""
+    proven: dict[str, set[bool]] = {}
+    for found in map(_DATE.fullmatch, texts):
+        if found and len(found[1]) < len(found[4]) == 4:
+            first, second, orders = int(found[1]), int(found[3]), proven.setdefault(found[2], set())
+            if (first > 12) != (second > 12):
+                orders.add(first > 12)
+    return proven
 
 
 def read_moment(text: str, date_format: str | None, day_first: bool | None) -> datetime:
@@ -92,9 +122,11 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
     if date_format:
         with suppress(ValueError):
             return datetime.strptime(text, date_format)
-    if len(text) == 8 or not text[:9].isdecimal():  # fromisoformat would take some Unix times for dates
-        with suppress(ValueError):
+    if _ISO_MOMENT.fullmatch(text):
+        try:
             return datetime.fromisoformat(text)
+        except ValueError:
+            pass
     if date_format:
         raise ValueError(f"does not fit date_format={date_format!r}")
     readings = set()
@@ -114,15 +146,26 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
     raise ValueError(f"{problem}; give date_format=, such as '%d/%m/%Y'")
 
 
+def read_plain_moments(texts: Sequence[str]) -> list[datetime] | None:
+    """Read many times in the most usual form of ISO 8601 at once. Return None for other forms. Raises: ValueError."""
+    different = set(texts)
+    if not _PLAIN_MOMENTS.fullmatch(";".join(different) + ";"):
+        return None
+    moments = dict(zip(different, map(datetime.fromisoformat, different), strict=True))
+    return list(map(moments.__getitem__, texts))
+
+
 def read_time(text: str) -> time:
     """Read a time of day such as 17:05:30 or 5:05 PM. Raises: ValueError."""
     text = ("0" + text if text[1:2] == ":" else text).upper().replace(" UTC", "Z")
-    with suppress(ValueError):
-        if not text.endswith(("AM", "PM")):
-            return time.fromisoformat(text)
-        clock = time.fromisoformat(text[:-2].strip())
-        if clock.hour <= 12:
-            return clock.replace(hour=clock.hour % 12 + 12 * text.endswith("PM"))
+    digits = text[:-2].strip() if text.endswith(("AM", "PM")) else text
+    if _ISO_TIME.fullmatch(digits):
+        with suppress(ValueError):
+            clock = time.fromisoformat(digits)
+            if digits == text:
+                return clock
+            if clock.hour <= 12:
+                return clock.replace(hour=clock.hour % 12 + 12 * text.endswith("PM"))
     raise ValueError("is not a time of day")
 
 

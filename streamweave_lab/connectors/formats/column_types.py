@@ -3,98 +3,152 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from datetime import date, datetime, time
-from decimal import Decimal
-from functools import lru_cache
-from types import NoneType, UnionType
-from typing import TYPE_CHECKING, Annotated, Any, NamedTuple, Union, get_args, get_origin
-
-import msgspec
+from datetime import date, datetime
+from difflib import get_close_matches
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connectors.formats import cell_values as values
+from streamweave_lab.connectors.formats.cell_values import Exact
+from streamweave_lab.connectors.formats.columns import NUMBERS, AddedColumn, Column, MissingError, Spelling, bare
+from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.headers import simplified
-from streamweave_lab.connectors.formats.record_types import (
-    Field,
-    builder,
-    check_types,
-    convert,
-    field_names,
-    fields_of,
-    is_model,
-)
+from streamweave_lab.connectors.formats.record_types import Field, builder, fields_of, is_model
+from streamweave_lab.connectors.formats.table_findings import TableFindings
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Mapping, Sequence
 
-__all__ = ["RowTypes", "Spelling", "check_types", "field_names"]
+__all__ = ["RowTypes", "Spelling"]
 
-_GUESSED: dict[str, Any] = {"str": str} | {kind.__name__: kind | None for kind in (int, float, bool, date, datetime)}
-_ARRAYS: dict[tuple[Any, bool], msgspec.json.Decoder[Any]] = {
-    (int, False): msgspec.json.Decoder(list[int]),
-    (int, True): msgspec.json.Decoder(list[int | None]),
-    (float, False): msgspec.json.Decoder(list[float]),
-    (float, True): msgspec.json.Decoder(list[float | None]),
-}
-_REMEMBERED = 512
-"""How many converted cells a column remembers."""
-
-
-class Spelling(NamedTuple):
-    """How a file writes its values. None means that the first rows decide."""
-
-    decimal: str | None = None
-    date_format: str | None = None
-    missing: Collection[str] | None = None
-    prefer_point: bool = True
-    """Whether 1.234 has a decimal point if nothing proves it."""
-
-    @property
-    def absent(self) -> frozenset[str]:
-        """The texts that stand for a missing value."""
-        return values.MISSING if self.missing is None else frozenset({"", *self.missing})
+_KINDS: dict[str, Any] = {kind.__name__: kind for kind in (str, int, float, bool, date, datetime)}
+_GUESSED = {name: kind if kind is str else kind | None for name, kind in _KINDS.items()}
+_NAMES_SHOWN = 50
+_COMPARED = 1000
+"""How many columns are compared with a field that has none."""
+_UNDECIDED = ""
+"""Stands for the decimal mark where some values prove the one and some the other."""
 
 
 class RowTypes:
     """Converts the rows of one table. Call `learn` or `restore` first, or else the first row decides.
 
+    Each row also gets those columns of `added` that the table lacks. `others` has what other files have shown.
     Raises: ValueError if a required field has no column, or if several columns fit a field.
     """
 
-    def __init__(self, types: Any, names: Sequence[str], spelling: Spelling) -> None:
-        self._types, self._names, self._spelling = types, names, spelling
+    def __init__(
+        self,
+        types: Any,
+        names: Sequence[str],
+        spelling: Spelling,
+        *,
+        added: Mapping[str, Any] | None = None,
+        others: TableFindings | None = None,
+    ) -> None:
+        self._types, self._spelling, self._others = types, spelling, others or TableFindings(Findings(), "")
+        own, self._width = set(names), len(names)
+        self._added = {name: value for name, value in (added or {}).items() if name not in own}
+        self._names = [*names, *self._added]
         if isinstance(types, type):
-            self._fields = [(index, f) for f in fields_of(types) if (index := _column_of(f, names)) is not None]
+            self._fields = self._match(types)
         else:
-            self._fields = [(index, Field(name, name, str)) for index, name in enumerate(names)]
-        if not self._fields:
-            raise ValueError(f"none of the columns {list(names)} is a field of types=; name them with columns=")
+            self._fields = [(index, Field(name, name, str)) for index, name in enumerate(self._names)]
         self._build = builder(types, [field.name for _, field in self._fields])
         self._learned: list[list[Any]] = []
         """For each field: the guessed kind, the decimal mark, and whether the day comes first."""
-        self._columns: list[_Column] = []
+        self._columns: list[Column] = []
+        self._assumes_point = False
+
+    def _match(self, types: type) -> list[tuple[int, Field]]:
+        """Return the fields of the class that have a column, each with its index."""
+        places: dict[str, list[int]] = {}
+        for index, name in enumerate(self._names):
+            if index < self._width or simplified(name) not in places:
+                places.setdefault(simplified(name), []).append(index)
+        fields = [(self._column_of(field, name, places), field) for name, field in _named_fields(types).items()]
+        if not (found := [(index, field) for index, field in fields if index is not None]):
+            raise ValueError(
+                f"none of the columns {_listed(self._names)} is a field of types=; name them with columns="
+            )
+        unused = {simplified(name): name for name in self._names[:_COMPARED]}
+        for used, _ in found:
+            unused.pop(simplified(self._names[used]), None)
+        for place, field in fields:
+            if not field.required:
+                similar = [] if place is not None else get_close_matches(simplified(field.column), unused, 1, 0.75)
+                meant = unused[similar[0]] if similar else None
+                self._others.note_default(field.column, has_column=place is not None, similar=meant)
+        return found
+
+    def _column_of(self, field: Field, attribute: str, places: dict[str, list[int]]) -> int | None:
+        # Our sinks name a column after the attribute, also if the class gives it another name in files.
+        name = field.column if simplified(field.column) in places else attribute
+        alike = places.get(simplified(name), [])
+        alike = [index for index in alike if self._names[index] == name] or alike
+        if len(alike) > 1 or (field.required and not alike):
+            names = _listed([self._names[index] for index in alike] or self._names)
+            raise ValueError(
+                f"{'more than one' if alike else 'none'} of the columns {names} fits the field "
+                f"{field.column!r}; name the columns with columns=[...], and add header=True if the file has a header"
+            )
+        return alike[0] if alike else None
 
     def learn(self, rows: Sequence[Sequence[str]]) -> None:
-        """Find decimal marks, the order of dates and, for "guess", the kinds of the columns in some rows."""
+        """Find decimal marks, the order of dates and, for "guess", the kinds of the columns in some rows.
+
+        What a column does not prove is taken from the other columns, and then from the other files.
+        """
         if not rows:
             return
-        spelling, rows = self._spelling, rows if self._types else []
-        texts = [{row[i].strip() for row in rows if i < len(row)} - spelling.absent for i, _ in self._fields]
-        kinds = [
-            _guess(column, spelling) if self._types == "guess" else getattr(_bare(field.kind)[0], "__name__", "")
-            for column, (_, field) in zip(texts, self._fields, strict=True)
-        ]
-        given = spelling.decimal
-        marks = [
-            values.decimal_mark(column) if kind in ("int", "float", "Decimal") else None
-            for kind, column in zip(kinds, texts, strict=True)
-        ]
-        proven = set(marks) - {None}
-        common = proven.pop() if len(proven) == 1 else None
-        learned = [
-            [kind, given or mark or common, values.day_comes_first(column) if kind.startswith("date") else None]
-            for kind, mark, column in zip(kinds, marks, texts, strict=True)
-        ]
-        self.restore({index: each for (index, _), each in zip(self._fields, learned, strict=True)})
+        cells = [self._cells(rows, index) if self._types else [] for index, _ in self._fields]
+        absent = self._spelling.absent
+        spelled = [{cell.strip() for cell in set(each)} - absent for each in map(_spelled, cells)]
+        if self._types == "guess":
+            texts = ({cell.strip() for cell in set(each)} - absent for each in cells)
+            own = {name: _guess(each, self._spelling) for name, each in zip(self._names, texts, strict=True)}
+            names = [kind or "str" for kind in self._others.kinds(own).values()]
+            kinds = [_KINDS[name] for name in names]
+        else:
+            kinds = [bare(field.kind)[0] for _, field in self._fields]
+            names = [getattr(kind, "__name__", "") for kind in kinds]
+        pairs = list(zip(kinds, spelled, strict=True))
+        marks = self._decimal_marks([texts if kind in NUMBERS else None for kind, texts in pairs])
+        orders = self._date_orders([texts if kind in (date, datetime) else None for kind, texts in pairs])
+        learned = zip(self._fields, names, marks, orders, strict=True)
+        self.restore({index: list(each) for (index, _), *each in learned})
+
+    def _cells(self, rows: Sequence[Sequence[str]], index: int) -> list[str]:
+        if index < self._width:
+            return [row[index] for row in rows if index < len(row)]
+        value = self._added[self._names[index]]
+        return [] if value is None else [Exact(value)]
+
+    def _decimal_marks(self, columns: list[set[str] | None]) -> list[str | None]:
+        """Return the decimal mark for each column. Those that do not hold numbers are None."""
+        if self._spelling.decimal or not any(each is not None for each in columns):
+            return [self._spelling.decimal] * len(columns)
+        found = [values.decimal_marks(texts) if texts else set() for texts in columns]
+        in_file = set[str]().union(*found) - {""}
+        in_files = self._others.decimal_marks(in_file)
+        # A comma as the delimiter is itself a sign of the decimal point.
+        doubts = self._others.style != "," and self._others.has_decimal_comma
+        common = in_file or in_files or ({".", ","} if doubts else set())
+        self._assumes_point = not common and self._spelling.prefer_point and any(found)
+        proven = (marks - {""} or common for marks in found)
+        return [_UNDECIDED if len(marks) > 1 else min(marks, default=None) for marks in proven]
+
+    def _date_orders(self, columns: list[set[str] | None]) -> list[bool | None]:
+        """Return for each column whether its dates begin with the day."""
+        found = [values.date_orders(texts) if texts else {} for texts in columns]
+        in_file = {mark: set[bool]().union(*(each.get(mark, ()) for each in found)) for mark in "/-."}
+        in_files = {mark: self._others.date_orders(mark, own) for mark, own in in_file.items()}
+        orders: list[bool | None] = []
+        for texts, own in zip(columns, found, strict=True):
+            marks = "/-." if texts == set() else own  # an empty column may get any dates
+            common = {each for mark in marks for each in in_file[mark] or in_files[mark]}
+            proven = set[bool]().union(*own.values()) or common
+            orders.append(proven.pop() if len(proven) == 1 else None)
+        return orders
 
     def snapshot(self) -> dict[Any, list[Any]]:
         """Return the findings of `learn`, by the index of the column."""
@@ -104,12 +158,26 @@ class RowTypes:
         """Continue from a snapshot, also if the class has other fields now."""
         if not state:
             return
-        known = {int(index): each for index, each in state.items()}
+        known, given = {int(index): each for index, each in state.items()}, self._spelling
         self._learned, self._columns = [known.get(index, ["str", None, None]) for index, _ in self._fields], []
         for (index, field), (kind, decimal, day_first) in zip(self._fields, self._learned, strict=True):
             typed = field._replace(kind=_GUESSED.get(kind, str)) if self._types == "guess" else field
-            spelling = self._spelling._replace(decimal=self._spelling.decimal or decimal)
-            self._columns.append(_Column(index, typed, spelling, day_first, self._types))
+            prefer_point = given.prefer_point and decimal != _UNDECIDED
+            spelling = Spelling(given.decimal or decimal or None, *given[1:3], prefer_point, day_first)
+            self._columns.append(self._new_column(index, typed, spelling))
+
+    def _new_column(self, index: int, field: Field, spelling: Spelling) -> Column:
+        if index < self._width:
+            return Column(index, field, spelling, self._types, self._note_comma)
+        value = self._added[self._names[index]]
+        if value is None and not isinstance(self._types, type):
+            field = field._replace(kind=Any)
+        column = AddedColumn(0, field, spelling, self._types, self._note_comma)
+        column.value = value
+        return column
+
+    def _note_comma(self) -> None:
+        self._others.decimal_marks(",")
 
     @property
     def detected_format(self) -> dict[str, str]:
@@ -122,166 +190,68 @@ class RowTypes:
             found["types"] = ", ".join(f"{name}: {learned[0]}" for name, learned in pairs)
         return {key: text for key, text in found.items() if text}
 
+    def _begin(self, row: Sequence[str]) -> None:
+        if not self._columns:
+            self.learn([row])
+        if self._assumes_point:  # only now, because a later file may still settle it while no row is read
+            self._assumes_point = False
+            self._others.assume_point()
+
     def convert(self, cells: Sequence[str]) -> Any:
         """Return the item of one row. Raises: ValueError, which names the column and the value."""
-        if not self._columns:
-            self.learn([cells])
+        if self._assumes_point or not self._columns:
+            self._begin(cells)
         fields = {}
         for column in self._columns:
-            cell = cells[column.index]
             try:
-                fields[column.field.name] = column.read(cell)
+                fields[column.field.name] = column.read(cells[column.index])
             except ValueError as error:
-                if column.field.required or not isinstance(error, _MissingError):
-                    guessed = self._types == "guess" and "=" not in str(error)
-                    hint = "; the first rows decided the type, so give missing= or a class as types=" if guessed else ""
-                    raise ValueError(f"column {self._names[column.index]!r}: {cell[:80]!r} {error}{hint}") from None
+                if column.field.required or not isinstance(error, MissingError):
+                    raise ValueError(self._refusal(column, cells, error)) from None
         return self._types(**fields) if isinstance(self._types, type) else fields
+
+    def _refusal(self, column: Column, cells: Sequence[str], error: ValueError) -> str:
+        name = self._names[self._fields[self._columns.index(column)][0]]
+        cell = (column.value or "") if isinstance(column, AddedColumn) else cells[column.index]
+        guessed = self._types == "guess" and "=" not in str(error)
+        hint = "; the first rows decided the type, so give missing= or a class as types=" if guessed else ""
+        return f"column {name!r}: {cell[:80]!r} {error}{hint}"
 
     def convert_columns(self, columns: Sequence[Sequence[str]]) -> list[Any] | None:
         """Return the items of many rows, given as columns; None if some row needs `convert`."""
-        if not self._columns:
-            self.learn([[column[0] for column in columns]])
+        if self._assumes_point or not self._columns:
+            self._begin([column[0] for column in columns])
         try:
             return self._build([column.read_all(columns[column.index]) for column in self._columns])
         except ValueError:
             return None
 
 
-class _MissingError(ValueError):
-    pass
+def _named_fields(types: Any) -> dict[str, Field]:
+    """Return the fields of a class by the names of their attributes."""
+    fields = fields_of(types)
+    if not is_model(types):
+        return {field.name: field for field in fields}
+    named = dict(zip(types.model_fields, fields, strict=True))
+    for name, info in types.model_fields.items():
+        if any(type(each).__name__ == "Json" for each in info.metadata):  # the model wants to decode it itself
+            named[name] = named[name]._replace(kind=Any)
+    return named
 
 
-class _Column:
-    """Reads the cells of one field."""
-
-    def __init__(self, index: int, field: Field, spelling: Spelling, day_first: bool | None, types: Any) -> None:
-        self.index, self.field, self._spelling, self._day_first = index, field, spelling, day_first
-        self._guessed, self._model = types == "guess", is_model(types)
-        self._kind, self._optional, self._constrained = _bare(field.kind)
-        self._is_text = self._kind in (str, Any)
-        # NA is also Namibia, so text is only missing if it is empty or the user says so.
-        self._absent = frozenset({""}) if self._is_text and spelling.missing is None else spelling.absent
-        self.read = self._read if self._is_text else lru_cache(_REMEMBERED)(self._read)
-        self._nulls = dict.fromkeys(self._absent, "null")
-        self._has_gaps, self._has_words = False, spelling.missing is not None
-        """Whether empty cells, and words for missing values, have been met. Looking for them takes time."""
-        self._array = None
-        if self._kind in (int, float) and not self._constrained:
-            self._array = _ARRAYS[self._kind, self._optional]
-
-    def read_all(self, cells: Sequence[str]) -> Sequence[Any]:
-        """Return the same values as `read` for each cell, but faster."""
-        if self._is_text and not (self._optional or self._constrained):
-            return cells
-        return self._as_json(cells) or list(map(self.read, cells))
-
-    def _as_json(self, cells: Sequence[str]) -> list[Any] | None:
-        """Read plain numbers as one JSON array. Return None if some cell is anything else."""
-        spelling = self._spelling
-        if self._array is None or ("null" not in self._absent and "null" in "".join(cells)):
-            return None
-        texts = cells
-        if self._has_words:
-            texts = list(map(self._nulls.get, cells, cells))
-        elif self._has_gaps:
-            texts = [cell or "null" for cell in cells]
-        if spelling.decimal == ",":
-            text = ";".join(texts)
-            if "." in text:
-                return None
-            text = text.replace(",", ".").replace(";", ",")
-        else:
-            text = ",".join(texts)
-            if not (spelling.decimal or spelling.prefer_point) and "." in text:
-                return None
-        if spelling.missing and len(f"[{text}]".split()) > 1:  # " -999" may stand for a missing value
-            return None
-        try:
-            numbers: list[Any] = self._array.decode(f"[{text}]")
-        except msgspec.DecodeError:
-            self._has_gaps, self._has_words = True, self._has_gaps or self._has_words
-            return None
-        return numbers if len(numbers) == len(cells) else None
-
-    def _read(self, cell: str) -> Any:
-        text = cell if self._is_text else cell.strip()
-        if text in self._absent:
-            if self._optional:
-                return None
-            if not self._is_text and self._kind in (int, float, Decimal, bool, date, datetime, time):
-                raise _MissingError("is a missing value; allow None in the field's type, or give it a default")
-        value = self._value(text)
-        return self._checked(value) if self._constrained else value
-
-    def _value(self, text: str) -> Any:
-        kind = self._kind
-        if self._is_text:
-            return text
-        if kind in (int, float, Decimal):
-            return self._number(text)
-        if kind in (date, datetime):
-            moment = values.read_moment(text, self._spelling.date_format, self._day_first)
-            if kind is date and moment.time() != time():
-                raise ValueError("has a time of day, but the field is a date")
-            return moment.date() if kind is date else moment
-        if kind in (bool, time):
-            return values.read_truth(text) if kind is bool else values.read_time(text)
-        if not text and not self.field.required:
-            raise _MissingError
-        return self._checked(text)
-
-    def _checked(self, value: Any) -> Any:
-        try:
-            return value if self._model else convert(value, self.field.kind, strict=False)
-        except ValueError as error:
-            raise ValueError(f"does not fit: {error}") from None
-
-    def _number(self, text: str) -> Any:
-        if self._guessed and text[0] in "0+" and text[1:].isdecimal() and values.is_code(text):
-            raise ValueError("would lose its first character as a number")
-        plain = values.plain_number(text, self._spelling.decimal, prefer_point=self._spelling.prefer_point)
-        if self._kind is not int:
-            return self._kind(plain)
-        with suppress(ValueError):
-            return int(plain)
-        if self._guessed:
-            return float(plain)
-        exact = Decimal(values.plain_number(text, self._spelling.decimal, prefer_point=False))
-        if not exact.is_finite() or exact != int(exact):
-            raise ValueError("is not a whole number")
-        return int(exact)
+def _spelled(cells: list[str]) -> list[str]:
+    return [cell for cell in cells if type(cell) is not Exact]
 
 
-def _bare(kind: Any) -> tuple[Any, bool, bool]:
-    """Return a type without None and Annotated, whether it allows None, and whether it was annotated."""
-    arguments = get_args(kind)
-    if get_origin(kind) is Annotated:
-        return *_bare(arguments[0])[:2], True
-    if get_origin(kind) in (Union, UnionType) and NoneType in arguments:
-        if len(arguments) > 2:
-            return kind, True, False
-        inner, _, annotated = _bare(arguments[arguments[0] is NoneType])
-        return inner, True, annotated
-    return kind, False, False
-
-
-def _column_of(field: Field, names: Sequence[str]) -> int | None:
-    if field.column in names:
-        return names.index(field.column)
-    alike = [name for name in names if simplified(name) == simplified(field.column)]
-    if len(alike) > 1 or (field.required and not alike):
-        raise ValueError(
-            f"{'more than one' if alike else 'none'} of the columns {alike or list(names)} fits the field "
-            f"{field.column!r}; name the columns with columns=[...], and add header=True if the file has a header"
-        )
-    return names.index(alike[0]) if alike else None
+def _listed(names: Sequence[str]) -> str:
+    more = f" and {len(names) - _NAMES_SHOWN:,} more" if len(names) > _NAMES_SHOWN else ""
+    return f"{list(names[:_NAMES_SHOWN])}{more}"
 
 
 def _guess(texts: set[str], spelling: Spelling) -> str:
-    """Return the name of the kind that all texts of a column have."""
+    """Return the name of the kind that all texts of a column have; "" if it has none."""
     if not texts:
-        return "str"
+        return ""
     if spelling.date_format:
         with suppress(ValueError):
             for text in texts:

@@ -106,9 +106,11 @@ class GuessingParser(TextParser[T]):
 
     def undecodable(self, raw: bytes, line: int) -> list[T | BadText]:
         """Refuse a line that cannot be decoded."""
-        return [
-            self.refuse(raw, line, f"this is not {self.encoding}; if the file has another encoding, give encoding=")
-        ]
+        return [self.refuse(raw, line, self._not_decoded)]
+
+    @property
+    def _not_decoded(self) -> str:
+        return f"this is not {self.encoding}; if the file has another encoding, give encoding="
 
     def snapshot(self) -> dict[str, Any]:
         """Return whether all lines so far were ASCII."""

@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from streamweave_lab.connectors.formats.cell_values import MISSING, is_date, is_number
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
     Row = Sequence[str]
 
 _COMPARED = 20
 """With how many of the rows below it a row is compared."""
+_VOTING = 1000
+"""How many columns decide whether a row stands out."""
+_LONGEST_VALUE = 2000
+"""A longer cell is text."""
 _YEAR = re.compile(r"(?:19|20)\d\d")
 _ADDRESS = re.compile(r"[\w.+-]+@[\w-]+\.[a-z.]+|\d+\.\d+\.\d+\.\d+|https?://\S+|\d\d?:\d\d(?::\d\d)?")
 
@@ -31,35 +36,84 @@ class Header(NamedTuple):
     """How many rows are above the table, empty ones included."""
 
 
+class HeaderOptions(NamedTuple):
+    """What the user has said about the beginning of a table.
+
+    With `columns`, the table has a header only if `header` says so. With `skip_rows`, it begins in the first row that
+    is not empty. `fields` has the names that the user's class asks for.
+    """
+
+    header: bool | None = None
+    columns: Sequence[str] | None = None
+    skip_rows: int | None = None
+    fields: Sequence[str] = ()
+    pad_rows: bool = False
+
+    def problem(self) -> str | None:
+        """Return what is wrong with these options."""
+        if (columns := self.columns) is not None:
+            if isinstance(columns, str) or not all(isinstance(name, str) for name in columns):
+                return f"columns must be a list of texts, not {columns!r}"
+            if not len(columns):
+                return "columns is empty; name the columns, or leave it out"
+            if (most := Counter(columns).most_common(1)[0])[1] > 1:
+                return f"columns has two columns named {most[0]!r}"
+        if type(self.header) not in (bool, type(None)):
+            return f"header must be True or False, not {self.header!r}; skip_rows= skips lines above the header"
+        if self.skip_rows is not None and (type(self.skip_rows) is not int or self.skip_rows < 0):
+            return f"skip_rows must be a number of lines, not {self.skip_rows!r}"
+        return None
+
+
 def simplified(name: str) -> str:
     """Return a name without case, spaces and punctuation, so that "Dep. Delay" equals "dep_delay"."""
     return "".join(filter(str.isalnum, name.casefold()))
 
 
+def unique_names(given: Sequence[str]) -> list[str]:
+    """Return the names with a number after each that is repeated: at, at_2. A name that is there is not made again."""
+    taken, last, names = set(given), dict[str, int](), []
+    for name in given:
+        unique, number = name, last.get(name, 0) + 1
+        while number > 1 and (unique := f"{name}_{number}") in taken:
+            number += 1
+        last[name] = number
+        taken.add(unique)
+        names.append(unique)
+    return names
+
+
 def find_header(
     rows: Sequence[Row],
+    numbers: Sequence[int],
+    options: HeaderOptions,
     *,
-    header: bool | None = None,
-    columns: Sequence[str] | None = None,
-    titles: bool = True,
-    expected: Sequence[str] = (),
+    added: Collection[str] = (),
+    known: Sequence[str] = (),
+    advice: str = "",
 ) -> Header:
-    """Find where the data begins, and name the columns. `expected` has the names that the user's class asks for.
+    """Find where the data begins, and name the columns. `numbers` has the line of each row, counted from 1.
 
-    With `columns`, the table has a header only if `header` says so. Without `titles`, it begins in the first row that
-    is not empty. Raises: ValueError, naming the option, if the rows can be read in two ways or a name is repeated.
+    `added` has the columns that rows get from elsewhere, and `known` those of another file of the source. `advice`
+    ends the message about an unclear title. Raises: ValueError, naming the option, if the rows can be read in two ways.
     """
+    header, columns = options.header, options.columns
     filled = [index for index, row in enumerate(rows) if _extent(row)]
     if not filled or (columns is not None and not header):
         return Header(0, list(columns or ()), False, 0)
-    wanted = set(map(simplified, expected))
-    top = _after_titles(rows, filled, wanted) if titles and header is not False else filled[0]
+    elsewhere = set(map(simplified, added))
+    expected = [name for name in options.fields if simplified(name) not in elsewhere]
+    wanted = set(map(simplified, expected or known)) - {""}
+    has_titles = options.skip_rows is None and header is not False
+    top = _after_titles(rows, numbers, filled, wanted, advice) if has_titles else filled[0]
     first, below = rows[top], [rows[index] for index in filled if index > top]
-    if header or (header is None and (_has_names(first, wanted) or _is_header(first, below[:_COMPARED]))):
+    if header or (header is None and (has_names(first, wanted) or _is_header(first[:_VOTING], below[:_COMPARED]))):
         return Header(top + 1, list(columns or _names(first, below)), True, top)
-    width = Counter(map(len, [first, *below])).most_common(1)[0][0]
-    if header is False and len(expected) == width:
-        return Header(top, list(expected), False, top)
+    lengths = Counter(map(len, [first, *below]))
+    width = max(lengths) if options.pad_rows else lengths.most_common(1)[0][0]
+    for names in (options.fields, expected):
+        if header is False and len(names) == width:
+            return Header(top, list(names), False, top)
     return Header(top, [f"column_{number + 1}" for number in range(width)], False, top)
 
 
@@ -71,8 +125,13 @@ def _extent(row: Row) -> int:
     return length
 
 
-def _kind(cell: str) -> str:
-    text = cell.strip()
+def kind_of(cell: str) -> str:
+    """Return "number", "date", "address" or "text"; "" for a missing value."""
+    return "text" if len(cell) > _LONGEST_VALUE else _kind_of(cell.strip())
+
+
+@lru_cache(maxsize=1024)
+def _kind_of(text: str) -> str:
     if text in MISSING:
         return ""
     if is_number(text.strip("$€£% ")):
@@ -84,21 +143,22 @@ def _column(rows: Sequence[Row], index: int) -> list[str]:
     return [row[index] for row in rows if index < len(row)]
 
 
-def _has_names(row: Row, wanted: set[str]) -> bool:
+def has_names(row: Row, wanted: set[str]) -> bool:
+    """Return whether a row has most of these simplified names."""
     return 2 * len(wanted.intersection(map(simplified, row))) > len(wanted)
 
 
 def _stands_out(row: Row, below: Sequence[Row]) -> bool:
     """Return whether more cells differ in kind from the numbers, dates or addresses below them than are alike."""
     votes = 0
-    for index, own in enumerate(map(_kind, row)):
-        kinds = Counter(filter(None, map(_kind, _column(below, index))))
+    for index, own in enumerate(map(kind_of, row[:_VOTING])):
+        kinds = Counter(filter(None, map(kind_of, _column(below, index))))
         if own and kinds and (usual := kinds.most_common(1)[0][0]) != "text":
             votes += -1 if own == usual else 1
     return votes > 0
 
 
-def _after_titles(rows: Sequence[Row], filled: list[int], wanted: set[str]) -> int:
+def _after_titles(rows: Sequence[Row], numbers: Sequence[int], filled: list[int], wanted: set[str], advice: str) -> int:
     """Return the index of the first row of the table."""
     body = [rows[index] for index in filled[(len(filled) - 1) // 2 :]]
     width = Counter(map(_extent, body)).most_common(1)[0][0]
@@ -113,40 +173,41 @@ def _after_titles(rows: Sequence[Row], filled: list[int], wanted: set[str]) -> i
         return _extent(row) < width and (len(row) < length or cells(row) <= max(2, width // 3))
 
     first, top = rows[filled[0]], next((index for index in filled if not is_title(rows[index])), filled[0])
-    if _has_names(first, wanted):
+    if has_names(first, wanted):
         return filled[0]
     if top == filled[0]:
-        _check_no_second_header(rows, filled)
+        _check_no_second_header(rows, numbers, filled)
         return top
     below = [rows[index] for index in filled if index > top][:_COMPARED]
     is_apart = first[0].startswith("#") or not _extent(rows[top - 1])
-    is_text = all(_kind(cell) in ("", "text") for cell in rows[top]) or _is_series(rows[top], below)
-    if _has_names(rows[top], wanted) or _stands_out(rows[top], below) or (is_apart and is_text):
+    is_text = all(kind_of(cell) in ("", "text") for cell in rows[top]) or _is_series(rows[top], below)
+    if has_names(rows[top], wanted) or _stands_out(rows[top], below) or (is_apart and is_text):
         return top
-    if cells(first) > 1 or _kind(first[0]) not in ("", "text"):
+    if cells(first) > 1 or kind_of(first[0]) not in ("", "text"):
         return filled[0]
     raise ValueError(
         f"{''.join(first)[:80]!r} may be a title or the header, because the rows below it have more columns; "
-        f"give skip_rows={top} if it is a title, or skip_rows=0 if it is the header; "
-        f"for one column with decimal commas, give delimiter=';'"
+        f"give skip_rows={numbers[top] - 1} if it is a title, or skip_rows={numbers[filled[0]] - 1} if it is the header"
+        f"{advice}"
     )
 
 
-def _check_no_second_header(rows: Sequence[Row], filled: list[int]) -> None:
+def _check_no_second_header(rows: Sequence[Row], numbers: Sequence[int], filled: list[int]) -> None:
     """Refuse a file in which another header follows an empty row near the top: the rows above may be titles."""
     for place, index in enumerate(filled[1:_COMPARED], 1):
         row, below = rows[index], [rows[each] for each in filled[place + 1 :][:_COMPARED]]
         is_apart = not _extent(rows[index - 1]) and row != rows[filled[0]]
-        if is_apart and {*map(_kind, row)} == {"text"} and len(below) > 1 and _stands_out(row, below):
+        if is_apart and {*map(kind_of, row)} == {"text"} and len(below) > 1 and _stands_out(row, below):
             raise ValueError(
                 f"the header may be the first row or {[cell[:30] for cell in row[:8]]}; "
-                f"give skip_rows=0 for the first, or skip_rows={index} for the other"
+                f"give skip_rows={numbers[filled[0]] - 1} for the first, "
+                f"or skip_rows={numbers[index] - 1} for the other"
             )
 
 
 def _is_series(row: Row, below: Sequence[Row]) -> bool:
     """Return whether the numbers in a row are labels: years, or 0, 1, 2 and so on."""
-    labels = {index: cell.strip() for index, cell in enumerate(row) if _kind(cell) not in ("", "text")}
+    labels = {index: cell.strip() for index, cell in enumerate(row) if kind_of(cell) not in ("", "text")}
     if all(map(_YEAR.fullmatch, labels.values())):
         return not any(all(map(_YEAR.fullmatch, _column(below, index))) for index in labels)
     start = int(0 not in labels and "0" not in labels.values())
@@ -154,8 +215,8 @@ def _is_series(row: Row, below: Sequence[Row]) -> bool:
 
 
 def _is_header(row: Row, below: Sequence[Row]) -> bool:
-    kinds = list(map(_kind, row))
-    others = [other for other in below if other != row]
+    kinds = list(map(kind_of, row))
+    others = [other for other in below if other[:_VOTING] != row]
     repeats = any(kind == "text" and _column(others, index).count(row[index]) > 1 for index, kind in enumerate(kinds))
     if set(kinds) <= {"", "text"}:
         if not repeats or _stands_out(row, below):
@@ -173,12 +234,7 @@ def _is_header(row: Row, below: Sequence[Row]) -> bool:
 
 
 def _names(row: Row, below: Sequence[Row]) -> list[str]:
-    names = list(row[: max(_extent(each) for each in (row, *below) if len(each) <= len(row))])
+    names = list(map(str, row[: max(_extent(each) for each in (row, *below) if len(each) <= len(row))]))
     if sum(not name.strip() for name in names) > 1:  # programs know a single one, such as pandas' index, as ""
         names = [name if name.strip() else f"column_{number}" for number, name in enumerate(names, 1)]
-    name, count = Counter(names).most_common(1)[0]
-    if count > 1:
-        raise ValueError(
-            f"the header has two columns named {name!r}; give {len(names)} names as columns=[...] with header=True"
-        )
-    return names
+    return unique_names(names)

@@ -110,6 +110,8 @@ def builder(types: Any, names: Sequence[str]) -> Builder:
 @lru_cache(maxsize=64)
 def _dict_maker(width: int) -> Any:
     """Compile a dict display for so many columns, which is much faster than dict(zip(names, row))."""
+    if width > 1000:  # compiling takes quadratic time
+        return lambda *given: [dict(zip(given[:-1], row, strict=True)) for row in zip(*given[-1], strict=True)]
     keys, values, pairs = ("".join(map(part.format, range(width))) for part in ("k{0},", "v{0},", "k{0}:v{0},"))
     code = f"lambda {keys} columns: [{{{pairs}}} for {values} in zip(*columns)]"
     return eval(code)  # noqa: S307 - the code depends on the width alone; names and values are its arguments

@@ -11,8 +11,9 @@ from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.formats.column_types import Spelling
 from streamweave_lab.connectors.formats.csv.parser import CSVOptions, CSVParser
 from streamweave_lab.connectors.formats.encodings import GuessingParser
+from streamweave_lab.connectors.formats.headers import HeaderOptions
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
-from streamweave_lab.connectors.formats.record_types import check_types, with_added
+from streamweave_lab.connectors.formats.record_types import check_types, field_names, with_added
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.errors import GraphError
 
@@ -106,6 +107,8 @@ class CSV(FileSource[Row]):
     - `skip_rows` is the number of lines above the table. `header` says whether the table's first row has names.
     - `columns` names the columns of a file without a header. With `header=True` it replaces the names in the file.
 
+    With `pad_rows`, a row that has too few fields gets empty ones.
+
     `types` is a dataclass, TypedDict, msgspec Struct or pydantic model, or "guess" for dicts with numbers and dates.
     `decimal` ("." or ","), `date_format` (as for strptime) and `missing` (texts such as "NA") describe the values.
 
@@ -126,6 +129,7 @@ class CSV(FileSource[Row]):
         quote: str | None = None,
         escape: str | None = None,
         skip_spaces: bool | None = None,
+        pad_rows: bool = False,
         decimal: Literal[".", ","] | None = None,
         date_format: str | None = None,
         missing: Collection[str] | None = None,
@@ -149,16 +153,15 @@ class CSV(FileSource[Row]):
             storage_options=storage_options,
         )
         check_types(self, types)
-        for option, texts in (("columns", columns), ("missing", missing)):
-            if isinstance(texts, str) or not all(isinstance(text, str) for text in (() if texts is None else texts)):
-                raise GraphError(f"{self!r}: {option} must be a list of texts, not {texts!r}")
-        self.columns, self.delimiter = None if columns is None else list(columns), delimiter
+        table = HeaderOptions(header, columns, skip_rows, field_names(types), pad_rows)
         dialect = {"delimiter": delimiter, "quote": quote, "escape": escape, "skip_spaces": skip_spaces}
         given = {option: value for option, value in dialect.items() if value is not None}
         spelling = Spelling(decimal=decimal, date_format=date_format, missing=missing)
-        self._csv_options = CSVOptions(given, self.columns, header, skip_rows, types, spelling)
-        if problem := _problem_with(self._csv_options):
+        if problem := _problem_with(given) or table.problem() or spelling.problem(types):
             raise GraphError(f"{self!r}: {problem}")
+        self.columns, self.delimiter = None if columns is None else list(columns), delimiter
+        self._csv_options = CSVOptions(given, table._replace(columns=self.columns), types, spelling)
+        self._judges_together = types is not None
         _declare_items(self, dict[str, Any] if types == "guess" else types or dict[str, str])
 
     def _new_parser(self) -> TextParser[Row]:
@@ -170,23 +173,11 @@ def _declare_items(source: FileSource[Any], kind: Any) -> None:
     vars(source)["__orig_class__"] = GenericAlias(type(source), (kind,))
 
 
-def _problem_with(options: CSVOptions) -> str | None:
-    marks = {option: mark for option, mark in options.dialect.items() if option != "skip_spaces"}
+def _problem_with(dialect: dict[str, Any]) -> str | None:
+    marks = {option: mark for option, mark in dialect.items() if option != "skip_spaces"}
     for option, mark in marks.items():
         if not isinstance(mark, str) or len(mark) > 1 or mark in ("\n", "\r") or (option == "delimiter" and not mark):
             return f"{option} must be one character other than a line end, not {mark!r}"
         if mark and list(({"quote": '"'} | marks).values()).count(mark) > 1:
             return f"delimiter, quote and escape must differ, but two of them are {mark!r}"
-    if (columns := options.columns) == []:
-        return "columns is empty; name the columns, or leave it out"
-    if columns and (repeated := [name for name in columns if columns.count(name) > 1]):
-        return f"columns has two columns named {repeated[0]!r}"
-    if type(options.header) not in (bool, type(None)):
-        return f"header must be True or False, not {options.header!r}; skip_rows= skips lines above the header"
-    if options.skip_rows is not None and (type(options.skip_rows) is not int or options.skip_rows < 0):
-        return f"skip_rows must be a number of lines, not {options.skip_rows!r}"
-    if options.spelling.decimal not in (None, ".", ","):
-        return f"decimal must be '.' or ',', not {options.spelling.decimal!r}"
-    if options.types is None and options.spelling != Spelling():
-        return "decimal, date_format and missing apply to typed columns; add types='guess' or a class"
     return None

@@ -3,27 +3,33 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+import re
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from datetime import date, datetime
+from decimal import Decimal
 from functools import cache
 from importlib import import_module
 from itertools import chain, islice, zip_longest
 from threading import Event
-from typing import Any, Literal
+from typing import IO, Any, Literal
 
 from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.record_source import BadRecord, Records, RecordSource, identify
+from streamweave_lab.connectors.formats.cell_values import Exact
 from streamweave_lab.connectors.formats.column_types import RowTypes, Spelling
-from streamweave_lab.connectors.formats.headers import find_header
+from streamweave_lab.connectors.formats.headers import HeaderOptions, find_header
 from streamweave_lab.connectors.formats.record_types import check_types, field_names
+from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 
 _SAMPLE = 200
 """How many rows are used to find the header and to guess types."""
 _BATCH = 128
+_ESCAPED = re.compile(r"_x([0-9A-Fa-f]{4})_")
+"""How a workbook spells a character that XML cannot hold, and the underscore of a text that looks like this."""
 
 
 class XLSX(RecordSource):
@@ -31,7 +37,8 @@ class XLSX(RecordSource):
 
     `path` is a file, folder, pattern or URL. `sheet` is a name, or a number from 0; by default the first visible sheet
     is read. The header and title rows are detected as for `CSV`, and `header`, `columns`, `skip_rows` and `types` mean
-    the same. A formula gives its saved result. With `follow`, new files are read as they arrive.
+    the same. `decimal`, `date_format` and `missing` describe values that are stored as text. A formula gives its saved
+    result. With `follow`, new files are read as they arrive.
     """
 
     def __init__(
@@ -43,7 +50,9 @@ class XLSX(RecordSource):
         header: bool | None = None,
         columns: Sequence[str] | None = None,
         skip_rows: int | None = None,
+        decimal: Literal[".", ","] | None = None,
         date_format: str | None = None,
+        missing: Collection[str] | None = None,
         types: type | Literal["guess"] | None = None,
         follow: bool = False,
         time: Callable[[Any], float | datetime] | None = None,
@@ -62,27 +71,29 @@ class XLSX(RecordSource):
             ahead=ahead,
             storage_options=storage_options,
         )
-        if skip_rows is not None and (type(skip_rows) is not int or skip_rows < 0):
-            raise GraphError(f"{self!r}: skip_rows is a number of rows and cannot be {skip_rows!r}")
-        if columns is not None and (isinstance(columns, str) or not 0 < len(set(columns)) == len(columns)):
-            raise GraphError(f"{self!r}: columns must be a list of different names, not {columns!r}")
         check_types(self, types)
+        names = columns if columns is None or isinstance(columns, str) else list(map(str, columns))
+        table = HeaderOptions(None, names, skip_rows, field_names(types))
+        # A workbook does not say from which country its texts are, so 1.234 needs proof.
+        self._spelling = Spelling(decimal, date_format, missing, prefer_point=False)
+        if problem := table.problem() or Spelling(decimal, missing=missing).problem(types):
+            raise GraphError(f"{self!r}: {problem}")
+        self._judges_together = types is not None
         self.sheet, self.header, self.skip_rows, self.types = sheet, header, skip_rows, types
         self.date_format = date_format
         self.columns = None if columns is None else list(columns)
+        self._table = table._replace(header=header, columns=self.columns)
         with needing("connectors.XLSX", "tables"):
             import_module("defusedxml")  # with it, openpyxl refuses XML that expands without a bound
             import_module("openpyxl")  # a missing extra is reported when the graph is drawn
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
-        import openpyxl
-
         with content.seekable(stop) as file:
             head, _, checksum = identify(file)
             if not head.startswith(b"PK\x03\x04"):
                 raise wrong_format(content.name, head, "an Excel workbook", "XLSX")
             with _explain_damage(content.name):
-                book = openpyxl.load_workbook(file, read_only=True, data_only=True, keep_links=False)
+                book = _load(file)
             with closing(book):
                 sheet = self._sheet_of(book.worksheets, content.name)
                 place, detected = f"{content.name}, sheet {sheet.title!r}", {"sheet": sheet.title}
@@ -90,7 +101,7 @@ class XLSX(RecordSource):
                     detected["other sheets"] = ", ".join(others)
                 content.records = sheet.max_row
                 with closing(_rows(sheet, place)) as rows:
-                    items, first = self._items(rows, place, detected), 0
+                    items, first = self._items(rows, place, content.added, detected), 0
                     while batch := list(islice(items, _BATCH)):
                         yield Records(first, batch, [checksum] * len(batch), detected)
                         first += len(batch)
@@ -104,34 +115,70 @@ class XLSX(RecordSource):
         wanted = "visible sheet" if self.sheet is None else f"sheet {self.sheet!r}"
         raise ValueError(f"{name} has no {wanted}; give sheet= one of {', '.join(repr(s.title) for s in sheets)}")
 
-    def _items(self, cells: Iterator[list[Any]], place: str, detected: dict[str, str]) -> Iterator[Any]:
+    def _items(
+        self, cells: Iterator[list[Any]], place: str, added: Mapping[str, Any], detected: dict[str, str]
+    ) -> Iterator[Any]:
         """Yield an item for each row below the header that is not empty, and add the findings to `detected`."""
         rows = ((number, row) for number, row in islice(enumerate(cells, 1), self.skip_rows, None) if row)
-        if not (sample := list(islice(rows, _SAMPLE))):
+        if not (sample := _with_gaps(islice(rows, _SAMPLE))):
             return
-        margin = min(next(at for at, cell in enumerate(row) if cell is not None) for _, row in sample)
+        margin = min(next(at for at, cell in enumerate(row) if cell is not None) for _, row in sample if row)
         width = max(len(row) for _, row in sample) - margin
-        texts = [_texts(row[margin:], width) for _, row in sample]
+        numbers, texts = [number for number, _ in sample], [_texts(row[margin:], width) for _, row in sample]
+        others, typed = TableFindings(self._findings, place), None
         try:
-            found = find_header(
-                texts, header=self.header, columns=self.columns, titles=self.skip_rows is None,
-                expected=field_names(self.types),
-            )  # fmt: skip
-            names = found.names
-            typed = None if self.types is None else RowTypes(self.types, names, Spelling(".", self.date_format))
-            if typed is not None:
-                typed.learn([_texts(row[margin:], len(names)) for _, row in sample[found.start :]])
+            found = find_header(texts, numbers, self._table, added=added, known=others.header)
+            names, data = found.names, [(number, row) for number, row in sample[found.start :] if row]
+            if self.types is not None:
+                typed = RowTypes(self.types, names, self._spelling, added=added, others=others)
+                typed.learn([_texts(row[margin:], len(names)) for _, row in data])
         except ValueError as error:
             raise ValueError(f"{place}: {error}") from None
-        detected["header"] = f"row {sample[found.start - 1][0]}" if found.present else "none"
-        for number, row in chain(sample[found.start :], rows):
+        others.note_header(found, texts)
+        detected["header"] = f"row {numbers[found.start - 1]}" if found.present else "none"
+        added = {name: value for name, value in added.items() if name not in names}
+        for number, row in chain(data, rows):
             try:
                 if len(row) > margin + len(names) or any(cell is not None for cell in row[:margin]):
                     raise ValueError(f"a cell is outside the {len(names)} columns; give its column a name")
                 inside = row[margin:]
-                yield dict(zip_longest(names, inside)) if typed is None else typed.convert(_texts(inside, len(names)))
+                if typed is None:
+                    yield dict(zip_longest(names, inside), **added)
+                else:
+                    yield typed.convert(_texts(inside, len(names)))
             except ValueError as error:
                 yield BadRecord(row, f"{place}, row {number}: {error}")
+
+
+def _load(file: IO[bytes]) -> Any:
+    """Open a workbook, and leave the escapes in its texts. openpyxl removes one kind and obscures the rest."""
+    from openpyxl.cell.text import Text
+    from openpyxl.reader.excel import ExcelReader
+    from openpyxl.xml.constants import SHARED_STRINGS, SHEET_MAIN_NS
+    from openpyxl.xml.functions import iterparse
+
+    def read_strings() -> None:
+        if (part := reader.package.find(SHARED_STRINGS)) is not None:
+            with reader.archive.open(part.PartName[1:]) as source:
+                for _, node in iterparse(source):
+                    if node.tag == f"{{{SHEET_MAIN_NS}}}si":
+                        reader.shared_strings.append(Text.from_tree(node).content)
+                        node.clear()
+
+    reader = ExcelReader(file, read_only=True, data_only=True, keep_links=False)
+    reader.read_strings = read_strings
+    reader.read()
+    return reader.wb
+
+
+def _with_gaps(rows: Iterable[tuple[int, list[Any]]]) -> list[tuple[int, list[Any]]]:
+    """Return numbered rows with one empty row in each gap between them, because that sets a title apart."""
+    spaced: list[tuple[int, list[Any]]] = []
+    for number, row in rows:
+        if spaced and spaced[-1][0] < number - 1:
+            spaced.append((number - 1, []))
+        spaced.append((number, row))
+    return spaced
 
 
 def _rows(sheet: Any, place: str) -> Generator[list[Any], None, None]:
@@ -145,13 +192,19 @@ def _rows(sheet: Any, place: str) -> Generator[list[Any], None, None]:
             row = []
             for cell in cells:
                 value = cell.value
-                is_midnight = isinstance(value, datetime) and value.time() == datetime.min.time()
-                if is_midnight and shows(cell.number_format.lower()) == "date":
-                    value = value.date()
+                if isinstance(value, str):
+                    value = _unescaped(value) if "_x" in value else value
+                elif isinstance(value, datetime) and value.time() == datetime.min.time():
+                    value = value.date() if shows(cell.number_format.lower()) == "date" else value
                 row.append(None if value == "" else value)
             while row and row[-1] is None:
                 row.pop()
             yield row
+
+
+def _unescaped(text: str) -> str:
+    units = _ESCAPED.sub(lambda found: chr(int(found[1], 16)), text)
+    return units.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
 
 
 def _texts(row: list[Any], width: int) -> list[str]:
@@ -159,11 +212,13 @@ def _texts(row: list[Any], width: int) -> list[str]:
 
 
 def _text(value: Any) -> str:
+    if value is None or isinstance(value, str):
+        return value or ""
     if isinstance(value, date):
-        return value.isoformat()
-    if isinstance(value, float):
-        return repr(value).removesuffix(".0")
-    return "" if value is None else str(value)
+        return Exact(value.isoformat())
+    if isinstance(value, float) and value.is_integer() and abs(value) < 1e19:
+        return Exact(int(Decimal(repr(value))))
+    return Exact(value)
 
 
 @contextmanager

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import re
+import zlib
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from streamweave_lab.connectors.formats.cell_values import decimal_marks
 from streamweave_lab.connectors.formats.column_types import RowTypes, Spelling
-from streamweave_lab.connectors.formats.csv.detection import detect_dialect, is_spaced
+from streamweave_lab.connectors.formats.csv.detection import detect_dialect, is_spaced, suits
 from streamweave_lab.connectors.formats.csv.records import CSVRecords, Dialect, Record
 from streamweave_lab.connectors.formats.encodings import GuessingParser
-from streamweave_lab.connectors.formats.headers import Header, find_header
-from streamweave_lab.connectors.formats.record_types import field_names
+from streamweave_lab.connectors.formats.findings import Findings
+from streamweave_lab.connectors.formats.headers import Header, HeaderOptions, find_header, simplified
+from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
@@ -21,6 +24,9 @@ _DOTTED_DATE = re.compile(r"\d\d?\.\d\d?\.\d{4}\b")
 _SAMPLE_LINES = 1000
 _HEADER_LINES = 20
 """For how many lines a followed file may leave a quote in its header open."""
+_LAST_ROWS = 20
+"""How many rows of the sample are searched for signs of a country."""
+_ONE_COLUMN = "; for one column with decimal commas, give delimiter=';'"
 _OTHER_FORMATS = {'{"': "JSONLines", "[{": "JSONArray", "PAR1\x15": "Parquet", "ARROW1\0": "Arrow"}
 
 
@@ -28,9 +34,7 @@ class CSVOptions(NamedTuple):
     """The choices of the user. `dialect` has the fields of Dialect that were given."""
 
     dialect: dict[str, Any]
-    columns: list[str] | None
-    header: bool | None
-    skip_rows: int | None
+    table: HeaderOptions
     types: Any
     spelling: Spelling
 
@@ -46,18 +50,22 @@ class CSVParser(GuessingParser[Any]):
         self._records = CSVRecords(Dialect())
         self._names: list[str] = []
         """Empty until the first row has come."""
-        self._start = (options.skip_rows or 0) + 1
+        self._start = (options.table.skip_rows or 0) + 1
         """The number of the first line that is read."""
         self._layout: dict[str, str] = {}
         self._open_header: list[str] = []
         """The lines of a header whose quote is still open. They begin at `_start`."""
-        self._complete = self._dotted_dates = False
+        self._complete = self._is_continental = False
+        self._undecodable: dict[int, bytes] = {}
+        """The lines of the open record that could not be decoded, by their numbers."""
+        self.findings = Findings()
 
     def begin(self, sample: str, *, complete: bool) -> None:
         """Detect the dialect, the header and the spelling of values."""
         super().begin(sample, complete=complete)
-        self._complete = complete
-        self._detect(sample.removesuffix("\n").split("\n")[self._start - 1 :][:_SAMPLE_LINES], self._start)
+        lines = sample.removesuffix("\n").split("\n")[self._start - 1 :]
+        self._complete = complete and len(lines) <= _SAMPLE_LINES
+        self._detect(lines[:_SAMPLE_LINES], self._start)
 
     def _detect(self, lines: list[str], first: int) -> None:
         if first == 1 and (declared := _SEP_LINE.fullmatch(lines[0])):
@@ -71,35 +79,53 @@ class CSVParser(GuessingParser[Any]):
             raise GraphError(f"{self.path}: {error}") from None
 
     def _find_table(self, lines: list[str], first: int) -> None:
-        options, titles = self._options, self._options.skip_rows is None
-        for start, source in _OTHER_FORMATS.items():
-            if lines[0].startswith(start) and not (self._given or options.columns):
-                raise ValueError(f"this does not look like CSV; read it with {source}, or give delimiter=")
-        dialect = detect_dialect(lines, self._given, titles=titles, width=len(options.columns or ()) or None)
-        # Without types the spaces stay, because programs may know a column as " name".
-        if options.types and "skip_spaces" not in self._given and is_spaced(lines, dialect.delimiter):
-            dialect = dialect._replace(skip_spaces=True)
+        options, others = self._options.table, TableFindings(self.findings, self.path)
+        dialect = self._find_dialect(lines, options.fields or others.header)
         splitter = CSVRecords(dialect)
         records = splitter.feed(lines, first)
         if not (records or self._complete) and len(lines) < _HEADER_LINES:
             return
-        records += splitter.give_up()
+        # The lines of a long cell that the sample cuts off must not be taken for rows.
+        cut = splitter.so_far() if records and not self._complete else []
+        records += cut or splitter.give_up()
         # An unreadable row keeps its place, so that the row below it is not taken for the header.
         rows = [each.text.split(dialect.delimiter) if each.problem else each.fields for each in records]
-        expected = field_names(options.types)
-        header = find_header(rows, header=options.header, columns=options.columns, titles=titles, expected=expected)
+        numbers = [each.line for each in records]
+        header = find_header(rows, numbers, options, added=self.added, known=others.header, advice=_ONE_COLUMN)
         if not header.names:
             return
+        if cut and header.start == len(records):  # the open quote is in the header
+            records[-1] = splitter.give_up()[0]
         if header.present and options.columns is None:
             self._check_header(records[header.start - 1])
         self._start = records[header.start].line if header.start < len(records) else first + len(lines)
         self._layout = _described(dialect, header, records)
-        self._dotted_dates = dialect.delimiter != "," and any(map(_DOTTED_DATE.match, rows[-1]))
+        self._is_continental = dialect.delimiter != "," and _is_continental(rows[header.start :][-_LAST_ROWS:])
         self._use(dialect, header.names)
+        others.note_header(header, rows)
         width = len(header.names)
-        data = [each.fields for each in records[header.start :]]
+        data = [self._padded(each).fields for each in records[header.start : len(records) - len(cut)]]
         self._types.learn([row for row in data if len(row) >= width and any(row) and not any(row[width:])])
         self._report()
+
+    def _find_dialect(self, lines: list[str], names: Sequence[str]) -> Dialect:
+        table, given = self._options.table, self._given
+        for start, source in _OTHER_FORMATS.items():
+            if lines[0].startswith(start) and not (given or table.columns):
+                raise ValueError(f"this does not look like CSV; read it with {source}, or give delimiter=")
+        titles, width = table.skip_rows is None, len(table.columns or ()) or None
+        dialect = detect_dialect(lines, given, titles=titles, width=width, names=names)
+        # Without types the spaces stay, because programs may know a column as " name".
+        if self._options.types and "skip_spaces" not in given and is_spaced(lines, dialect.delimiter):
+            dialect = dialect._replace(skip_spaces=True)
+        # Few rows show that a backslash escapes, so one file may show it for others that begin with the same line.
+        beginning = zlib.crc32(f"{dialect.delimiter}{simplified(lines[0])}".encode())
+        if dialect.escape:
+            self.findings.known["escape"] = [beginning, dialect.escape]
+        elif "escape" not in given and (proven := self.findings.known.get("escape")) and proven[0] == beginning:
+            escaping = dialect._replace(escape=proven[1])
+            return escaping if suits(lines, escaping) else dialect
+        return dialect
 
     def _check_header(self, record: Record) -> None:
         problem = record.problem
@@ -112,10 +138,12 @@ class CSVParser(GuessingParser[Any]):
             )
 
     def _use(self, dialect: Dialect, names: list[str]) -> None:
-        self._names, self._records = names, CSVRecords(dialect, len(names))
-        # Spreadsheets write semicolons, and dates with dots, in the countries where 1.234 is more than a thousand.
-        spelling = self._options.spelling._replace(prefer_point=dialect.delimiter != ";" and not self._dotted_dates)
-        self._types = RowTypes(self._options.types, names, spelling)
+        options = self._options
+        self._names, self._records = names, CSVRecords(dialect, len(names), padded=options.table.pad_rows)
+        # Spreadsheets write semicolons in the countries where 1.234 is more than a thousand.
+        spelling = options.spelling._replace(prefer_point=dialect.delimiter != ";" and not self._is_continental)
+        others = TableFindings(self.findings, self.path, dialect.delimiter)
+        self._types = RowTypes(options.types, names, spelling, added=self.added, others=others)
 
     def _report(self) -> None:
         self._learned = self._types.snapshot()
@@ -161,7 +189,11 @@ class CSVParser(GuessingParser[Any]):
         return self._types.convert_columns(columns)
 
     def _items(self, records: list[Record]) -> list[Any]:
+        if self._undecodable and records:
+            records = list(map(self._if_decoded, records))
         records = [record for record in records if not self._is_empty(record)]
+        if self._options.table.pad_rows:
+            records = list(map(self._padded, records))
         width = len(self._names)
         fitting = [record.fields for record in records if len(record.fields) == width]
         converted = self._regular(list(zip(*fitting, strict=True))) if fitting and self._learned else None
@@ -169,6 +201,19 @@ class CSVParser(GuessingParser[Any]):
             return list(map(self._item, records))
         ready = iter(converted)
         return [next(ready) if len(record.fields) == width else self._item(record) for record in records]
+
+    def _padded(self, record: Record) -> Record:
+        lacking = len(self._names) - len(record.fields)
+        if lacking <= 0 or record.problem or not self._options.table.pad_rows:
+            return record
+        return record._replace(fields=record.fields + [""] * lacking)
+
+    def _if_decoded(self, record: Record) -> Record:
+        """Return the record, with a problem if one of its lines could not be decoded."""
+        lines = range(record.line, record.line + record.text.count("\n") + 1)
+        if not any(line in self._undecodable for line in lines):
+            return record
+        return record._replace(fields=[], problem=self._not_decoded)
 
     def _is_empty(self, record: Record) -> bool:
         if len(record.fields) < len(self._names) and record.text.isspace():
@@ -181,17 +226,33 @@ class CSVParser(GuessingParser[Any]):
         line, text, fields, problem = record
         width = len(self._names)
         if problem or len(fields) < width or any(fields[width:]):
-            return self.refuse(text, line, problem or f"{len(fields)} fields for {width} columns")
+            remedy = "; to fill short rows with empty cells, give pad_rows=True" if len(fields) < width else ""
+            raw = self._raw(record) if self._undecodable else text
+            return self.refuse(raw, line, problem or f"{len(fields)} fields for {width} columns{remedy}")
         try:
             return self._types.convert(fields)
         except ValueError as error:
             return self.refuse(text, line, error)
 
+    def _raw(self, record: Record) -> str | bytes:
+        """Return the text of a record, or its bytes if they could not be decoded. Forget those."""
+        if record.problem != self._not_decoded:
+            return record.text
+        lines = enumerate(record.text.split("\n"), record.line)
+        return b"\n".join(self._undecodable.pop(line, b"") or text.encode(self.encoding) for line, text in lines)
+
     def undecodable(self, raw: bytes, line: int) -> list[Any]:
-        """Refuse a line that cannot be decoded, and the record that it continues."""
+        """Refuse the record that has a line which cannot be decoded, once that record has ended."""
         if line >= self._start and not self._names:
             self._detect([raw.decode(self.encoding, "replace")], line)
-        return [] if line < self._start else self.end() + super().undecodable(raw, line)
+        if line < self._start:
+            return []
+        if not self._names:
+            return self.end() + super().undecodable(raw, line)
+        if not self._records.open:
+            self._undecodable.clear()
+        self._undecodable[line] = raw
+        return self._items(self._records.feed([raw.decode(self.encoding, "replace")], line))
 
     @property
     def in_record(self) -> bool:
@@ -214,18 +275,24 @@ class CSVParser(GuessingParser[Any]):
         state = super().snapshot() | {"start": self._start, "columns": self._names, "dialect": self._given}
         if self._names:
             state |= {"dialect": self._records.dialect._asdict(), "layout": self._layout, "types": self._learned}
-        return state | {"dotted_dates": self._dotted_dates}
+        return state | {"dotted_dates": self._is_continental}
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue from a snapshot, or from an older one that has only the columns."""
         super().restore(state)
         self._start, self._layout = state.get("start", self._start), state.get("layout", {})
         self._given = state.get("dialect", {}) | self._given
-        self._dotted_dates = state.get("dotted_dates", False)
+        self._is_continental = state.get("dotted_dates", False)
         if state.get("columns"):
             self._use(Dialect(**self._given), state["columns"])
             self._types.restore(state.get("types"))
             self._report()
+
+
+def _is_continental(rows: list[list[str]]) -> bool:
+    """Return whether a column has dates with dots or decimal commas, as where 1.234 is more than a thousand."""
+    cells = {cell.strip() for row in rows for cell in row}
+    return any(map(_DOTTED_DATE.match, cells)) or "," in decimal_marks(cells)
 
 
 def _described(dialect: Dialect, header: Header, records: list[Record]) -> dict[str, str]:
