@@ -6,9 +6,10 @@ import io
 import json
 import zipfile
 from dataclasses import dataclass, field, make_dataclass
-from datetime import UTC, date, datetime, time
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from itertools import permutations
+from pathlib import Path
 from typing import Literal, NamedTuple, NewType
 from uuid import UUID
 
@@ -64,7 +65,10 @@ def read(tmp_path_factory, polled):
             items = drive.to_end()
         finally:
             drive.node.closed()
-        warnings = {event: text for event, text, level in drive.events if level == "warning"}
+        warnings = {}
+        for event, text, level in drive.events:
+            if level == "warning":
+                warnings[event] = warnings.get(event, "") + text
         return Read(items, [str(failure.error) for failure in drive.failures], warnings)
 
     return read
@@ -148,11 +152,9 @@ def test_a_guessed_type_that_changes_is_a_warning(read):
 def test_a_renamed_column_is_a_warning(read, as_file):
     row = make_dataclass("Row", [("shop", str), ("amount", float, field(default=0.0))])
     old, new, slip = (as_file([["shop", name], ["a", 1]]) for name in ("amount", "total", "amont"))
-    for files in ([old, new], [new, old]):
-        warnings = read(*files, types=row).warnings
-        assert "'total'" in warnings["source.columns_changed"]
-        assert "'amount'" in warnings["source.default_used"]
-    assert "'amont'" in read(slip, types=row).warnings["source.default_used"]
+    for files in ([old, new], [new, old], [slip]):
+        assert "no column 'amount'" in read(*files, types=row).warnings["source.columns_changed"]
+    assert "adds 'total'" in read(old, new).warnings["source.columns_changed"]
     assert not read(old, old, types=row).warnings
 
 
@@ -358,6 +360,19 @@ class Part:
     since: date
 
 
+class Renamed(msgspec.Struct, rename={"n": "other"}):
+    n: int = 0
+
+
+class Model(pydantic.BaseModel):
+    n: int = pydantic.Field(0, alias="other")
+
+
+class Point(NamedTuple):
+    x: int
+    y: float
+
+
 WRITTEN = [
     (dict[str, int], {"a;b": 1, 'c"': 2}),
     (dict[int, Decimal], {1: Decimal("1.10")}),
@@ -365,6 +380,16 @@ WRITTEN = [
     (list[int] | None, None),
     (tuple[int, str], (1, "a")),
     (set[int], {1, 2}),
+    (list[Part], [Part("é", b"abcd", date(2024, 1, 2))]),
+    (timedelta, timedelta(days=400, microseconds=1)),
+    (list[timedelta], [timedelta(days=-400)]),
+    (Path, Path("a/b")),
+    (dict[str, bytes], {"a": b"abcd"}),
+    (list[Colour], list(Colour)),
+    (Renamed, Renamed(3)),
+    (Model, Model(other=3)),
+    (Point, Point(1, 2.5)),
+    (dict, {"a": [None, 2**70]}),
     (Part, Part("a", b"", date(2024, 1, 2))),
     *((Colour | None, each) for each in Colour),
     (Literal["NA", 2] | None, "NA"),
@@ -385,6 +410,8 @@ WRITTEN = [
 @pytest.mark.parametrize("make", ["dataclass", "struct", "model"])
 @pytest.mark.parametrize(("kind", "value"), WRITTEN, ids=lambda each: str(each)[:30])
 def test_what_csvfile_writes_from_a_class_is_read_with_it(tmp_path, polled, kind, value, make):
+    if make == "model" and kind is Renamed:
+        pytest.skip("a pydantic model cannot have a Struct")
     if make == "model":
         item = (row := pydantic.create_model("Row", v=(kind, ...)))(v=value)
     else:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from contextlib import suppress
 from datetime import date, datetime
-from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connectors.formats import cell_values as values
@@ -23,8 +22,6 @@ __all__ = ["RowTypes", "Spelling"]
 _KINDS: dict[str, Any] = {kind.__name__: kind for kind in (str, int, float, bool, date, datetime)}
 _GUESSED = {name: kind if kind is str else kind | None for name, kind in _KINDS.items()}
 _NAMES_SHOWN = 50
-_COMPARED = 1000
-"""How many columns are compared with a field that has none."""
 _UNDECIDED = ""
 """Stands for the decimal mark where some values prove the one and some the other."""
 
@@ -70,14 +67,8 @@ class RowTypes:
             raise ValueError(
                 f"none of the columns {_listed(self._names)} is a field of types=; name them with columns="
             )
-        unused = {simplified(name): name for name in self._names[:_COMPARED]}
-        for used, _ in found:
-            unused.pop(simplified(self._names[used]), None)
-        for place, field in fields:
-            if not field.required:
-                similar = [] if place is not None else get_close_matches(simplified(field.column), unused, 1, 0.75)
-                meant = unused[similar[0]] if similar else None
-                self._others.note_default(field.column, has_column=place is not None, similar=meant)
+        as_fields = {index: field.column for index, field in found}
+        self._others.note_defaults(types, [as_fields.get(index, name) for index, name in enumerate(self._names)])
         return found
 
     def _column_of(self, field: Field, attribute: str, places: dict[str, list[int]]) -> int | None:

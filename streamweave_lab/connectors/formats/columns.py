@@ -9,15 +9,17 @@ from contextlib import suppress
 from datetime import date, datetime, time
 from decimal import Decimal
 from enum import Enum
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin
 
 import msgspec
+from typing_extensions import TypedDict
 
 from streamweave_lab.connectors.formats import cell_values as values
 from streamweave_lab.connectors.formats.cell_values import Exact
-from streamweave_lab.connectors.formats.record_types import Field, convert, is_model
+from streamweave_lab.connectors.formats.json_rows import JSONRows
+from streamweave_lab.connectors.formats.record_types import Field, is_model
 
 _ARRAYS: dict[tuple[Any, bool], msgspec.json.Decoder[Any]] = {
     (int, False): msgspec.json.Decoder(list[int]),
@@ -152,17 +154,37 @@ class Column:
             return self._choices[text]
         if text.startswith(("[", "{")) and _holds_json(kind):
             try:
-                return self._checked(json.loads(text))
-            except (json.JSONDecodeError, RecursionError) as error:
+                value = json.loads(text)
+            except (ValueError, RecursionError) as error:
                 if str not in get_args(kind):
                     raise ValueError(f"is not JSON: {error}") from None
+            else:
+                return self._from_json(text, otherwise=value)
         return self._checked(text)
 
     def _checked(self, value: Any) -> Any:
+        if self._model:
+            return value
         try:
-            return value if self._model else convert(value, self.field.kind, strict=False)
-        except ValueError as error:
+            return msgspec.convert(value, self.field.kind, strict=False)
+        except (msgspec.ValidationError, TypeError) as error:
+            if isinstance(value, str):  # such as a Path, or a duration with years
+                return self._from_json(json.dumps(value))
             raise ValueError(f"does not fit: {error}") from None
+
+    def _from_json(self, text: str, otherwise: Any = None) -> Any:
+        """Read a value as JSONLines would. A model gets `otherwise` if that fails, because it judges for itself."""
+        try:
+            return self._json_rows.item(f'{{"cell":{text}}}')["cell"]
+        except (ValueError, TypeError) as error:
+            if self._model:
+                return otherwise
+            raise ValueError(f"does not fit: {str(error).replace('$.cell', '$').removesuffix(' - at `$`')}") from None
+
+    @cached_property
+    def _json_rows(self) -> JSONRows:
+        holder: Any = TypedDict  # in one of these, bytes are text, as CSVFile writes them
+        return JSONRows(holder("Cell", {"cell": self.field.kind}), {})
 
     def _moment(self, text: str, *, is_exact: bool) -> date:
         date_format = None if is_exact and values.is_iso(text) else self._spelling.date_format

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
+
+from streamweave_lab.connectors.formats.typed_rows import TypedRows, has_defaults
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -93,12 +96,8 @@ class TableFindings:
         self._findings.known["kinds"] = known
         return kinds
 
-    def note_default(self, field: str, *, has_column: bool, similar: str | None = None) -> None:
-        """Warn if a field gets its default although other files have its column, or this one has a `similar` one."""
-        lacking = self._pooled("defaults", field) or self._pooled("defaults", field, () if has_column else [self._path])
-        is_filled = self._pooled("filled", field, ["yes"] if has_column else ())
-        if lacking and (is_filled or similar):
-            hint = f"; if {similar!r} is meant, name the columns with columns=[...] and header=True" if similar else ""
-            path = min(lacking) if has_column else self._path
-            text = f"{path} has no column for the field {field!r}, so its rows get the default{hint}"
-            self._findings.warn("source.default_used", text, field)
+    def note_defaults(self, types: type, names: Collection[str]) -> None:
+        """Warn if a field of the class gets its default, and its column seems to be renamed."""
+        if has_defaults(types):
+            with suppress(TypeError):  # the class has a field that only a table can fill
+                TypedRows(types, {}).note_defaults(self._findings, self._path, names)
