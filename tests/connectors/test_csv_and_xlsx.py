@@ -428,6 +428,19 @@ def test_a_field_with_another_name_in_files_also_finds_the_name_that_sinks_write
     assert [parsed(f"{name}\n1\n", types=row)[0].n for row in (struct, model) for name in ("n", "count")] == [1] * 4
 
 
+def test_a_model_that_decodes_a_text_itself_gets_the_text():
+    class Own(pydantic.BaseModel):
+        v: list[int]
+
+        @pydantic.model_validator(mode="before")
+        @classmethod
+        def decode(cls, row):
+            return {"v": json.loads(row["v"])}
+
+    for row in (Own, pydantic.create_model("Row", v=(pydantic.Json[list[int]], ...))):
+        assert parsed("k,v\na,[1]\n", types=row)[0].v == [1]
+
+
 def test_rows_do_not_share_a_list():
     first, second = parsed("k,v\na,[1]\nb,[1]\n", types=one_field(list[int]))
     assert first.v is not second.v

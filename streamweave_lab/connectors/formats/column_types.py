@@ -8,7 +8,15 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connectors.formats import cell_values as values
 from streamweave_lab.connectors.formats.cell_values import Exact
-from streamweave_lab.connectors.formats.columns import NUMBERS, AddedColumn, Column, MissingError, Spelling, bare
+from streamweave_lab.connectors.formats.columns import (
+    NUMBERS,
+    SIMPLE,
+    AddedColumn,
+    Column,
+    MissingError,
+    Spelling,
+    bare,
+)
 from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.headers import simplified
 from streamweave_lab.connectors.formats.record_types import Field, builder, fields_of, is_model
@@ -224,9 +232,13 @@ def _named_fields(types: Any) -> dict[str, Field]:
     if not is_model(types):
         return {field.name: field for field in fields}
     named = dict(zip(types.model_fields, fields, strict=True))
+    validators = types.__pydantic_decorators__.model_validators.values()
+    wants_raw = any(each.info.mode != "after" for each in validators)
     for name, info in types.model_fields.items():
-        if any(type(each).__name__ == "Json" for each in info.metadata):  # the model wants to decode it itself
-            named[name] = named[name]._replace(kind=Any)
+        kind, is_optional, _ = bare(named[name].kind)
+        # Such a model decodes the text itself.
+        if any(type(each).__name__ == "Json" for each in info.metadata) or (wants_raw and kind not in (*SIMPLE, str)):
+            named[name] = named[name]._replace(kind=str | None if is_optional else Any)
     return named
 
 

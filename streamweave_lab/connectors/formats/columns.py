@@ -32,7 +32,7 @@ _REMEMBERED = 512
 _MOST_REMEMBERING = 1000
 """How many columns do that, so that a very wide table needs little memory."""
 NUMBERS = (int, float, Decimal, int | float)
-_SIMPLE = (*NUMBERS, bool, date, datetime, time)
+SIMPLE = (*NUMBERS, bool, date, datetime, time)
 
 
 class Spelling(NamedTuple):
@@ -75,11 +75,11 @@ class Column:
         self._kind, self._optional, self._constrained = bare(field.kind)
         self._is_text = self._kind in (str, Any, bytes, bytearray)
         self._is_unchanged = self._kind in (str, Any) and not (self._optional or self._constrained)
-        self._choices = {} if self._is_text or self._kind in _SIMPLE else _choices(self._kind)
+        self._choices = {} if self._is_text or self._kind in SIMPLE else _choices(self._kind)
         # NA is also Namibia, so text is only missing if it is empty or the user says so.
         self._absent = frozenset({""}) if self._is_text and spelling.missing is None else spelling.absent
         # Rows must not share a value that can change, such as a list.
-        remembers = index < _MOST_REMEMBERING and (self._kind in _SIMPLE or self._choices)
+        remembers = index < _MOST_REMEMBERING and (self._kind in SIMPLE or self._choices)
         self.read: Callable[[str], Any] = lru_cache(_REMEMBERED, typed=True)(self._read) if remembers else self._read
         self._has_gaps, self._has_words = False, spelling.missing is not None
         """Whether empty cells, and words for missing values, have been met. Looking for them takes time."""
@@ -132,7 +132,7 @@ class Column:
         if text in self._absent:
             if self._optional:
                 return None
-            if self._kind in _SIMPLE:
+            if self._kind in SIMPLE:
                 raise MissingError("is a missing value; allow None in the field's type, or give it a default")
         if self._kind in NUMBERS:
             value = self._number(text, "." if type(cell) is Exact else self._spelling.decimal)
@@ -224,7 +224,7 @@ class AddedColumn(Column):
 
     def read_all(self, cells: Sequence[str]) -> Sequence[Any]:
         """Return the value once for each cell."""
-        if self._is_unchanged or self._kind in _SIMPLE:
+        if self._is_unchanged or self._kind in SIMPLE:
             return [self.read("")] * len(cells)
         return list(map(self.read, cells))
 
