@@ -17,7 +17,7 @@ import pytest
 from streamweave_lab.connectors import AccessLog, Arrow, JSONArray, JSONLines, Lines, Logfmt, Parquet, Syslog
 from streamweave_lab.connectors.files import places
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read import json_array
+from streamweave_lab.connectors.files.read import columnar_files, json_array
 from streamweave_lab.connectors.formats.findings import Findings
 
 columnar = pytest.mark.parametrize("kind", [Parquet, Arrow])
@@ -201,6 +201,22 @@ def test_the_first_rows_of_any_start_come_in_a_small_batch(tmp_path, kind, start
     first, *rest = source._records(Content(path), "", start, Event())
     assert (first.first, len(first.items) <= 16) == (start, True)
     assert [row["n"] for each in (first, *rest) for row in each.items] == list(range(start, 5000))
+
+
+def test_parquet_files_beyond_the_budget_hold_no_decoder_and_give_the_same_rows(tmp_path, monkeypatch):
+    monkeypatch.setattr(columnar_files, "_DECODER_BUDGET", 1)
+    monkeypatch.setattr(columnar_files, "_COLUMN_BYTES", 1)
+    path = write(Parquet, tmp_path / "a", pa.table(dict.fromkeys("nm", range(200_000))), row_group_size=150_000)
+    with columnar_files.open_parquet(Content(path), Event()) as file:
+        readers, held = [file.batches(None, 0), file.batches(None, 5000)], []
+        for reader in readers:
+            before = pa.total_allocated_bytes()
+            batch = next(reader)
+            held.append(pa.total_allocated_bytes() - before)
+        numbers = [n for each in (batch, *readers[1]) for n in each.rows["n"].to_pylist()]
+        readers[0].close()
+    assert numbers == list(range(batch.first, 200_000))
+    assert held[1] < held[0] / 10
 
 
 # --- Files with other columns ---

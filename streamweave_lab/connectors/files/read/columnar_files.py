@@ -6,6 +6,7 @@ import zlib
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from threading import Event
 from typing import IO, Any, NamedTuple
@@ -21,6 +22,12 @@ from streamweave_lab.connectors.files.read.record_source import identify
 _PARQUET_ROWS = 1024
 _PARQUET_BYTES = 512 * 1024
 """A batch of Parquet has fewer rows if these would have more bytes."""
+_COLUMN_BYTES = 2 * 2**20
+"""What the decoder of a large column holds: a page and a dictionary, which writers keep to 1 MiB each."""
+_DECODER_BUDGET = 256 * 2**20
+"""What the decoders of all open Parquet files of a process may hold. A source may have hundreds open."""
+_MOST_PARTS = 32
+_decoders: dict[object, int] = {}
 
 
 class Batch(NamedTuple):
@@ -63,21 +70,47 @@ def open_parquet(content: Content, stop: Event) -> Iterator[ColumnarFile]:
 def _parquet_batches(
     content: Content, reader: Any, fine: Any, checksum: int, columns: list[str] | None, start: int
 ) -> Generator[Batch, None, None]:
-    first, twice = 0, []
+    def decode(group: int, first: int, size: int, start: int) -> Iterator[Batch]:
+        finer = fine.iter_batches(size, [group], list(dict.fromkeys(twice)), use_threads=False) if twice else None
+        ahead: Any = None
+        for rows in reader.iter_batches(size, [group], columns, use_threads=False):
+            if finer and not ahead:
+                ahead = next(finer)
+            if first + rows.num_rows > start:
+                yield Batch(first, rows, checksum, ahead and ahead[: rows.num_rows])
+            first, ahead = first + rows.num_rows, ahead and ahead[rows.num_rows :]  # other columns may cut it short
+
+    first, twice = 0, list[str]()
     with _explain_damage(content):
         if fine is not None:
             pairs = zip(reader.schema_arrow, fine.schema_arrow, strict=True)
             twice = [one.name for one, other in pairs if one != other and (columns is None or one.name in columns)]
         for number in range(reader.num_row_groups):
             group = reader.metadata.row_group(number)
-            if first + group.num_rows <= start:
-                first += group.num_rows
-                continue
-            size = max(8, min(_PARQUET_ROWS, _PARQUET_BYTES * group.num_rows // max(1, group.total_byte_size)))
-            finer = fine.iter_batches(size, [number], list(dict.fromkeys(twice)), use_threads=False) if twice else None
-            for rows in reader.iter_batches(size, [number], columns, use_threads=False):
-                yield Batch(first, rows, checksum, finer and next(finer))
-                first += rows.num_rows
+            if first + group.num_rows > start:
+                size = max(8, min(_PARQUET_ROWS, _PARQUET_BYTES * group.num_rows // max(1, group.total_byte_size)))
+                held = min(group.total_byte_size, _COLUMN_BYTES * (len(columns) if columns else group.num_columns))
+                part = max(4, group.num_rows // size // _MOST_PARTS)
+                yield from _within_budget(partial(decode, number, first, size), start, held, part)
+            first += group.num_rows
+
+
+def _within_budget(decode: Callable[[int], Iterator[Batch]], start: int, held: int, part: int) -> Iterator[Batch]:
+    """Yield the batches of a row group from the row `start` on. Its decoder holds about `held` bytes.
+
+    While other files have used up the budget, `part` batches are decoded at once and the decoder is dropped. That takes
+    more time, because Parquet can only be decoded from the beginning of a row group.
+    """
+    while held > _COLUMN_BYTES and _decoders and sum(_decoders.copy().values()) + held > _DECODER_BUDGET:
+        if not (batches := list(islice(decode(start), part))):
+            return
+        start = batches[-1].first + batches[-1].rows.num_rows
+        yield from batches
+    _decoders[key := object()] = held
+    try:
+        yield from decode(start)
+    finally:
+        del _decoders[key]
 
 
 @contextmanager
