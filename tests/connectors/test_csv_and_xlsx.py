@@ -294,6 +294,17 @@ def test_commas_in_a_title_and_a_header_do_not_outvote_the_delimiter():
     assert parsed("Prices, May\n\nname;price, EUR\ntea;1,5\n") == [{"name": "tea", "price, EUR": "1,5"}]
 
 
+def test_a_header_below_names_for_groups_of_columns_is_not_taken_for_data():
+    text = "Who,,,Sums\nid,name,day,amount\n1,a,2024-01-02,3\n2,b,2024-01-03,4\n"
+    with pytest.raises(GraphError, match="skip_rows=1 for the other"):
+        parsed(text)
+    assert parsed(text, skip_rows=1)[0]["id"] == "1"
+
+
+def test_spaces_after_delimiters_are_dropped_although_a_quote_has_none():
+    assert parsed('id, name\n1, Ann\n2,"Lee, Bob"\n', types="guess")[0] == {"id": 1, "name": "Ann"}
+
+
 def test_repeated_names_are_numbered(read):
     expected = [{"a": "1", "a_3": "2", "a_2": "3", "a_4": "4"}]
     assert read("a,a,a_2,a\n1,2,3,4\n").items == read([["a", "a", "a_2", "a"], list("1234")]).items == expected

@@ -72,7 +72,9 @@ def simplified(name: str) -> str:
 
 def unique_names(given: Sequence[str]) -> list[str]:
     """Return the names with a number after each that is repeated: at, at_2. A name that is there is not made again."""
-    taken, last, names = set(given), dict[str, int](), []
+    if len(taken := set(given)) == len(given):
+        return list(given)
+    last, names = dict[str, int](), []
     for name in given:
         unique, number = name, last.get(name, 0) + 1
         while number > 1 and (unique := f"{name}_{number}") in taken:
@@ -193,10 +195,12 @@ def _after_titles(rows: Sequence[Row], numbers: Sequence[int], filled: list[int]
 
 
 def _check_no_second_header(rows: Sequence[Row], numbers: Sequence[int], filled: list[int]) -> None:
-    """Refuse a file in which another header follows an empty row near the top: the rows above may be titles."""
+    """Refuse a file in which another header follows an empty row near the top, or a row of names for groups."""
+    top = rows[filled[0]]
+    has_gaps = sum(not cell.strip() for cell in top[: _extent(top)]) > 1
     for place, index in enumerate(filled[1:_COMPARED], 1):
         row, below = rows[index], [rows[each] for each in filled[place + 1 :][:_COMPARED]]
-        is_apart = not _extent(rows[index - 1]) and row != rows[filled[0]]
+        is_apart = (not _extent(rows[index - 1]) or (has_gaps and place == 1)) and row != top
         if is_apart and {*map(kind_of, row)} == {"text"} and len(below) > 1 and _stands_out(row, below):
             raise ValueError(
                 f"the header may be the first row or {[cell[:30] for cell in row[:8]]}; "

@@ -81,14 +81,6 @@ def _model_fields(model: Any) -> list[Field]:
     return fields
 
 
-def convert(value: Any, kind: Any, *, strict: bool = True) -> Any:
-    """Convert a value with msgspec. Raises: ValueError."""
-    try:
-        return msgspec.convert(value, kind, strict=strict)
-    except msgspec.ValidationError as error:
-        raise ValueError(str(error)) from None
-
-
 def with_added(row: dict[str, Any], added: Mapping[str, Any]) -> dict[str, Any]:
     """Give a row those of the added columns that it lacks, and return it."""
     for name, value in added.items():

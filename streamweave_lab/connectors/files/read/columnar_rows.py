@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import partial
@@ -12,6 +11,7 @@ from streamweave_lab.connectors.files.read.columnar_files import Batch, Columnar
 from streamweave_lab.connectors.files.read.record_source import BadRecord, Records
 from streamweave_lab.connectors.formats.arrow.pandas_metadata import range_indexes
 from streamweave_lab.connectors.formats.arrow.values import Values, fields_in, int96_values, values_for
+from streamweave_lab.connectors.formats.headers import unique_names
 
 _CELLS = 4096
 """How many cells become Python objects at once. The event loop cannot run meanwhile."""
@@ -24,7 +24,7 @@ class ColumnarRows:
 
     def __init__(self, file: ColumnarFile, name: str) -> None:
         self._file, self._name = file, name
-        self._fields = dict(zip(_unique(file.schema.names), file.schema, strict=True))
+        self._fields = dict(zip(unique_names(file.schema.names), file.schema, strict=True))
         # A program that filters or divides a table keeps its metadata, whose numbers are then those of other rows.
         indexes = range_indexes(file.schema)
         count = file.count_rows() if indexes else None
@@ -91,20 +91,7 @@ class ColumnarRows:
 
 
 def _by_name(batch: Any) -> dict[str, Any]:
-    return dict(zip(_unique(batch.schema.names), batch.columns, strict=True))
-
-
-def _unique(given: list[str]) -> list[str]:
-    if len(taken := set(given)) == len(given):
-        return given
-    names, numbers = [], Counter[str]()
-    for name in given:
-        numbers[name] += 1
-        while numbers[name] > 1 and f"{name}_{numbers[name]}" in taken:
-            numbers[name] += 1
-        names.append(name if numbers[name] == 1 else f"{name}_{numbers[name]}")
-        taken.add(names[-1])
-    return names
+    return dict(zip(unique_names(batch.schema.names), batch.columns, strict=True))
 
 
 __all__ = ["ColumnarRows"]

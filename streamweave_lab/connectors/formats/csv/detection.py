@@ -112,9 +112,9 @@ def suits(lines: list[str], dialect: Dialect) -> bool:
 
 
 def is_spaced(lines: list[str], delimiter: str) -> bool:
-    """Return whether a space follows every delimiter."""
-    text = "\n".join(lines[:_LINES])
-    return 0 < text.count(delimiter) == text.count(delimiter + " ")
+    """Return whether a space follows every delimiter that no quote follows."""
+    text = '"'.join("\n".join(lines[:_LINES]).split('"')[::2])
+    return 0 < text.count(delimiter + " ") == text.count(delimiter) - text.count(delimiter + '"')
 
 
 def _ends_evenly(trial: _Trial) -> bool:
