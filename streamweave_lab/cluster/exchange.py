@@ -16,6 +16,7 @@ from typing import Any, Literal, NamedTuple, Protocol
 
 from streamweave_lab.cluster.blocks import Block, End, Entry, encode_entries
 from streamweave_lab.cluster.flow import MOST_IN_FLIGHT, Allowance, Passage
+from streamweave_lab.cluster.reaches import Reaches
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import END, Poll, Source, Wait
@@ -25,7 +26,8 @@ Marks = Literal["own", "shared", "equal"]
 """How the watermarks of the senders on an edge are related.
 
 - "own": each sender has its own, as the parts of a source have.
-- "shared": all senders hear the same watermarks, so they are idle together. Each may hold its promise back.
+- "shared": all senders hear the same watermarks, or of each other's splits, so they are idle together. Each may hold
+  its promise back.
 - "equal": all senders also promise the same, sooner or later.
 """
 
@@ -106,6 +108,8 @@ class Outgoing:
         """The edges after them. Their `readings` must have the blocks of all senders."""
         self.assured: Callable[[], Mapping[str, int]] = dict
         """Returns by edge how many items all senders together may have on their way, in view of the nodes' speed."""
+        self.reaches: Callable[[], Reaches] = dict
+        """Returns how far the shards have come with the splits of their sources."""
         self.is_full = False
         """Whether sources wait for the receivers of an edge. Only a commit can let them continue."""
         self.commit_seconds = 0.5

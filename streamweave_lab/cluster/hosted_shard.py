@@ -17,6 +17,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.block_reader import BlockReader, ShardBlocks
 from streamweave_lab.cluster.exchange import Outgoing
 from streamweave_lab.cluster.messages import Job, Orders, ShardAnswer, machine
+from streamweave_lab.cluster.reaches import reaches_of
 from streamweave_lab.cluster.shard_log import ClusterRecord, ShardLog, ShardRecord, Wanted
 from streamweave_lab.cluster.shard_writer import ShardWriter
 from streamweave_lab.cluster.shards import graph_of_shard
@@ -118,7 +119,7 @@ class HostedShard:
         return ShardAnswer(
             self._epoch, status, problem, self._asked_version if is_verifying else self._version,
             self._acknowledged, self._refusal, drain.phases if drain else {},
-            run.execution.last_checkpoint if run else None, bool(scheduler and scheduler.is_prepared),
+            run.execution.last_checkpoint if run else None, bool(scheduler and scheduler.is_prepared), reaches_of(run),
         )  # fmt: skip
 
     async def live(self) -> None:
@@ -221,7 +222,7 @@ class HostedShard:
 
     def _open(self, epoch: int, last: Checkpoint | None, gate: asyncio.Event | None) -> _Opened:
         outgoing, blocks = Outgoing(self._run_number), ShardBlocks(self.number)
-        outgoing.assured = lambda: self._host.orders.assured
+        outgoing.assured, outgoing.reaches = lambda: self._host.orders.assured, lambda: self._host.orders.reaches
         graph = graph_of_shard(self._host.job.plan, self.number, outgoing, blocks, epoch=epoch)
         assert graph is not None  # noqa: S101 - only shards with something to do are started
         writer = ShardWriter(self._log, graph, self.number, epoch, outgoing)

@@ -12,9 +12,11 @@ from functools import cache
 from typing import Any
 from uuid import uuid4
 
+from streamweave_lab.cluster.reaches import Reaches
 from streamweave_lab.cluster.shard_log import Wanted
 from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.config.model import Config
+from streamweave_lab.connectors.base.splits.reach import Reach
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import GraphError
 from streamweave_lab.installation import VERSION
@@ -83,6 +85,8 @@ class Orders:
     """By edge between shards: how many items may safely be on their way."""
     is_begun: bool = False
     """Whether every shard was prepared, and the store has made way for this run."""
+    reaches: Reaches = field(default_factory=dict)
+    """How far each shard has come with the splits of its sources."""
 
 
 @dataclass(frozen=True)
@@ -104,6 +108,8 @@ class ShardAnswer:
     last_commit: Checkpointed | None = None
     is_prepared: bool = False
     """Whether its nodes are open, and its sinks have agreed to start."""
+    reaches: Mapping[str, Reach] = field(default_factory=dict)
+    """How far it has come with the splits of each source."""
 
 
 @dataclass(frozen=True)

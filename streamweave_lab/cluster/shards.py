@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import re
 from copy import copy
+from functools import partial
 
 from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, Send
 from streamweave_lab.cluster.keys import shard_finder
-from streamweave_lab.cluster.spread import SpreadPlan
+from streamweave_lab.cluster.reaches import reach_of_others
+from streamweave_lab.cluster.spread import SpreadPlan, are_in_splits
+from streamweave_lab.connectors.base.splits.in_splits import InSplits
+from streamweave_lab.connectors.base.splits.reach import Reach
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement, placed
@@ -34,7 +38,7 @@ def graph_of_shard(
 
     Unless the run `adapts` to the speed of its nodes, edges between shards fill up to their capacity.
     """
-    here = _nodes_on(plan, shard, epoch)
+    here = _nodes_on(plan, shard, epoch, outgoing)
     if not here:
         return None
     cuts, ahead = _granularities(plan.graph), _exchanges_ahead(plan)
@@ -91,15 +95,21 @@ def _exchanges_ahead(plan: SpreadPlan) -> dict[str, tuple[frozenset[str], int]]:
     return ahead
 
 
-def _nodes_on(plan: SpreadPlan, shard: int, epoch: int) -> dict[str, Node]:
+def _nodes_on(plan: SpreadPlan, shard: int, epoch: int, outgoing: Outgoing) -> dict[str, Node]:
     nodes: dict[str, Node] = {}
     for name, places in plan.places.items():
         if shard in places:
             node = plan.parts[name][shard] if name in plan.parts else plan.graph[name]
             if isinstance(node, Source) and (after := getattr(plan.graph[name], "_advances_after", None)):
                 node._advances_after = after  # `parts` may have made new sources
-            nodes[name] = placed(node, Placement(shard, places, epoch))
+            nodes[name] = node = placed(node, Placement(shard, places, epoch))
+            if isinstance(node, InSplits) and are_in_splits(plan.parts.get(name)):
+                node._other_shards = partial(_reach_of_others, outgoing, name, shard, len(places))
     return nodes
+
+
+def _reach_of_others(outgoing: Outgoing, source: str, shard: int, shards: int) -> Reach:
+    return reach_of_others(outgoing.reaches(), source, shard, shards)
 
 
 def _granularities(graph: Graph) -> dict[str, float | None]:

@@ -11,6 +11,7 @@ from streamweave_lab.cluster.classes import SentClasses
 from streamweave_lab.cluster.exchange import Marks
 from streamweave_lab.cluster.keys import KEY_GROUPS
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
+from streamweave_lab.connectors.base.splits.in_splits import InSplits
 from streamweave_lab.engine.queue import Queue
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.graph import Graph
@@ -143,6 +144,11 @@ def check_numbers(workers: int | None, shards: int | None) -> None:
         raise ValueError(f"shards={shards}: keys are divided into {KEY_GROUPS} groups, so use at most as many shards")
 
 
+def are_in_splits(parts: Mapping[int, Source[Any]] | None) -> bool:
+    """Return whether the parts of a source divide its splits among them, and so hear of each other."""
+    return parts is not None and all(isinstance(part, InSplits) and part._part is not None for part in parts.values())
+
+
 def _is_stateless(node: Node) -> bool:
     return node.spread == "anywhere" and _added(node, "spread", _STATE_HOOKS) is None
 
@@ -229,6 +235,8 @@ class _Planner:
         places = self._places[node.name]
         if len(places) == 1:
             return "equal"
+        if isinstance(node, Source) and node.time is not None and are_in_splits(self._parts.get(node.name)):
+            return "shared"
         local = [edge.source.node.name for edge in edges if id(edge) not in self._edges]
         if not edges or any(self._marks[name] == "own" or self._places[name] != places for name in local):
             return "own"

@@ -15,6 +15,7 @@ from typing import Any
 from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.blocks import Block, encode_entries
 from streamweave_lab.cluster.exchange import Outgoing, Reading, Receive
+from streamweave_lab.cluster.reaches import reaches_of
 from streamweave_lab.cluster.shard_writer import Commit, ShardWriter, StaleShardError
 from streamweave_lab.cluster.shards import graph_of_shard
 from streamweave_lab.cluster.spread import SpreadPlan, plan_spread
@@ -276,6 +277,7 @@ class VirtualShards:
         # Items are encoded only to refuse those that could not be sent to a worker.
         outgoing = Outgoing(self.log.run, partial(encode_entries, any_class=True))
         outgoing.assured = lambda: self._assured
+        outgoing.reaches = lambda: {number: reaches_of(run) for number, run in self.runs.items()}
         epoch = self.log.take_over(shard)
         graph = graph_of_shard(self.plan, shard, outgoing, self.log, epoch=epoch, adapts=self._adapts)
         if graph is None:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import date, datetime
 from math import isfinite
 from numbers import Real
 from typing import Any, SupportsFloat
 
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.errors import user_failure
 from streamweave_lab.showing import show
 
 UNITS = {"milliseconds": 1_000, "microseconds": 1_000_000, "nanoseconds": 1_000_000_000}
@@ -37,6 +40,47 @@ def to_seconds(time: Any) -> float:
         raise ValueError(f"an event time must be a finite number of seconds, not {time}")
     seconds: float = time
     return seconds
+
+
+class Timed(list[Any]):
+    """Items whose event times are known and valid, so that the engine need not call `time` again."""
+
+    __slots__ = ("times",)
+    times: list[float]
+
+
+def event_times(
+    time: Callable[[Any], Any], ahead: float | None, items: list[Any]
+) -> tuple[list[Any], dict[int, BaseException]]:
+    """Return the event time of each item, and by index the errors of those whose time is None.
+
+    A time that is more than `ahead` seconds in the future is an error.
+    """
+    errors: dict[int, BaseException] = {}
+    if (times := _all_times(time, items)) is None:
+        times = [None] * len(items)
+        for index, item in enumerate(items):
+            try:
+                times[index] = to_seconds(time(item))
+            except user_failure() as error:
+                errors[index] = error
+    if ahead is not None and times:
+        now = SYSTEM_CLOCK.wall()  # virtual time begins in 1970, when all real data would be in the future
+        for index, each in enumerate(times) if errors or max(times) > now + ahead else ():
+            if each is not None and each > now + ahead:
+                times[index], errors[index] = None, too_far_ahead(each, now, ahead)
+    return times, errors
+
+
+def _all_times(time: Callable[[Any], Any], items: list[Any]) -> list[Any] | None:
+    """Return the event times quickly, or None if one may be wrong."""
+    try:
+        times: list[Any] = [time(item) for item in items]
+        if times and isinstance(times[0], datetime):
+            return list(map(to_seconds, times))
+        return times if isfinite(sum(times, 0.0)) else None  # true only if all are finite and can be added to a float
+    except user_failure():
+        return None
 
 
 def too_far_ahead(time: float, now: float, ahead: float) -> ValueError:

@@ -11,7 +11,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from streamweave_lab.connectors import CSV, Lines
-from streamweave_lab.connectors.files.read import file_source, text_file
+from streamweave_lab.connectors.base.splits import in_splits
+from streamweave_lab.connectors.files.read import text_file
 from tests.connectors.following import Following, append, compress
 from tests.examples import examples
 
@@ -95,7 +96,7 @@ READER = st.sampled_from(["pause", "pause", "down", "checkpoint", "crash", "read
 def test_each_line_comes_once(pattern, header, actions, moves, dated, piece):
     with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
         patch.setattr(text_file, "PIECE", piece)
-        patch.setattr(file_source, "STEPS_IN_A_POLL", 1)
+        patch.setattr(in_splits, "STEPS_IN_A_POLL", 1)
         log, path = Log(Path(folder), header, dated), Path(folder) / pattern
         reader = Following(CSV("log", path, header=True, follow=True) if header else Lines("log", path, follow=True))
         turns = reader_turns(reader, moves)

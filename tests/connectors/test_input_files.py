@@ -7,7 +7,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.connectors import CSV, JSONLines, Lines
-from streamweave_lab.connectors.files import input_files
+from streamweave_lab.connectors.files import file_set
 from streamweave_lab.errors import GraphError, RunFailedError
 from tests.messages import wording
 
@@ -98,7 +98,7 @@ def test_impossible_requests_are_refused_with_the_remedy(folder, monkeypatch):
         Lines("lines", folder / "inner")
     with pytest.raises(FileNotFoundError, match="nowhere"):
         Lines("lines", folder / "nowhere" / "*", follow=True)
-    monkeypatch.setattr(input_files, "MOST_FILES", 2)
+    monkeypatch.setattr(file_set, "MOST_FILES", 2)
     with pytest.raises(GraphError, match=wording("join small files")):
         Lines("lines", folder)
 

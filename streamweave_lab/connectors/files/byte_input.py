@@ -3,23 +3,20 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Generator, Iterator
+from collections.abc import Iterator
 from hashlib import sha256
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.connectors.base.read_ahead import ReadAhead
 from streamweave_lab.connectors.files.compression import HEAD, PIECE, compression_of, unpack, unzip
+from streamweave_lab.connectors.files.pooled_file import PooledFile
 from streamweave_lab.state.file_errors import explain_errors, explained
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from streamweave_lab.connectors.base.splits.split import Steps
     from streamweave_lab.connectors.files.places import Content
-
-T = TypeVar("T")
-
-Steps = Generator[float, None, T]
-"""Work in short steps, between which the event loop can run. Each yields how many seconds to wait; mostly 0."""
 
 EDGE = 1024
 """How many bytes at each end of the part that was read are in a fingerprint."""
@@ -103,15 +100,16 @@ class ByteInput:
 class LocalInput(ByteInput):
     """A regular file. It is read without a thread, so that a run in virtual time is the same each time."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, *, is_pooled: bool = False) -> None:
+        """A pooled file may be shut between two reads, so it cannot be read on after it was deleted."""
         self._path = path
         self._pieces: Iterator[bytes] | None = None
         with explain_errors(path, "read"):
-            self._file = path.open("rb", buffering=0)
+            self._file: Any = PooledFile(path) if is_pooled else path.open("rb", buffering=0)
 
     def stat(self) -> os.stat_result:
         """Return the facts of the open file, also if it was renamed or deleted."""
-        return os.fstat(self._file.fileno())
+        return self._file.stat() if isinstance(self._file, PooledFile) else os.fstat(self._file.fileno())
 
     def skip_to(self, offset: int) -> Steps[None]:
         """Continue at any `offset`, or at the end if that comes first. Call this before the first `read`."""
@@ -126,12 +124,17 @@ class LocalInput(ByteInput):
         if self.compression == "zip":
             self._pieces = unzip(self._file, self._path)
         else:
-            packed = iter(lambda: self._bytes_at(self._file.tell(), PIECE), b"")
-            self._pieces = unpack(packed, self.compression, self._path)
+            self._pieces = unpack(self._packed(), self.compression, self._path)
         yield from self.read_to(offset)
 
+    def _packed(self) -> Iterator[bytes]:
+        offset = 0
+        while piece := self._bytes_at(offset, PIECE):
+            offset += len(piece)
+            yield piece
+
     def is_compressed(self) -> bool:
-        """Return whether the file is compressed. Call `skip_to` before you read again."""
+        """Return whether the file is compressed."""
         return compression_of(self._bytes_at(0, HEAD)) is not None
 
     def has_head_of(self, known: Fingerprint) -> bool:
@@ -157,9 +160,10 @@ class LocalInput(ByteInput):
     def _bytes_at(self, offset: int, size: int) -> bytes:
         try:
             self._file.seek(offset)
-            return self._file.read(size)
+            data: bytes = self._file.read(size)
         except OSError as error:
             raise explained(self._path, "read", error) from error
+        return data
 
 
 class SlowInput(ByteInput):

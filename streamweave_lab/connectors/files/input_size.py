@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
-from itertools import accumulate
 from pathlib import Path
 from typing import IO
 
@@ -79,38 +78,41 @@ def _ratio(file: IO[bytes], kind: str) -> float:
     return unpacked / max(1, file.tell())
 
 
-class FileList:
-    """Local files that are read in order. Later ones are taken to have as many records per byte as those so far."""
+class InputSize:
+    """Local files. Those that have not been read are taken to have as many records per byte as the others."""
 
-    def __init__(self, paths: Sequence[Path]) -> None:
+    def __init__(self, paths: Mapping[str, object]) -> None:
         self._paths = paths
-        self._seen: tuple[int, int, float] | None = None
-        """The number of the first file that was noted and of the newest, and the records of the files between."""
-        self._records = 0.0
+        self._noted: dict[str, float] = {}
+        self._sums = 0.0, 0
+        """The records and the bytes of the files that were noted."""
 
-    def note(self, number: int, records: float) -> None:
-        """Note about how many records the file has that is being read."""
-        first, newest, before = self._seen or (number, number, 0.0)
-        if number >= newest:
-            self._seen, self._records = (first, number, before + self._records * (number > newest)), records
+    def note(self, name: str, records: float) -> None:
+        """Note about how many records a file has."""
+        self._sums = self._sums_with({name: records})
+        self._noted[name] = records
 
-    def records_after(self, number: int) -> float | None:
-        """Return about how many records the files after this one have."""
-        if number + 1 >= len(self._paths):
-            return 0.0
-        if self._seen is None:
-            return None
-        (first, newest, before), starts = self._seen, self._starts
-        size = starts[newest + 1] - starts[first]
-        return (before + self._records) / size * (starts[-1] - starts[number + 1]) if size else None
+    def records(self, estimates: Mapping[str, float]) -> float | None:
+        """Return about how many records all files have, given `estimates` for some. From any thread."""
+        records, size = self._sums_with(estimates)
+        if len(self._noted) + sum(name not in self._noted for name in estimates) >= len(self._paths):
+            return records
+        return records / size * self._bytes if size else None
+
+    def _sums_with(self, estimates: Mapping[str, float]) -> tuple[float, int]:
+        records, size = self._sums
+        for name, estimate in estimates.items():
+            records += estimate - self._noted.get(name, 0)
+            size += 0 if name in self._noted else _size_of(self._paths[name])
+        return records, size
 
     @cached_property
-    def _starts(self) -> list[int]:
-        return [0, *accumulate(map(_size_of, self._paths))]
+    def _bytes(self) -> int:
+        return sum(map(_size_of, self._paths.values()))
 
 
-def _size_of(path: Path) -> int:
+def _size_of(path: object) -> int:
     try:
-        return path.stat().st_size
+        return path.stat().st_size if isinstance(path, Path) else 0
     except OSError:  # its reader reports that
         return 0

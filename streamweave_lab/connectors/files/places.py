@@ -10,10 +10,11 @@ from contextlib import AbstractContextManager, ExitStack, closing, contextmanage
 from pathlib import Path
 from tempfile import TemporaryFile, gettempdir
 from threading import Event
-from typing import IO, Any
+from typing import IO, Any, cast
 
 from streamweave_lab.connectors.files.compression import PIECE, is_workbook, recognise, unpack, unzip
 from streamweave_lab.connectors.files.input_size import FileSize
+from streamweave_lab.connectors.files.pooled_file import PooledFile
 from streamweave_lab.connectors.files.urls import Url, is_url, warn_nobody
 from streamweave_lab.connectors.files.web.charsets import in_charset
 from streamweave_lab.connectors.files.web.pages import unless_page
@@ -63,6 +64,10 @@ class Content:
         """Whether each web page is refused. Otherwise only a login page, or one whose address names a file of data."""
         self.guesses_encoding = False
         """Whether the reader guesses the encoding of this text. Then the charset of a web server is obeyed."""
+        self.is_pooled = False
+        """Whether it is one of many files, which cannot all stay open."""
+        self.portion = 1.0
+        """Which share of its usual batch a reader of records should make next. With 0, one record is enough."""
         self._size: FileSize | None = None
 
     def estimate_records(self, records: int, offset: int) -> None:
@@ -102,7 +107,7 @@ class Content:
             file, can_seek = stack.enter_context(place.open(stop, self.warn))
         else:
             with self._explain_errors():
-                file, can_seek = stack.enter_context(_open_local(place)), not waits
+                file, can_seek = stack.enter_context(_open_local(place, is_pooled=self.is_pooled)), not waits
         self.compression, pieces = recognise(self._read(file, stop, waits=waits))
         if self.compression is not None and self.compression != "zip":
             return None, unpack(pieces, self.compression, self.name)
@@ -201,7 +206,9 @@ def _check_stop(stop: Event) -> None:
         raise InterruptedError("the source was closed")
 
 
-def _open_local(path: Path) -> IO[bytes]:
+def _open_local(path: Path, *, is_pooled: bool) -> IO[bytes]:
+    if is_pooled:
+        return cast("IO[bytes]", PooledFile(path))
     if path == STDIN:
         return os.fdopen(os.dup(sys.stdin.fileno()), "rb", buffering=0)
     if path.is_fifo() and sys.platform == "linux":  # a plain open waits for a writer, and cannot be stopped

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
+from streamweave_lab.connectors.base.splits.split import Refused
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
@@ -12,13 +14,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class BadText:
-    """Stands in a list of items for text that could not become one. `TextParser.refuse` makes it."""
-
-    __slots__ = ("error", "raw")
-
-    def __init__(self, raw: str | bytes, error: Exception) -> None:
-        self.raw, self.error = raw, error
+BadText = Refused
+"""Stands in a list of items for text that could not become one. `TextParser.refuse` makes it."""
 
 
 class TextParser(Generic[T]):

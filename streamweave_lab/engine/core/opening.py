@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
+from streamweave_lab.connectors.base.splits.in_splits import InSplits
 from streamweave_lab.engine.core.async_node import AsyncRunner, SelectiveRunner
 from streamweave_lab.engine.core.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.channel import Channel
@@ -17,6 +18,7 @@ from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.node_snapshot import Restorable, capture, restore
 from streamweave_lab.engine.core.paced_source import PacedAsyncRunner
 from streamweave_lab.engine.core.source import SourceRunner
+from streamweave_lab.engine.core.splits_runner import SplitsRunner
 from streamweave_lab.engine.core.waiting_node import AsyncRetryRunner, WaitingRunner
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import DEFAULT_CAPACITY
@@ -48,6 +50,8 @@ def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
         return PacedAsyncRunner(core, index, node)
     if isinstance(node, AsyncSource):
         return AsyncSourceRunner(core, index, node)
+    if isinstance(node, InSplits):
+        return SplitsRunner(core, index, node)
     if isinstance(node, Source):
         return MarkedSourceRunner(core, index, node) if node.gives_marks else SourceRunner(core, index, node)
     if isinstance(node, DestinationSink):

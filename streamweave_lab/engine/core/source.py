@@ -21,15 +21,15 @@ from streamweave_lab.showing import DATES_END, show
 _LARGEST_POLL = LARGEST_BATCH
 _SHORTEST_WAIT = 1e-6
 """Seconds. If a shorter wait were rounded away, virtual time would not move."""
-_EMPTY_SECONDS = 0.001
-"""Seconds until a source that answered with an empty list is polled again. Without a wait virtual time would not move.
-"""
 _PLENTY = 8
 """With fewer items before a node, each one that it takes is worth a review."""
 
 
 class SourceRunner(NodeRunner):
     """Runs a source that is polled in its turn, when its outputs have room and it has not asked to wait."""
+
+    empty_seconds = 0.001
+    """Seconds until a source that answered with an empty list is polled again."""
 
     def __init__(self, core: Turns, index: int, node: Source[Any]) -> None:
         super().__init__(core, index, node)
@@ -146,7 +146,7 @@ class SourceRunner(NodeRunner):
             return len(answer)
         if isinstance(answer, Wait | list):
             self.is_flowing = False
-            self._wait(answer.seconds if isinstance(answer, Wait) else _EMPTY_SECONDS)
+            self._wait(answer.seconds if isinstance(answer, Wait) else self.empty_seconds)
             self._look_for_idleness()
             if self.silence is not None and self.silence.is_due:
                 self._count_silence(self.silence)
@@ -263,12 +263,15 @@ class SourceRunner(NodeRunner):
         super().tell(event, message, level)
 
     def rest(self) -> None:
-        """Stop until the source is restarted."""
+        """Stop until the source is restarted. Its items pile up meanwhile, so it is not idle."""
+        if self.idle and not self.finished:
+            self.idle = False
+            self._mark_all(Watermark(self.promised))
 
     def begin_again(self, kept: NodeSnapshot | None) -> None:
         """Open the source again at the position in `kept`."""
         super().begin_again(kept)
-        self.wait_until = None
+        self.wait_until, self.quiet_since = None, self.core.clock.now()
 
     def _go_to(self, kept: NodeSnapshot | None) -> None:
         if kept is not None and kept.state is None and kept.position:
@@ -320,16 +323,23 @@ class SourceRunner(NodeRunner):
         elif self.has_input():
             silence.is_due = True
         elif seconds := silence.count(now, self.quiet_since):
-            self.watermarker.newest = float(self.watermarker.newest) + seconds
-            self.frontier = self.promised = max(self.promised, self.watermarker.newest - self.source.lag)
-            self._mark_all(Watermark(self.promised))
-            if self.idle:  # the receivers count a source again when it promises something
-                self._mark_all(Watermark(None))
-            core.mark_changed(self.bit)
+            self._move_on(seconds)
+
+    def _move_on(self, seconds: float) -> None:
+        self._promise(float(self.watermarker.newest) + seconds)
+
+    def _promise(self, newest: float) -> None:
+        """Send the watermark of an item with this event time."""
+        self.watermarker.newest = newest
+        self.frontier = self.promised = max(self.promised, newest - self.source.lag)
+        self._mark_all(Watermark(self.promised))
+        if self.idle:  # the receivers count a source again when it promises something
+            self._mark_all(Watermark(None))
+        self.core.mark_changed(self.bit)
 
     def _watch_for_idleness(self) -> None:
         after = self.source.idle_after
-        if after is None or self.finished:
+        if after is None or after == inf or self.finished:
             return
         self._look_for_idleness()
         quiet = self.core.clock.now() - self.quiet_since
@@ -339,12 +349,12 @@ class SourceRunner(NodeRunner):
     def _look_for_idleness(self) -> None:
         """Declare the source idle if it had nothing for long enough.
 
-        A source that waits for room or for its turn is not idle.
+        A source that waits for room, for its turn or for its restart is not idle.
         """
         after = self.source.idle_after
         if after is None or self.source.time is None or self.idle or self.finished or self.has_input():
             return
-        if self.core.paused or self.held_by:  # a paused run sends nothing, not even this
+        if self.core.paused or self.held_by or self.core.restarting & self.bit:  # a paused run sends not even this
             return
         if self.core.clock.now() - self.quiet_since >= after and not any(c.waiting for c in self.out_channels):
             self.idle = True

@@ -19,8 +19,8 @@ from streamweave_lab.connectors.base.destination import (
     checked_answer,
     optional_method,
 )
-from streamweave_lab.connectors.base.driver.own_thread import OwnThread
 from streamweave_lab.connectors.base.driver.waiting_rows import WaitingRows, WriteSize
+from streamweave_lab.connectors.base.own_thread import OwnThread
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.outages import Outage, may_pass

@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.connectors.files.byte_input import NOTHING_READ, Fingerprint, LocalInput
 from streamweave_lab.connectors.files.follow.rotated_names import age_order, log_of
+from streamweave_lab.connectors.files.read.text_reader import place_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from pathlib import Path
 
-    from streamweave_lab.connectors.files.byte_input import Steps
+    from streamweave_lab.connectors.base.splits.split import Split, Steps
     from streamweave_lab.connectors.files.read.text_file import TextFile
 
 NAMES_IN_A_STEP = 32
@@ -59,10 +60,10 @@ class Entry(NamedTuple):
         """Whether only its inode or a link ties it to its log."""
         return log_of(self.name) != self.log
 
-    def open(self, root: Path) -> LocalInput:
+    def open(self, root: Path, *, is_pooled: bool = False) -> LocalInput:
         """Open the file. Raises: MovedMeanwhileError if its name does not lead to it any more."""
         try:
-            file = LocalInput(root / self.name)
+            file = LocalInput(root / self.name, is_pooled=is_pooled)
         except FileNotFoundError:
             raise MovedMeanwhileError from None
         if self.with_facts(file.stat()).inode != self.inode:
@@ -91,11 +92,16 @@ class Track:
     # A checkpoint does not have the rest.
     file: LocalInput | None = None
     """An open file can still be read after it was deleted."""
+    split: Split | None = None
+    marks: list[Any] | None = None
+    """For its split, from a checkpoint."""
     head: bytes = b""
     is_listed: bool = True
     is_checked: bool = False
     """Whether this run has compared the content with the fingerprint."""
     changed_at: float = 0.0
+    written_at: float = 0.0
+    """Like `changed_at`, but a file that was there before the first look has its own age."""
     problem: str = ""
     """Why it could not be read to its end."""
     is_denied: bool = False
@@ -108,32 +114,40 @@ class Track:
         return self.text.fingerprint if self.text and self.text.fingerprint.read else self.beginning
 
     def close(self) -> None:
-        """Close its file."""
+        """Stop reading, and close its file."""
+        if self.split is not None:
+            self.split.stop()
+        self.close_file()
+
+    def close_file(self) -> None:
+        """Close the file that it keeps open."""
         if self.file is not None:
             self.file.close()
             self.file = None
 
     def snapshot(self) -> dict[str, Any]:
         """Return the state for `restored`."""
-        text = self.text
+        text, split = self.text, self.split
+        has_unsent = bool(text and (text.ready or text.has_rest)) or bool(split and split.items)
         return {
             "entry": list(self.entry),
-            "text": text.snapshot() if text else None,
+            "text": place_of(text, split),
+            "marks": split.marks() if split else self.marks,
             "beginning": None if text and text.fingerprint.read else list(self.beginning),
             "target": self.target,
             "is_copy": self.is_copy,
             "is_rotated": self.is_rotated or not self.is_listed,
-            "is_read": self.is_read and not (self.problem or (text and (text.ready or text.has_rest))),
+            "is_read": self.is_read and not (self.problem or has_unsent),
             "has_grown": self.has_grown,
         }
 
     @classmethod
-    def restored(cls, state: dict[str, Any], root: Path, new_text: Callable[[str], TextFile]) -> Track:
+    def restored(cls, state: dict[str, Any], new_text: Callable[[str], TextFile]) -> Track:
         """Return the track of a `snapshot`."""
         name, log, inode, *facts = state["entry"]
         entry, text = Entry(name, log, tuple(inode), *facts), None
         if state["text"] is not None:
-            text = new_text(str(root / name))
+            text = new_text(name)
             text.restore(state["text"])
         beginning = Fingerprint(*state.get("beginning") or NOTHING_READ)
         plain = {key: value for key, value in state.items() if key not in ("entry", "text", "beginning")}

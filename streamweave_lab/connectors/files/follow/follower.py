@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.connectors.base.splits.splits import SETTLE, Splits
 from streamweave_lab.connectors.files.follow.followed_files import (
     NAMES_IN_A_STEP,
     Entry,
@@ -14,21 +18,23 @@ from streamweave_lab.connectors.files.follow.followed_files import (
 )
 from streamweave_lab.connectors.files.follow.rotated_names import log_of
 from streamweave_lab.connectors.files.follow.rotation import Matching
-from streamweave_lab.connectors.files.input_files import check_count
 from streamweave_lab.connectors.files.read import text_file
-from streamweave_lab.connectors.files.read.file_readers import Reader, other_file_error
+from streamweave_lab.connectors.files.read.reader import QUIET_FILE, other_file_error
+from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, place_of
 from streamweave_lab.errors import StateError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-    from pathlib import Path
+    from collections.abc import Iterable
 
-    from streamweave_lab.connectors.files.byte_input import LocalInput, Steps
+    from streamweave_lab.connectors.base.splits.split import Split, Steps
+    from streamweave_lab.connectors.files.byte_input import LocalInput
+    from streamweave_lab.connectors.files.file_set import FileSet
     from streamweave_lab.connectors.files.read.text_file import TextFile
+    from streamweave_lab.connectors.formats.findings import Findings
     from streamweave_lab.graph.node import Node
 
 MOST_OPEN = 64
-"""How many files stay open: those that were written last."""
+"""How many files stay open: those that were written last. The shards of a source share them."""
 
 _LOOK_AGAIN = 0.2
 """After how many seconds to look again if nothing was new."""
@@ -40,26 +46,29 @@ _GIVEN_UP_AFTER = 60.0
 """After how many seconds without a change a deleted file is closed, and an unfinished line is reported."""
 
 
-class Follower(Reader):
-    """Works in rounds: it lists the files, finds out what has moved, and reads what is new, old files first.
+class Follower(TextReader):
+    """Works in rounds: it lists the files, finds out what has moved, and reads what is new.
 
-    `wanted` gives the names that the source means, from `root`. `single` is that name if the source means one file.
+    Each text is a split. Without event times, the old files of a log are read first.
     """
 
-    def __init__(
-        self,
-        node: Node,
-        new_text: Callable[[str], TextFile],
-        root: Path,
-        wanted: Callable[[], Iterable[str]],
-        single: str | None,
-    ) -> None:
-        super().__init__(node, new_text)
-        self._root, self._wanted, self._single = root, wanted, single
+    def __init__(self, files: FileSet, splits: Splits, findings: Findings, new_text: NewText) -> None:
+        super().__init__(files, splits, findings, new_text)
+        self._root = files.root
+        self._single = None if self._are_several else files.places[0].name
+        self._most_open = max(1, MOST_OPEN // (files.part or (0, 1))[1])
         self._tracks: list[Track] = []
         self._is_first = True
         """Whether rotated files that are found now are older than the run."""
-        self._is_resuming = False
+        self._is_resuming = self._has_listed = self._has_arrivals = False
+        self._postponed: set[str] = set()
+        """The logs whose files have moved during this round."""
+
+    def _wanted(self) -> Iterable[str]:
+        return filter(self._files.is_mine, self._files.names_from_root())
+
+    def _text_of(self, name: str) -> TextFile:
+        return self._new_text(self._files.followed(self._root, name))
 
     def snapshot(self) -> dict[str, Any]:
         """Return the place in each file, and what identifies it."""
@@ -72,7 +81,7 @@ class Follower(Reader):
                 raise _other_mode_error(self._node, follow=False)
             only = {"entry": Entry(self._single, log_of(self._single)), "text": state}
             state = {"tracks": [only] if "offset" in state else [], "is_first": True}
-        self._tracks = [Track.restored(track, self._root, self._new_text) for track in state["tracks"]]
+        self._tracks = [Track.restored(track, self._text_of) for track in state["tracks"]]
         self._is_first, self._is_resuming = state["is_first"], True
 
     def close(self) -> None:
@@ -84,9 +93,12 @@ class Follower(Reader):
 
     def prepare(self) -> Steps[None]:
         """Bring the tracks up to date with the disk."""
+        if self._are_several and not self._has_listed:
+            yield from self._judge_together(lambda: self._files.find().files.values())
+        self._heard, self._listed_at = self._splits.hear(), self._node.clock.now()
         while True:
             entries = yield from list_entries(self._root, self._wanted(), self._tracks)
-            check_count(self._node, self._root, sum(entry.is_wanted for entry in entries.values()), follow=True)
+            self._files.check_count(sum(entry.is_wanted for entry in entries.values()))
             matching = Matching(self._root, entries, self._tracks, is_first=self._is_first)
             try:
                 yield from matching.match()
@@ -100,7 +112,9 @@ class Follower(Reader):
                 break
         for track in self._tracks:
             if track not in matching.found and track.text and track.text.has_rest:
-                yield from self._flush(track.text, ended=True)
+                track.close()
+                self._flush(track, track.text, ended=True)
+                yield 0
         self._apply(matching, entries)
 
     def _check_resume(self, matching: Matching, entries: dict[str, Entry]) -> Steps[None]:
@@ -125,24 +139,35 @@ class Follower(Reader):
             else:
                 self._tell_of_loss(track, is_replaced=track.entry.name in entries)
                 track.close()
+                if track.split is not None:
+                    self._splits.remove(track.split)
         for track in matching.new:
-            track.text = self._new_text(str(self._root / track.entry.name))
+            track.text = self._text_of(track.entry.name)
         self._tracks = [track for track in self._tracks if track in matching.found] + matching.new + matching.left_out
         for track in self._tracks:
             if not track.is_checked:
-                track.is_checked, track.changed_at = True, now
+                age = 0.0 if self._has_listed else max(0.0, SYSTEM_CLOCK.wall() - track.entry.modified / 1e9)
+                track.is_checked, track.changed_at, track.written_at = True, now, now - age
+                if track.text is not None:
+                    track.split = self._splits.add(track.entry.name, marks=track.marks)
+                    track.split.put_aside = partial(self._put_aside, track)
+                    self._has_arrivals |= age < SETTLE and self._are_several
         if must_sort or self._is_resuming:
             self._tracks.sort(key=lambda track: (track.entry.log, track.is_listed, track.entry.order))
             self._hold_newest()
         self._is_first = self._is_resuming = False
+        self._has_listed = True
 
     def _move(self, track: Track, entry: Entry, *, is_listed: bool) -> None:
         before, track.entry, track.is_listed = track.entry, entry, is_listed
         if entry == before or track.text is None:
             return
         track.changed_at = self._node.clock.now()
+        if track.split is not None:
+            track.split.stop()
+            track.split.name = entry.name
         if entry.stamp != before.stamp:
-            track.is_read = False
+            track.is_read, track.written_at = False, track.changed_at
             track.has_grown |= entry.size > before.size > 0
         if entry.inode != before.inode:
             track.close()
@@ -155,10 +180,11 @@ class Follower(Reader):
     def _hold_newest(self) -> None:
         listed = [track for track in self._tracks if track.text and track.is_listed]
         listed.sort(key=lambda track: -track.entry.modified)
-        for track in listed[MOST_OPEN:]:
-            track.close()
-        for track in listed[:MOST_OPEN]:
-            if track.file is None:
+        for track in listed[self._most_open :]:
+            if track.file is not None:
+                track.close()
+        for track in listed[: self._most_open]:
+            if track.file is None and not (track.split and track.split.steps):
                 with suppress(MovedMeanwhileError, PermissionError):  # reading it deals with both
                     track.file = track.entry.open(self._root)
 
@@ -186,29 +212,71 @@ class Follower(Reader):
         """Read for ever."""
         is_fresh = False  # a run may wait for long between `prepare` and its first read
         while True:
-            was_busy, postponed = False, set()
-            for count, track in enumerate(list(self._tracks), 1):
-                if track.text is None or track.entry.log in postponed:
-                    continue
-                if not track.is_read:
-                    was_busy = True
-                    try:
-                        yield from self._read_new(track, track.text)
-                    except MovedMeanwhileError:
-                        postponed.add(track.entry.log)
-                elif track.text.has_rest or track.problem or not track.is_listed:
-                    yield from self._attend(track, track.text)
-                if not count % (8 * NAMES_IN_A_STEP):
-                    yield 0
+            was_busy = yield from self._wake_tracks()
+            self._splits.looked(self._heard, self._listed_at, has_arrivals=self._has_arrivals)
+            self._has_arrivals, self._postponed = False, set()
+            sent = self._node.position
+            yield from self._splits.merged()
+            was_busy = self._node.position > sent if self._splits.is_waiting else was_busy
             yield 0 if was_busy or not is_fresh else max(_LOOK_AGAIN, _WAIT_PER_FILE * len(self._tracks))
             yield from self.prepare()
             is_fresh = True
 
-    def _read_new(self, track: Track, text: TextFile) -> Steps[None]:
+    def _wake_tracks(self) -> Steps[bool]:
+        """Give steps to the splits that need some. Return whether a file has new bytes."""
+        has_news = False
+        for rank, track in enumerate(self._tracks, 1):
+            if (text := track.text) is not None and (split := track.split) is not None:
+                has_news |= not track.is_read
+                split.idle_at = track.written_at + self._patience(track, split)
+                if not self._splits.is_due(split):
+                    split.rank = rank
+                if split.steps is None and (not track.is_read or text.has_rest or track.problem or not track.is_listed):
+                    split.steps = self._take_turn(track, text, split)
+                    self._splits.wake(split)
+            if not rank % (8 * NAMES_IN_A_STEP):
+                yield 0
+        return has_news
+
+    def _patience(self, track: Track, split: Split) -> float:
+        """Return for how many seconds a file that nobody writes holds event time back."""
+        given = getattr(self._node, "idle_after", None)
+        seconds: float = QUIET_FILE if given is None else given
+        is_finished = track.is_rotated or not track.is_listed
+        if is_finished or (not track.has_grown and self._splits.is_succeeded(split)):
+            return min(seconds, _FINISHED_AFTER)
+        return seconds
+
+    def _take_turn(self, track: Track, text: TextFile, split: Split) -> Steps[None]:
+        try:
+            if track.entry.log in self._postponed and self._splits.timing is None:
+                return
+            if track.is_read:
+                yield from self._attend(track, text, split)
+            else:
+                yield from self._read_new(track, text, split)
+        except MovedMeanwhileError:
+            self._postponed.add(track.entry.log)
+            split.idle_at = inf
+
+    def _put_aside(self, track: Track) -> None:
+        text, split = track.text, track.split
+        if text is None or split is None or split.steps is None or track.file is not None:
+            return
+        if not self._may_keep(text, split, is_plain=not text.is_compressed) and (place := place_of(text, split)):
+            split.stop()
+            track.text, track.is_read = self._text_of(track.entry.name), False
+            track.text.restore(place)
+            split.forget()
+            split.steps = self._take_turn(track, track.text, split)
+
+    def _read_new(self, track: Track, text: TextFile, split: Split) -> Steps[None]:
         file, track.problem = track.file, ""
         try:
-            file = file or track.entry.open(self._root)
-            yield from self._read_from(file, track, text)
+            file = file or track.entry.open(self._root, is_pooled=self._are_several)
+            yield from self._read_from(file, track, text, split)
+        except FileNotFoundError:
+            raise MovedMeanwhileError from None
         except PermissionError as error:
             if track.entry.name == self._single and len(self._tracks) == 1:
                 raise
@@ -222,18 +290,18 @@ class Follower(Reader):
             if file is not None and file is not track.file:
                 file.close()
         track.is_read = True
-        yield 0
+        self._hand_over(text, split)
 
-    def _read_from(self, file: LocalInput, track: Track, text: TextFile) -> Steps[None]:
+    def _read_from(self, file: LocalInput, track: Track, text: TextFile, split: Split) -> Steps[None]:
         """Read as much as was listed, so that a file that grows fast does not keep the others waiting."""
-        self.current = text
+        self._size_piece(text, split)
         is_unread = not text.fingerprint.read
         if (yield from text.continue_in(file)):
             raise MovedMeanwhileError
+        if text.ready or text.is_behind:
+            yield from self._parse_rest(text, split)
         while file.compression or file.offset < track.entry.size:
-            if text.ready:
-                yield 0
-            piece = file.read_unless_rewritten(text_file.PIECE)
+            piece = file.read_unless_rewritten(text.next_size)
             if piece is None or (is_unread and not file.compression and not file.has_head_of(track.beginning)):
                 raise MovedMeanwhileError
             if not piece:
@@ -243,20 +311,22 @@ class Follower(Reader):
                 self._node.tell("source.line_unfinished", f"{said}; its rest comes as another line", "warning")
             text.feed(text.without_hole(piece), file)
             track.head, is_unread = file.head, False
-            yield 0
+            yield from self._parse_rest(text, split)
+        text.begin(complete=file.compression is not None)
+        text.parse_whole_lines()
+        if text.is_behind:
+            yield from self._parse_rest(text, split)
         if file.compression:
             text.flush(ended=True)
-        else:
-            text.parse_whole_lines()
 
-    def _attend(self, track: Track, text: TextFile) -> Steps[None]:
+    def _attend(self, track: Track, text: TextFile, split: Split) -> Steps[None]:
         """Deal with a file that has nothing new, but is not finished."""
         quiet = self._node.clock.now() - track.changed_at
         is_delivered = self._single is None and not track.has_grown
         if track.is_denied:
             track.is_denied = False
             with suppress(MovedMeanwhileError):
-                yield from self._read_new(track, text)
+                yield from self._read_new(track, text, split)
         if track.problem:
             if quiet >= _FINISHED_AFTER:
                 self._warn_once(track, "source.file_unreadable", track.problem)
@@ -266,17 +336,18 @@ class Follower(Reader):
         # The writer of a deleted file may go on for ever, unless a new file has taken its place.
         is_over = not track.is_listed and (track.is_rotated or self._single is None)
         has_ended = quiet >= _FINISHED_AFTER and (track.is_rotated or is_delivered or is_over)
-        yield from self._flush(text, ended=has_ended)
+        self._flush(track, text, ended=has_ended)
         if is_over and (quiet >= _GIVEN_UP_AFTER or (is_delivered and has_ended)):
-            track.close()
+            track.close_file()
         elif quiet >= _GIVEN_UP_AFTER and text.has_rest:
             said = f"the last line of {text.parser.path} has been unfinished for a minute; it is sent when it ends"
             self._warn_once(track, "source.line_unfinished", said)
 
-    def _flush(self, text: TextFile, *, ended: bool) -> Steps[None]:
-        self.current = text
+    def _flush(self, track: Track, text: TextFile, *, ended: bool) -> None:
         text.flush(ended=ended)
-        yield 0
+        if track.split is not None and text.ready:
+            self._hand_over(text, track.split)
+            self._splits.wake(track.split)
 
     def _warn_once(self, track: Track, event: str, message: str) -> None:
         if not track.has_warned:

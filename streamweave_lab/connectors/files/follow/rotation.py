@@ -20,7 +20,8 @@ from streamweave_lab.connectors.files.follow.rotated_names import log_of, name_b
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from streamweave_lab.connectors.files.byte_input import LocalInput, Steps
+    from streamweave_lab.connectors.base.splits.split import Steps
+    from streamweave_lab.connectors.files.byte_input import LocalInput
 
 _BEGINNING = 16 * 1024
 """How many bytes identify a file that has not been read."""

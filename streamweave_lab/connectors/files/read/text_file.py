@@ -11,7 +11,8 @@ from streamweave_lab.connectors.formats.line_format import LineFormat
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from streamweave_lab.connectors.files.byte_input import ByteInput, Steps
+    from streamweave_lab.connectors.base.splits.split import Steps
+    from streamweave_lab.connectors.files.byte_input import ByteInput
     from streamweave_lab.connectors.files.input_size import FileSize
     from streamweave_lab.connectors.formats.text_parser import TextParser
 
@@ -39,11 +40,15 @@ class TextFile:
         self.ready: list[Any] = []
         self.has_refused = False
         """Whether there may be a BadText in `ready`."""
+        self.most: int | None = None
+        """About how many bytes to parse at once; None for all that are there."""
+        self.is_behind = False
+        """Whether whole lines are left because of `most`. Call `parse_whole_lines` until they are not."""
         self._given_encoding = encoding
         self._format: LineFormat | None = None
         self._unparsed = bytearray()
         self._offset = self._line = 0
-        self._parsed_lines = self._parsed_items = 0
+        self._parsed_lines = self.parsed_items = 0
         self._after_cr = False
         self._after_cut = False
         self._compression: str | None = None
@@ -70,6 +75,26 @@ class TextFile:
         return bool(self._unparsed) or self.parser.in_record or self._must_replay
 
     @property
+    def has_begun(self) -> bool:
+        """Whether the parser has seen its sample."""
+        return self._format is not None
+
+    @property
+    def is_compressed(self) -> bool:
+        """Whether the bytes came from a compressed file."""
+        return self._compression is not None
+
+    @property
+    def next_size(self) -> int:
+        """How many bytes to read for the next `feed`. The sample does not depend on `most`."""
+        return PIECE if self.most is None or self._format is None else self.most
+
+    @property
+    def unparsed_bytes(self) -> int:
+        """How many bytes were read and not parsed."""
+        return len(self._unparsed)
+
+    @property
     def has_cut_line(self) -> bool:
         """Whether the last line was parsed without its line end, and nothing has come since."""
         return self._after_cut and not self._unparsed
@@ -86,7 +111,7 @@ class TextFile:
     @property
     def items_so_far(self) -> float:
         """About how many items the file has up to where it was parsed, also before a resume."""
-        return self._line * self._items_in_a_line if self._line else self._parsed_items
+        return self._line * self._items_in_a_line if self._line else self.parsed_items
 
     def items_to_come(self, size: FileSize) -> float | None:
         """Return about how many items are in the part of the file that has not been parsed."""
@@ -95,7 +120,7 @@ class TextFile:
 
     @property
     def _items_in_a_line(self) -> float:
-        return self._parsed_items / self._parsed_lines if self._parsed_lines else 1.0
+        return self.parsed_items / self._parsed_lines if self._parsed_lines else 1.0
 
     def take(self, limit: int) -> list[Any]:
         """Remove at most `limit` items from `ready`, and return them."""
@@ -115,10 +140,10 @@ class TextFile:
         searched = max(0, len(self._unparsed) - 3)
         self._unparsed += piece
         if self._format is not None:
-            self._parse(self._format.whole_lines(self._unparsed, searched))
+            self._parse_some(self._format, self._format.whole_lines(self._unparsed, searched))
         elif len(self._unparsed) >= max(_SAMPLE, self.parser.sample_size) and (b"\n" in piece or b"\r" in piece):
             self.parse_whole_lines()
-        if len(self._unparsed) > LONGEST_LINE:
+        if len(self._unparsed) > LONGEST_LINE and not self.is_behind:
             path = self.parser.path
             raise ValueError(f"{path} has a line of more than {LONGEST_LINE >> 20} MiB: is it a text file?")
 
@@ -133,23 +158,32 @@ class TextFile:
 
     def parse_whole_lines(self) -> None:
         """Parse the lines that are there, without waiting for a full sample."""
-        self._begin(complete=False)
+        self.begin(complete=False)
         if self._format is not None:
-            self._parse(self._format.whole_lines(self._unparsed))
+            self._parse_some(self._format, self._format.whole_lines(self._unparsed))
+
+    def _parse_some(self, form: LineFormat, whole: int) -> None:
+        length, size = 0, self.most or whole
+        while size < whole and not (length := form.whole_lines(self._unparsed[:size])):
+            size *= 2
+        self.is_behind = 0 < length < whole
+        self._parse(length or whole)
 
     def flush(self, *, ended: bool) -> None:
         """Ask the parser for the lines that it holds. If the file has `ended`, its last line needs no line end."""
         if self._must_replay:  # its file is gone
             return
         if ended:
-            self._begin(complete=True)
+            self.begin(complete=True)
+            self.is_behind = False
             self._parse(len(self._unparsed))
         if self._format is None or (self._offset, ended) in self._flushes or not (ended or self.parser.in_record):
             return
         self._flushes.append((self._offset, ended))
         self._add(self.parser.end if ended else self.parser.quiet)
 
-    def _begin(self, *, complete: bool) -> None:
+    def begin(self, *, complete: bool) -> None:
+        """Show the parser its sample, unless it has seen it. `complete` says that the file has no more bytes."""
         if self._format is not None or not self._unparsed:
             return
         data = bytes(self._unparsed)
@@ -185,7 +219,7 @@ class TextFile:
     def _add(self, parse: Callable[..., list[Any]], *arguments: Any) -> None:
         refused = self.parser.refused
         items = parse(*arguments)
-        self._parsed_items += len(items)
+        self.parsed_items += len(items)
         self.has_refused = self.parser.refused > refused or (self.has_refused and bool(self.ready))
         if skipped := min(self._skip, len(items)):
             self._skip -= skipped

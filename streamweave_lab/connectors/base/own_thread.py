@@ -1,4 +1,4 @@
-"""OwnThread: the one thread in which a sink talks to its destination."""
+"""OwnThread: the one thread in which a source or sink talks to the outside."""
 
 from __future__ import annotations
 

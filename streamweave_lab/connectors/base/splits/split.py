@@ -1,0 +1,134 @@
+"""Split: one timeline of a source, with the items that were read from it and not sent."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Generator, Mapping, Sequence
+from itertools import accumulate
+from math import inf
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+Steps = Generator[float, None, T]
+"""Work in short steps, between which the event loop can run. Each yields how many seconds to wait; mostly 0."""
+
+Timing = Callable[[list[Any]], tuple[list[Any], Mapping[int, BaseException]]]
+"""Returns the event time of each item, and the errors of those whose time is None."""
+
+
+class Refused:
+    """Stands in a list of items for input that could not become one. It leaves by the port `error`."""
+
+    __slots__ = ("error", "raw")
+
+    def __init__(self, raw: Any, error: Exception) -> None:
+        self.raw, self.error = raw, error
+
+
+class Split:
+    """A reader puts items in, and `Splits` takes them out.
+
+    The key of an item is the newest event time of its split up to that item. Items are sent in the order of their keys,
+    so an item is behind the source's watermark exactly if it would be with its split alone.
+    """
+
+    def __init__(self, name: str, rank: int, timing: Timing | None) -> None:
+        self.name = name
+        self.rank = rank
+        """Of two items with the same key, that of the lower rank is sent first."""
+        self.steps: Steps[None] | None = None
+        """Reads on and calls `put`. It ends when the split has no more for now. The other splits wait for it."""
+        self.portion = 1.0
+        """Which share of a usual piece the next step should read; 0 if only the first event time is needed."""
+        self.put_aside: Callable[[], None] | None = None
+        """Called when the first event time is known and lies ahead. It may free memory, and then calls `forget`."""
+        self.has_ended = False
+        self.idle_at = inf
+        """From when on it does not hold event time back while it has nothing."""
+        self.backlog: int | None = None
+        self.sent = 0
+        self.first: float | None = None
+        self.newest = -inf
+        """The key of the last item that was sent."""
+        self.items: list[Any] = []
+        self.keys: list[float] = []
+        self.times: list[Any] = []
+        self.is_sorted = self.is_clean = True
+        """Whether `times` equals `keys`; and whether all `items` are items that have event times."""
+        self._timing = timing
+        self._chunks: deque[tuple[Any, int]] = deque()
+        self._sent_of_first = 0
+        self._forgotten = -inf
+
+    @property
+    def key(self) -> float:
+        """No item to come has a lower key."""
+        first = self.keys[:1]  # a slice, because the Status asks from another thread
+        return first[0] if first else max(self.newest, self._forgotten)
+
+    def put(self, items: list[Any], start: Any, *, has_refused: bool = False) -> None:
+        """Add the next items, and keep their list. `start` is the reader's position before them."""
+        if not items:
+            return
+        if not self.items:
+            self.is_sorted = self.is_clean = True
+        self.is_clean &= not has_refused
+        if self._timing is not None:
+            self._add_times(self._timing, items, has_refused=has_refused)
+        self._chunks.append((start, len(items)))
+        self.items = self.items + items if self.items else items
+
+    def _add_times(self, timing: Timing, items: list[Any], *, has_refused: bool) -> None:
+        times, errors = timing([item for item in items if type(item) is not Refused] if has_refused else items)
+        if has_refused:
+            found = iter(times)
+            times = [None if type(item) is Refused else next(found) for item in items]
+        if errors or has_refused:  # the engine rejects an item without a time, unless a subclass's `poll` mends it
+            times, self.is_clean = [-inf if time is None else time for time in times], False
+        before, keys = self.keys[-1] if self.keys else self.newest, times
+        if times[0] < before or sorted(times) != times:
+            keys, self.is_sorted = list(accumulate(times, max, initial=before))[1:], False
+        if self.first is None and keys[-1] > -inf:
+            self.first = next(key for key in keys if key > -inf)
+        self.keys += keys
+        self.times += times
+
+    def drop_sent(self, count: int) -> None:
+        """Note that the first `count` items were sent."""
+        if count and self.keys:
+            self.newest = self.keys[count - 1]
+            del self.keys[:count], self.times[:count]
+        del self.items[:count]
+        self.sent += count
+        self._sent_of_first += count
+        while self._chunks and self._sent_of_first >= self._chunks[0][1]:
+            self._sent_of_first -= self._chunks.popleft()[1]
+
+    def unsent(self) -> tuple[Any, int] | None:
+        """Return a `start` and how many items were sent since; None if all that was put in was sent."""
+        return (self._chunks[0][0], self._sent_of_first) if self._chunks else None
+
+    def forget(self) -> None:
+        """Drop the items that were not sent, because the reader will put them in again."""
+        self._forgotten, self._sent_of_first = self.key, 0
+        self.items, self.keys, self.times = [], [], []
+        self._chunks.clear()
+
+    def stop(self) -> None:
+        """End `steps`."""
+        steps, self.steps = self.steps, None
+        if steps is not None:
+            steps.close()
+
+    def marks(self) -> list[Any]:
+        """Return what a checkpoint keeps beside the reader's position."""
+        if self.newest == -inf or self.first is None:
+            return [self.sent]
+        return [self.sent, float(self.first), float(self.newest)]
+
+    def restore(self, marks: Sequence[Any]) -> None:
+        """Continue from `marks`."""
+        self.sent = marks[0]
+        if marks[1:]:
+            self.first, self.newest = marks[1:]

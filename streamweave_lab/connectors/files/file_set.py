@@ -1,0 +1,238 @@
+"""FileSet: lists, filters and assigns the files of a source, whatever their format and place."""
+
+from __future__ import annotations
+
+import glob
+import os
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+from urllib.parse import unquote
+
+from streamweave_lab.connectors.base.checks import check_file, check_folder
+from streamweave_lab.connectors.base.splits.in_splits import part_of
+from streamweave_lab.connectors.files.follow.rotated_names import log_of
+from streamweave_lab.connectors.files.not_data import is_data, is_unfinished
+from streamweave_lab.connectors.files.places import is_pipe
+from streamweave_lab.connectors.files.urls import Url
+from streamweave_lab.errors import GraphError
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.node import Node
+
+MOST_FILES = 10_000
+"""How many files one source reads. A checkpoint has the names of all of them."""
+
+Paths = str | os.PathLike[str] | Sequence[str | os.PathLike[str]]
+"""A file, folder, pattern or URL, or a list of them."""
+
+
+class File(NamedTuple):
+    """One file of a source."""
+
+    name: str
+    """Checkpoints know it by this: its path inside the folder, or as a list has it."""
+    place: Path | Url
+    folders: str = ""
+    """The part of its path whose folders may stand for columns."""
+
+
+class Listing(NamedTuple):
+    """The files of a source at one moment."""
+
+    files: dict[str, File]
+    """By name, in the order in which a source without event times reads them."""
+    unfinished: list[str]
+
+
+@dataclass(frozen=True)
+class FileSet:
+    """The files that the places of a source mean."""
+
+    node: Node
+    places: tuple[Path | Url, ...]
+    is_list: bool = False
+    base: Path = Path()
+    """A relative path begins here."""
+    is_deep: bool = False
+    """Whether a folder includes all its subfolders, and not only those that are named like `year=2024`."""
+    partitions: bool | None = None
+    file_column: str | None = None
+    part: tuple[int, int] | None = None
+    """Which part of the files is this source's, and how many parts there are."""
+    follow: bool = False
+    keeps_logs_together: bool = False
+
+    def __str__(self) -> str:
+        first = self.places[0]
+        shown = str(first if isinstance(first, Url) else (self.base / first).absolute())
+        return f"{shown} and {len(self.places) - 1:,} more" if self.places[1:] else shown
+
+    @property
+    def means_several(self) -> bool:
+        """Whether this is a folder, a pattern or a list."""
+        return self.is_list or self._is_several(self.places[0])
+
+    @property
+    def is_local(self) -> bool:
+        """Whether `find` needs no network."""
+        return not any(isinstance(place, Url) for place in self.places)
+
+    @property
+    def is_pipe(self) -> bool:
+        """Whether this is standard input or a named pipe."""
+        return not self.is_list and isinstance(place := self.places[0], Path) and is_pipe(self.base / place)
+
+    def is_mine(self, name: str) -> bool:
+        """Return whether this part of the source reads a file. That stays the same when files are added."""
+        if self.part is None:
+            return True
+        return (
+            part_of(Path(log_of(name) if self.keeps_logs_together else name).as_posix(), self.part[1]) == self.part[0]
+        )
+
+    def find(self) -> Listing:
+        """Return the files of all parts. Raises: OSError; ValueError for a Delta table; GraphError for too many."""
+        listing = Listing({}, [])
+        for place in self.places:
+            for file in self._files_of(place, listing.unfinished):
+                listing.files.setdefault(file.name, file)  # two patterns of a list may mean the same file
+        self.check_count(len(listing.files))
+        return listing
+
+    def check(self) -> None:
+        """Raise OSError if a local file is missing, or the folder of a followed pattern."""
+        for place in self.places:
+            if isinstance(place, Url) or (self.is_pipe and place != Path(os.devnull)):
+                continue
+            if not self._is_several(place):
+                check_file(self.node, self.base / place)
+            elif self.follow:
+                check_folder(self.node, self._divided(place)[0] / "*")
+
+    def check_count(self, number: int) -> None:
+        """Raise GraphError if so many files are too many."""
+        if number > MOST_FILES:
+            remedy = "move away files that have been read" if self.follow else "join small files"
+            raise GraphError(f"{self.node!r}: {self} means {number:,} files, and the limit is {MOST_FILES:,}; {remedy}")
+
+    def check_found(self, listing: Listing) -> None:
+        """Raise FileNotFoundError if there is no file."""
+        if not listing.files:
+            is_folder = isinstance(first := self.places[0], Path) and (self.base / first).is_dir()
+            left_out = f", except unfinished copies such as {listing.unfinished[0]}" if listing.unfinished else ""
+            remedy = "; to wait for files, give follow=True" if self.is_local else ""
+            raise FileNotFoundError(
+                f"{self.node!r}: no file {'is in' if is_folder else 'matches'} {self}{left_out}{remedy}"
+            )
+
+    def columns_of(self, file: File) -> dict[str, Any]:
+        """Return the columns that the rows of a file get: those of folders such as `year=2024`, and its name."""
+        folders = "" if self.partitions is False else str(file.place) if self.partitions else file.folders
+        pairs = (folder.split("=", 1) for folder in folders.replace(os.sep, "/").split("/")[:-1] if "=" in folder)
+        columns = {unquote(key): None if text == "__HIVE_DEFAULT_PARTITION__" else unquote(text) for key, text in pairs}
+        return columns if self.file_column is None else columns | {self.file_column: file.name}
+
+    def tell_of_removed(self, names: Sequence[str]) -> None:
+        """Report files that are gone although they were not read to their ends."""
+        if names:
+            more = f" and {len(names) - 1} more" if names[1:] else ""
+            text = f"files were removed before they were read to their ends: {self._shown(names[0])}{more}"
+            self.node.tell("source.file_removed", f"{text}; the run continues with the others", "warning")
+
+    def tell_of_unfinished(self, listing: Listing) -> None:
+        """Report the unfinished copies that a source without `follow` will never read."""
+        if names := [name for name in listing.unfinished if self.is_mine(name)]:
+            more = f" and {len(names) - 1} more" if names[1:] else ""
+            text = f"unfinished copies are not read: {self._shown(names[0])}{more}"
+            self.node.tell("source.file_left_out", f"{text}; to read such files, name their suffix in a pattern")
+
+    # --- For a source that follows local files ---
+
+    @property
+    def root(self) -> Path:
+        """The folder that has all local files."""
+        roots = [self._divided(place)[0].absolute() for place in self.places if isinstance(place, Path)]
+        return Path(os.path.commonpath(roots))
+
+    def names_from_root(self) -> Iterator[str]:
+        """Yield the paths from `root` of all parts, as they are found. Some may be folders."""
+        top = self.root
+        for place in self.places:
+            if isinstance(place, Path):
+                root, pattern = self._divided(place)
+                before = "".join(f"{part}/" for part in root.absolute().relative_to(top).parts)
+                names = self._names(root, pattern) if self._is_several(place) else [pattern]
+                yield from (before + name for name in names if is_data(name, pattern))
+
+    def followed(self, root: Path, name: str) -> File:
+        """Return the file that has this path from `root`."""
+        is_folder = "=" in name and all(isinstance(each, Path) and (self.base / each).is_dir() for each in self.places)
+        return File(name, root / name, name if is_folder else "")
+
+    # --- Finding them ---
+
+    def _is_several(self, place: Path | Url) -> bool:
+        """Return whether a place is a folder or a pattern. A file whose own name has a `*` is a file."""
+        if isinstance(place, Url):
+            return place.means_several
+        path = self.base / place
+        return path.is_dir() or (glob.has_magic(str(place)) and not path.exists())
+
+    def _divided(self, place: Path) -> tuple[Path, str]:
+        """Return the folder that has all files of a place, and the pattern inside it; "" for the whole folder."""
+        root, parts = self.base, list(place.parts)
+        if not self._is_several(place):
+            return (root / place).parent, place.name
+        while parts and (not glob.has_magic(parts[0]) or (root / parts[0]).is_dir()):  # a folder may be "data [old]"
+            root /= parts.pop(0)
+        return root, "/".join(parts)
+
+    def _names(self, root: Path, pattern: str) -> Iterator[str]:
+        if pattern or self.is_deep:
+            names = glob.iglob(pattern or "**/*", root_dir=root, recursive=True)  # noqa: PTH207 - skips hidden files
+            yield from (name.replace(os.sep, "/") for name in names)
+        else:
+            yield from _with_partitions(root, "")
+
+    def _files_of(self, place: Path | Url, unfinished: list[str]) -> Iterator[File]:
+        if not self._is_several(place):
+            name = (place.as_posix() if isinstance(place, Path) else str(place)) if self.is_list else place.name
+            yield File(name, place if isinstance(place, Url) else self.base / place)
+            return
+        found: Iterable[tuple[str, Path | Url]]
+        if isinstance(place, Url):
+            pattern = "" if str(place).partition("::")[0].endswith("/") else str(place)
+            found, before = [(file.name, file) for file in place.find(deep=True)], ""
+        else:
+            root, pattern = self._divided(place)
+            folder = Path(*place.parts[: len(place.parts) - len(Path(pattern).parts)])
+            before = f"{folder.as_posix()}/".removeprefix("./") if self.is_list else ""
+            names = sorted(set(self._names(root, pattern)), key=lambda name: name.split("/"))
+            found = ((name, path) for name in names if (path := root / name).is_file())
+        for inside, file in found:
+            if inside.startswith("_delta_log/") and not pattern:
+                raise ValueError(f"{place} is a Delta table, whose files also hold deleted rows; export it to Parquet")
+            if not (pattern or self.is_deep or all("=" in folder for folder in inside.split("/")[:-1])):
+                continue
+            name = before + inside if isinstance(file, Path) or not self.is_list else str(file)
+            if is_data(inside, pattern):
+                yield File(name, file, inside if self.is_deep or not pattern else "")
+            elif is_unfinished(inside):
+                unfinished.append(name)
+
+    def _shown(self, name: str) -> str:
+        if self.is_list:
+            return name
+        place = self.places[0]
+        return f"{str(place).rpartition('/')[0] if isinstance(place, Url) else self._divided(place)[0]}/{name}"
+
+
+def _with_partitions(root: Path, folder: str) -> Iterator[str]:
+    """Yield the names in a folder, and in those of its subfolders that are named like `year=2024`."""
+    for name in glob.iglob("*", root_dir=root / folder):  # noqa: PTH207 - skips hidden files, and a folder that is gone
+        if "=" in name and (root / folder / name).is_dir():
+            yield from _with_partitions(root, f"{folder}{name}/")
+        else:
+            yield folder + name

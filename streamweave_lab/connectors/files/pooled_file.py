@@ -1,0 +1,105 @@
+"""PooledFile: lets a source read thousands of files in turns, although a process may open only some hundred."""
+
+from __future__ import annotations
+
+import errno
+import io
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from threading import BoundedSemaphore
+from typing import Any
+
+MOST_OPEN = 48
+"""How many such files of the whole process stay open. The others are opened for each read."""
+
+_HEAD = 1024
+_SLOTS = BoundedSemaphore(MOST_OPEN)
+
+
+class PooledFile(io.RawIOBase):
+    """A regular file to read. A read raises FileNotFoundError if the file was removed or replaced while it was shut."""
+
+    _file: io.FileIO | None = None
+
+    def __init__(self, path: Path) -> None:
+        self.name, self._offset = path, 0
+        self._known: tuple[os.stat_result, bytes] | None = None
+        with self._opened():
+            pass
+
+    def readable(self) -> bool:
+        """Return True."""
+        return True
+
+    def seekable(self) -> bool:
+        """Return True."""
+        return True
+
+    def tell(self) -> int:
+        """Return the position."""
+        return self._offset
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        """Go to a position, and return it."""
+        start = self.stat().st_size if whence == os.SEEK_END else self._offset if whence == os.SEEK_CUR else 0
+        if start + offset < 0:
+            raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
+        self._offset = start + offset
+        return self._offset
+
+    def read(self, size: int = -1) -> bytes:
+        """Return at most `size` bytes."""
+        with self._opened() as file:
+            file.seek(self._offset)
+            data = file.read(size)
+        self._offset += len(data)
+        return data
+
+    def readinto(self, buffer: Any) -> int:
+        """Fill a buffer, and return how many bytes it got."""
+        data = self.read(len(buffer))
+        buffer[: len(data)] = data
+        return len(data)
+
+    def stat(self) -> os.stat_result:
+        """Return the facts of the file."""
+        with self._opened() as file:
+            return os.fstat(file.fileno())
+
+    def close(self) -> None:
+        """Close the file."""
+        file, self._file = self._file, None
+        if file is not None:
+            file.close()
+            _SLOTS.release()
+        super().close()
+
+    @contextmanager
+    def _opened(self) -> Iterator[io.FileIO]:
+        if self._file is not None:
+            yield self._file
+            return
+        if self.closed:
+            raise ValueError(f"{self.name} is closed")
+        file = io.FileIO(self.name)
+        try:
+            self._check(file)
+            if _SLOTS.acquire(blocking=False):
+                self._file = file
+            yield file
+        finally:
+            if self._file is None:
+                file.close()
+
+    def _check(self, file: io.FileIO) -> None:
+        """Compare the beginning too, because a new file may get the inode of a deleted one."""
+        now = os.fstat(file.fileno())
+        if self._known is None:
+            self._known = now, file.read(_HEAD)
+            return
+        before, head = self._known
+        is_touched = (now.st_size, now.st_mtime_ns) != (before.st_size, before.st_mtime_ns)
+        if not os.path.samestat(before, now) or (is_touched and file.read(len(head)) != head):
+            raise FileNotFoundError(f"{self.name} was replaced while it was being read")

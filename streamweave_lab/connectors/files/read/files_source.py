@@ -1,0 +1,190 @@
+"""FilesSource: what all sources of files share. Each file is a split, and a subclass says how files are read."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Mapping
+from copy import copy
+from datetime import datetime
+from itertools import islice
+from pathlib import Path
+from typing import Any, Self, TypeVar
+
+from streamweave_lab.connectors.base.checks import check_seconds, folder_for
+from streamweave_lab.connectors.base.splits.in_splits import InSplits
+from streamweave_lab.connectors.base.splits.split import Steps
+from streamweave_lab.connectors.base.splits.splits import Splits
+from streamweave_lab.connectors.files.file_set import FileSet, Paths
+from streamweave_lab.connectors.files.places import STDIN, is_pipe, locate
+from streamweave_lab.connectors.files.read.reader import Reader
+from streamweave_lab.connectors.files.urls import Url
+from streamweave_lab.connectors.formats.findings import Findings
+from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.functions import check_function
+from streamweave_lab.showing import show
+
+T = TypeVar("T")
+
+_STEPS_AT_START = 64
+"""How many steps are taken at once to find the place to begin. Polls take the rest."""
+
+
+class FilesSource(InSplits[T]):
+    """The base of FileSource and RecordSource."""
+
+    _reads_subfolders = False
+    _follows_logs = False
+    """Whether `follow` also reads what is appended to a file, through rotations."""
+    _judges_together = False
+    """Whether a file may be read differently because of what the others show."""
+    _reader: Reader | None = None
+
+    def __init__(
+        self,
+        name: str,
+        path: Paths,
+        *,
+        follow: bool,
+        time: Callable[[T], float | datetime] | None,
+        lag: float,
+        idle_after: float | None,
+        ahead: float | None,
+        file_column: str | None,
+        partitions: bool | None,
+        storage_options: Mapping[str, Any] | None,
+    ) -> None:
+        super().__init__(name)
+        self._is_list = not isinstance(path, str | os.PathLike)
+        paths = [path] if isinstance(path, str | os.PathLike) else _listed(self, path)
+        self._places = tuple(locate(each, storage_options) for each in paths)
+        shown = [str(place) if isinstance(place, Url) else place for place in self._places]
+        self.path: Any = shown if self._is_list else shown[0]
+        check_seconds(self, lag=lag, idle_after=idle_after)
+        check_function(self, "time", time)
+        if file_column is not None and not (isinstance(file_column, str) and file_column):
+            raise GraphError(f'{self!r}: file_column is the name of a column, such as "file", not {show(file_column)}')
+        if type(partitions) not in (bool, type(None)):
+            raise GraphError(f"{self!r}: partitions must be True or False, not {show(partitions)}")
+        if self._is_list and (pipes := [place for place in self._places if is_pipe(place)]):
+            raise GraphError(f"{self!r}: {pipes[0]} is a pipe, which cannot be in a list; give it a source of its own")
+        self.follow, self.time, self.lag, self.idle_after, self.ahead = follow, time, lag, idle_after, ahead
+        self.file_column, self.partitions = file_column, partitions
+        relative = (place for place in self._places if isinstance(place, Path) and not place.is_absolute())
+        self._drawn_in = next((folder_for(place) for place in relative if place != STDIN), Path())
+        self._base = Path()
+        self._has_several = self._files.means_several
+        self._files.check()
+
+    def _new_reader(self, files: FileSet, splits: Splits) -> Reader:
+        raise NotImplementedError
+
+    # --- Its files ---
+
+    @property
+    def _files(self) -> FileSet:
+        return FileSet(
+            self, self._places, self._is_list, self._base, self._reads_subfolders, self.partitions, self.file_column,
+            self._part, self.follow, keeps_logs_together=self.follow and self._follows_logs,
+        )  # fmt: skip
+
+    @property
+    def files(self) -> list[Path]:
+        """The local files that are there now and that this source reads, in the order of their names."""
+        files = self._files
+        found = files.find().files.values() if files.is_local and not files.is_pipe else ()
+        places = (file.place for file in found if files.is_mine(file.name))
+        return [place for place in places if isinstance(place, Path) and place.is_file()]
+
+    def check_outside(self) -> Iterable[str]:
+        """Say if a local folder or pattern has no files, or no folder in which they could arrive."""
+        files = self._files
+        if not files.is_local or files.is_pipe or self.files:
+            return ()
+        return () if self.follow and files.root.is_dir() else (f"no file matches {files}",)
+
+    def on_epoch(self, shard: int, epoch: int) -> Self:
+        """Return this source as it runs on a worker: a relative path begins where the source was drawn."""
+        own = copy(self)
+        own._base = self._drawn_in
+        return own
+
+    def _goes_back(self) -> bool:
+        return not self._files.is_pipe
+
+    # --- In a run ---
+
+    def opened(self) -> None:
+        """Begin at the first item. Raises: FileNotFoundError."""
+        self._begin(position=0, skip=0)
+
+    def closed(self) -> None:
+        """Close the files."""
+        self._stop_steps()
+        if self._reader is not None:
+            self._reader.close()
+
+    def seek(self, position: int) -> None:
+        """Continue after the first `position` items of the files as they are now. Those are read, but not sent."""
+        if self._files.is_pipe:
+            raise NotImplementedError(f"{self.kind} cannot be replayed: it reads a pipe")
+        if self._reader is not None:
+            self._begin(position, skip=position)
+
+    def snapshot(self) -> dict[str, Any] | None:
+        """Return the places in the files, and what identifies the files."""
+        if self._reader is None or self._splits is None:
+            return None
+        self._splits.settle()
+        findings = {"findings": known} if self._has_several and (known := dict(self._findings.known)) else {}
+        return {**self._reader.snapshot(), **findings, "position": self.position, "skip": self._skip}
+
+    def restore(self, state: dict[str, Any]) -> None:
+        """Continue at the place of a checkpoint.
+
+        Raises: StateError if the file of that place is another one now. If that takes long to see, a poll raises it.
+        """
+        self._begin(state["position"], state.get("skip", 0), state)
+
+    def _begin(self, position: int, skip: int, state: dict[str, Any] | None = None) -> None:
+        FilesSource.closed(self)
+        files = self._files
+        self.position, self._skip, self._sent_before = position, skip, position - skip
+        self._has_several, self._findings = files.means_several, Findings(state and state.get("findings"))
+        self._reader = reader = self._new_reader(files, self._new_splits())
+        if state is not None:
+            reader.restore(state)
+        preparing = reader.prepare()
+
+        def steps() -> Steps[None]:
+            yield from preparing
+            yield 0
+            yield from reader.read()
+
+        self._steps = steps()
+        for seconds in islice(preparing, _STEPS_AT_START):
+            if seconds:
+                break
+        self._report()
+
+    def _report(self) -> None:
+        if self._reader is not None and (found := self._reader.detected_format) and found != self.detected_format:
+            self.detected_format = found
+        for event, message in self._findings.take_warnings():
+            self.tell(event, message, "warning")
+
+    def _engine_stop_reading(self) -> int:
+        """Take in nothing new. Return how many items a last `poll` must fetch, because they cannot be read again."""
+        return self._reader.stop_reading() if self._reader else 0
+
+    @property
+    def _engine_expected(self) -> int | None:
+        """About how many items there are altogether."""
+        items = self._reader.items_in_all() if self._reader else None
+        return None if items is None else max(self.position - self._skip, self._sent_before + round(items))
+
+
+def _listed(source: FilesSource[Any], paths: Any) -> list[Any]:
+    listed = sorted(paths) if isinstance(paths, set | frozenset) else [*paths] if isinstance(paths, Iterable) else []
+    if not listed or not all(isinstance(each, str | os.PathLike) for each in listed):
+        raise GraphError(f"{source!r}: path must be a path or URL, or a list of one or more, not {show(paths)}")
+    return listed

@@ -1,0 +1,92 @@
+"""RecordFile: reads one file of records from where it was left. Everything here happens in the source's thread."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from contextlib import closing
+from pathlib import Path
+from threading import Event
+from typing import NamedTuple
+
+from streamweave_lab.connectors.files.places import Content
+from streamweave_lab.connectors.files.read.records import Records
+from streamweave_lab.connectors.files.urls import Url
+
+ReadRecords = Callable[[Content, str, int, Event], Generator[Records, None, None]]
+
+
+class Progress(NamedTuple):
+    """How far one file was read."""
+
+    taken: int = 0
+    checksum: int = 0
+    version: str | None = None
+    """The version of the file that was read to its end; "" if that is unknown; None if it was not read to its end."""
+
+
+class OtherFileError(Exception):
+    """The file is not the one of which some records were read."""
+
+
+class Piece(NamedTuple):
+    """The result of one read."""
+
+    batches: list[Records]
+    has_ended: bool
+    error: Exception | None = None
+    """What went wrong after these batches."""
+
+
+class RecordFile:
+    """The records of a file after `progress`."""
+
+    def __init__(self, read: ReadRecords, content: Content, name: str, progress: Progress, stop: Event) -> None:
+        self.content = content
+        self._batches = self._after(read(content, name, max(0, progress.taken - 1), stop), progress, stop)
+
+    def read(self, records: int, portion: float) -> Piece:
+        """Return batches until they have so many records, or the file ends."""
+        self.content.portion, batches = portion, []
+        try:
+            for batch in self._batches:
+                batches.append(batch)
+                if (records := records - len(batch.items)) <= 0:
+                    return Piece(batches, has_ended=False)
+        except Exception as error:  # the records before it are sent first
+            return Piece(batches, has_ended=True, error=error)
+        return Piece(batches, has_ended=True)
+
+    def close(self) -> None:
+        """Close the file."""
+        self._batches.close()
+
+    def _after(
+        self, batches: Generator[Records, None, None], progress: Progress, stop: Event
+    ) -> Generator[Records, None, None]:
+        is_same = progress.taken == 0
+        with closing(batches):
+            for records in batches:
+                if stop.is_set():
+                    raise InterruptedError("the source was closed")
+                if not is_same:
+                    if (sent := progress.taken - records.first) > len(records.items):
+                        continue
+                    if records.checksums[sent - 1] != progress.checksum:
+                        break
+                    is_same, records = True, records.after(sent)
+                if compression := self.content.compression:
+                    records = records._replace(detected={**records.detected, "compression": compression})
+                yield records
+        if not is_same:
+            raise OtherFileError
+
+
+def version_of(place: Path | Url) -> str:
+    """Return a text that changes when a file does; "" if there is none."""
+    if isinstance(place, Url):
+        return place.version
+    try:
+        facts = place.stat()
+    except OSError:  # its reader reports that
+        return ""
+    return f"{facts.st_size}:{facts.st_mtime_ns}"

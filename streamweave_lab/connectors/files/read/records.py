@@ -1,0 +1,52 @@
+"""Records: what the readers of Parquet, Arrow, XLSX and JSON arrays yield."""
+
+from __future__ import annotations
+
+import os
+import zlib
+from collections.abc import Callable, Mapping
+from typing import IO, Any, NamedTuple
+
+from streamweave_lab.connectors.files.compression import PIECE
+
+
+class BadRecord(NamedTuple):
+    """Stands among the items for a record that could not become one."""
+
+    raw: Any
+    reason: str
+
+
+class Records(NamedTuple):
+    """Some records that follow each other in a file."""
+
+    first: int
+    """How many records of the file are before them."""
+    items: list[Any]
+    checksums: list[int]
+    """For each record, a number that differs if the file is another one up to there."""
+    detected: Mapping[str, str]
+
+    def after(self, count: int) -> Records:
+        """Return the records without the first `count`."""
+        return Records(self.first + count, self.items[count:], self.checksums[count:], self.detected)
+
+
+def identify(file: IO[bytes]) -> tuple[bytes, bytes, int]:
+    """Return the first and the last bytes of a file that has its index at its end, and a checksum with its size."""
+    head, size = file.read(PIECE), file.seek(0, os.SEEK_END)
+    file.seek(max(0, size - PIECE))
+    tail = file.read(PIECE)
+    file.seek(0)
+    return head, tail, zlib.crc32(b"%d %b%b" % (size, head, tail))
+
+
+def with_types(records: Records, convert: Callable[[Any], Any] | None, place: str) -> Records:
+    """Convert the items, and refuse those that do not fit. `place` is a text such as "a.parquet, row"."""
+    if convert is not None:
+        for index, item in enumerate(records.items):
+            try:
+                records.items[index] = item if type(item) is BadRecord else convert(item)
+            except ValueError as error:
+                records.items[index] = BadRecord(item, f"{place} {records.first + index + 1}: {error}")
+    return records

@@ -1,0 +1,113 @@
+"""TextReader: what the readers of text share. They parse a file in pieces, and hand its items to its split."""
+
+from __future__ import annotations
+
+from contextlib import closing, suppress
+from itertools import islice
+from typing import TYPE_CHECKING, Any, Protocol
+
+from streamweave_lab.connectors.files.byte_input import THREAD_WAIT, ByteInput, LocalInput, SlowInput
+from streamweave_lab.connectors.files.read import text_file
+from streamweave_lab.connectors.files.read.reader import JUDGED_TOGETHER, Reader
+from streamweave_lab.connectors.files.urls import Url
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from streamweave_lab.connectors.base.splits.split import Split, Steps
+    from streamweave_lab.connectors.base.splits.splits import Splits
+    from streamweave_lab.connectors.files.file_set import File, FileSet
+    from streamweave_lab.connectors.files.read.text_file import TextFile
+    from streamweave_lab.connectors.formats.findings import Findings
+
+_GLANCE, _SMALLEST_PIECE = 512, 8 * 1024
+"""How many bytes are parsed to find the first event time, and at least at once when many files are read in turns."""
+_MOST_KEPT = 48 * 2**20
+"""How many bytes the files whose turn has not come may keep. The others are read again."""
+_KEPT_BY_EACH = 8 * 1024
+"""About how many bytes a parser and its first items take."""
+
+
+class NewText(Protocol):
+    """Makes the TextFile of a file."""
+
+    def __call__(self, file: File, shown: str | None = None) -> TextFile:
+        """Return a new one. Messages call the file `shown`, or by its place."""
+
+
+class TextReader(Reader):
+    """The base of the readers of a FileSource."""
+
+    def __init__(self, files: FileSet, splits: Splits, findings: Findings, new_text: NewText) -> None:
+        super().__init__(files, splits, findings)
+        self._new_text = new_text
+        self._current: TextFile | None = None
+        self._kept: dict[Split, int] = {}
+        self._kept_bytes = 0
+
+    @property
+    def detected_format(self) -> dict[str, str]:
+        """The findings about the file that was parsed last."""
+        return self._current.detected_format if self._current else {}
+
+    def _hand_over(self, text: TextFile, split: Split) -> None:
+        """Move the items that are ready to the split."""
+        self._current = text
+        if text.ready:
+            start = text.snapshot()
+            split.put(text.take(len(text.ready)), start, has_refused=text.has_refused)
+
+    def _parse_rest(self, text: TextFile, split: Split) -> Steps[None]:
+        """Hand the items over, and parse the whole lines that are left, each piece in a step of its own."""
+        while True:
+            self._hand_over(text, split)
+            yield 0
+            self._size_piece(text, split)
+            if not text.is_behind:
+                return
+            text.parse_whole_lines()
+
+    def _size_piece(self, text: TextFile, split: Split) -> None:
+        if split.portion:
+            text.most = min(text_file.PIECE, max(_SMALLEST_PIECE, int(2 * split.portion * text_file.PIECE)))
+            self._kept_bytes -= self._kept.pop(split, 0)
+        else:
+            text.most = _GLANCE
+        if split.portion == 1:
+            text.most = None
+
+    def _may_keep(self, text: TextFile, split: Split, *, is_plain: bool) -> bool:
+        """Return whether a file may keep what it has read until its turn comes."""
+        size = text.unparsed_bytes + _KEPT_BY_EACH + (0 if is_plain else 4 * text_file.PIECE)
+        if self._kept_bytes + size > _MOST_KEPT:
+            return False
+        self._kept[split], self._kept_bytes = size, self._kept_bytes + size
+        return True
+
+    def _open_input(self, file: File) -> ByteInput:
+        if isinstance(file.place, Url):
+            return SlowInput(self._content_of(file))
+        return LocalInput(file.place, is_pooled=self._are_several)
+
+    def _judge_together(self, files: Callable[[], Iterable[File]]) -> Steps[None]:
+        """Let parsers see the beginnings of the first files, so that each shard knows what those prove."""
+        if not getattr(self._node, "_judges_together", False) or self._findings.known:
+            return
+        for file in islice(files(), JUDGED_TOGETHER):
+            text = self._new_text(file)
+            text.most = 1
+            with suppress(OSError, ValueError), closing(self._open_input(file)) as opened:  # its reader reports those
+                yield from opened.skip_to(0)
+                while not text.has_begun and (piece := opened.read(text_file.PIECE)) != b"":
+                    if piece:
+                        text.feed(piece, opened)
+                    yield 0 if piece else THREAD_WAIT
+                text.begin(complete=True)
+
+
+def place_of(text: TextFile | None, split: Split | None) -> dict[str, Any] | None:
+    """Return the state of a text as of the last item that was sent; None if neither of the two has it."""
+    if split is None or (unsent := split.unsent()) is None:
+        return None if text is None else text.snapshot()
+    start, sent = unsent
+    return {**start, "taken": start["taken"] + sent}

@@ -1,0 +1,80 @@
+"""A source in splits in a run: its watermark follows the slowest split, not the newest item."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.connectors.base.splits.reach import Reach
+from streamweave_lab.engine.core.source import SourceRunner
+from streamweave_lab.graph.batch import Barrier
+
+if TYPE_CHECKING:
+    from streamweave_lab.connectors.base.splits.in_splits import InSplits
+    from streamweave_lab.connectors.base.splits.splits import Splits
+    from streamweave_lab.engine.core.silence import Silence
+
+
+class SplitsRunner(SourceRunner):
+    """Runs a source in splits."""
+
+    source: InSplits[Any]
+    empty_seconds = 0.0
+
+    @property
+    def _merging(self) -> Splits | None:
+        """The splits, if they have event times of their own."""
+        splits = self.source._splits
+        return splits if splits is not None and splits.timing is not None else None
+
+    def reach(self) -> Reach:
+        """Return what the other shards need to know. From any thread."""
+        reach = self.source._reach()
+        return reach._replace(low=inf, has_ended=True) if self.finished else reach
+
+    def wake_now(self) -> None:
+        """Poll the source soon, because its thread has something."""
+        self.ask_again()
+        self.core.mark_changed(self.bit)
+
+    def inject(self, barrier: Barrier) -> None:
+        """Send a barrier. At the end, event time goes to the newest item of all splits."""
+        if barrier.last and (splits := self._merging):
+            self.newest = max(self.newest, splits.high)
+        super().inject(barrier)
+
+    def _deliver_stamped(self, items: list[Any]) -> None:
+        splits = self._merging
+        self.watermarker.most = inf if splits is None else splits.low
+        super()._deliver_stamped(items)
+        self._catch_up()
+
+    def _look_for_idleness(self) -> None:
+        splits = self._merging
+        if splits is not None and not self.finished and not self.core.paused and self.reopening is None:
+            self._catch_up()
+        if splits is None or (splits.has_nothing and not self.source._has_backlog()):
+            super()._look_for_idleness()
+
+    def _count_silence(self, silence: Silence) -> None:
+        splits = self._merging
+        if splits is None or not self.source._has_backlog():
+            super()._count_silence(silence)
+        else:
+            silence.begin(self.core.clock.now())
+
+    def _move_on(self, seconds: float) -> None:
+        if splits := self._merging:
+            self.watermarker.newest = max(self.watermarker.newest, splits.high)
+        super()._move_on(seconds)
+
+    def _catch_up(self) -> None:
+        """Promise what follows without an item: a slow split has ended or is idle, or other shards have gone on."""
+        splits = self._merging
+        if splits is None or (reached := splits.progress) <= self.watermarker.newest:
+            return
+        self.advanced_at, self.sent_when_advanced = self.core.clock.now(), self.items_out["out"]
+        if reached > splits.high:  # the source has items, though not on this shard
+            self.quiet_since, self.idle = self.advanced_at, False
+        self.newest = max(self.newest, reached)
+        self._promise(reached)
