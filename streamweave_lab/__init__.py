@@ -77,6 +77,8 @@ if TYPE_CHECKING:
     from streamweave_lab.actor import acting
     from streamweave_lab.connectors.base.destination import Destination, Pending, Written
     from streamweave_lab.connectors.base.destination_sink import DestinationSink
+    from streamweave_lab.connectors.base.splits.split_reader import Chunk, SplitReader
+    from streamweave_lab.connectors.base.splits.split_source import SplitSource
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.engine.queue import Queue
     from streamweave_lab.engine.registry import runs
@@ -100,6 +102,7 @@ __all__ = [
     "AsyncSource",
     "Batch",
     "Batches",
+    "Chunk",
     "Collect",
     "CombineLatest",
     "Committing",
@@ -147,6 +150,8 @@ __all__ = [
     "Sink",
     "Sliding",
     "Source",
+    "SplitReader",
+    "SplitSource",
     "SqliteStore",
     "Status",
     "Step",
@@ -182,6 +187,9 @@ __all__ = [
 
 
 _LATER = {
+    "Chunk": "streamweave_lab.connectors.base.splits.split_reader",
+    "SplitReader": "streamweave_lab.connectors.base.splits.split_reader",
+    "SplitSource": "streamweave_lab.connectors.base.splits.split_source",
     "Committing": "streamweave_lab.state.committing",
     "Destination": "streamweave_lab.connectors.base.destination",
     "DestinationSink": "streamweave_lab.connectors.base.destination_sink",

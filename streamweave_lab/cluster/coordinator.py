@@ -238,7 +238,9 @@ class Coordinator:
         if "connect" not in self._chores:
             await self._find_workers()
         left = max(0.0, self._deadline - SYSTEM_CLOCK.now())
-        orders = replace(self.orders, assured=assured_items(self.plan, self.status), reaches=self.roster.reaches())
+        orders = replace(
+            self.orders, assured=assured_items(self.plan, self.status), reaches=self.roster.reaches(self.plan.parts)
+        )
         await self._heartbeats.beat(orders if left == inf else replace(orders, seconds=left))
         self.roster.report_changes()
         self._advance()

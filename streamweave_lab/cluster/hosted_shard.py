@@ -10,6 +10,7 @@ from contextlib import suppress
 from copy import copy
 from dataclasses import replace
 from functools import partial
+from math import inf
 from statistics import median
 from typing import Any, NamedTuple, Protocol, TypeVar
 
@@ -17,7 +18,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.block_reader import BlockReader, ShardBlocks
 from streamweave_lab.cluster.exchange import Outgoing
 from streamweave_lab.cluster.messages import Job, Orders, ShardAnswer, machine
-from streamweave_lab.cluster.reaches import reaches_of
+from streamweave_lab.cluster.reaches import Reaches, reaches_of
 from streamweave_lab.cluster.shard_log import ClusterRecord, ShardLog, ShardRecord, Wanted
 from streamweave_lab.cluster.shard_writer import ShardWriter
 from streamweave_lab.cluster.shards import graph_of_shard
@@ -43,6 +44,7 @@ T = TypeVar("T")
 _FREE_STARTS = 3
 """A shard that has not survived this many starts in a row waits before the next one."""
 _LONGEST_WAIT = 60.0
+_STALE_SECONDS = 5.0
 _RETRY_SECONDS = 1.0
 _TICK_SECONDS = 0.1
 _SLICE_SECONDS = 0.006
@@ -222,7 +224,7 @@ class HostedShard:
 
     def _open(self, epoch: int, last: Checkpoint | None, gate: asyncio.Event | None) -> _Opened:
         outgoing, blocks = Outgoing(self._run_number), ShardBlocks(self.number)
-        outgoing.assured, outgoing.reaches = lambda: self._host.orders.assured, lambda: self._host.orders.reaches
+        outgoing.assured, outgoing.reaches = lambda: self._host.orders.assured, self._reaches
         graph = graph_of_shard(self._host.job.plan, self.number, outgoing, blocks, epoch=epoch)
         assert graph is not None  # noqa: S101 - only shards with something to do are started
         writer = ShardWriter(self._log, graph, self.number, epoch, outgoing)
@@ -232,6 +234,13 @@ class HostedShard:
         self._problem = self._ending = None
         run.on_end(self.changed.set)
         return _Opened(run, writer, outgoing, blocks)
+
+    def _reaches(self) -> Reaches:
+        """Return how far the shards have come. Without a coordinator, none waits for another."""
+        reaches = self._host.orders.reaches
+        if SYSTEM_CLOCK.now() - self._host.heard_at < _STALE_SECONDS:
+            return reaches
+        return {shard: {name: each._replace(low=inf) for name, each in own.items()} for shard, own in reaches.items()}
 
     async def _follow(self, opened: _Opened) -> bool:
         """Run an open shard as the orders say. Return whether to start it again."""
@@ -248,6 +257,7 @@ class HostedShard:
             commits.cancel()
             self._host.reader.remove(blocks)
         was_configuring = bool(self._configuring)
+        await run.execution.over()
         await asyncio.gather(*self._configuring)
         return await self._after_end(run, writer, refused=was_configuring and run.failure is not None)
 

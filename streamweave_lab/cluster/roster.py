@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.heartbeats import Member
 from streamweave_lab.cluster.messages import ShardAnswer
+from streamweave_lab.cluster.reaches import Reaches
+from streamweave_lab.connectors.base.splits.reach import Reach
 from streamweave_lab.engine.events import Events
 from streamweave_lab.status.combined import continued, nodes_of_shard
 from streamweave_lab.status.document import ClusterStatus, ReasonCause, ShardState, ShardStatus, Status
@@ -95,6 +97,13 @@ class Roster:
     def statuses(self) -> dict[int, Status]:
         """Return the last Status of each shard that has had one."""
         return {number: shard.status for number, shard in self.shards.items() if shard.status is not None}
+
+    def reaches(self, sources: Iterable[str]) -> Reaches:
+        """Return how far each shard has come with the splits of these sources."""
+        over = dict.fromkeys(sources, Reach())
+        return {
+            number: {**(over if each.has_ended else {}), **each.answer.reaches} for number, each in self.shards.items()
+        }
 
     def take(self, number: int, worker: Member, answer: ShardAnswer) -> None:
         """Note an answer about a shard, unless it comes from a copy that has been taken over."""

@@ -248,6 +248,8 @@ class VirtualShards:
             coordinating.cancel()
             for run in tuple(self._working):
                 run.execution.stop()
+        for run in self.runs.values():
+            await run.execution.over()
         return ShardedRun(self.plan, self.runs)
 
     def interrupt(self, loop: asyncio.AbstractEventLoop) -> None:

@@ -172,7 +172,7 @@ class Commits:
         if isinstance(node, Committing):
             ask, wake = partial(self._soon, self._ask), partial(self._soon, partial(self._wake, state.index))
             wait = inf if self._is_shard else _LONGEST_WAIT  # a shard commits at its own pace
-            self._links[name] = node._link = Link(ask, wake, outage, has_store, wait)
+            self._links[name] = node._link = Link(ask, wake, outage, has_store, wait, self._at_end)
             hook = hook or (node.committed if needs_commits(node, has_store=has_store) else None)
         if hook is not None:
             self._hooks[name] = hook
@@ -188,6 +188,9 @@ class Commits:
                 call()
             elif not self._run.lifecycle.over:
                 self._run.loop.call_soon_threadsafe(call, context=Context())
+
+    def _at_end(self, call: Callable[[], object]) -> None:
+        self._run.on_end(call)
 
     def _wake(self, index: int) -> None:
         with suppress(ReferenceError):

@@ -23,6 +23,8 @@ class Link:
     has_store: bool
     longest_wait: float
     """Seconds after which a node should ask for a checkpoint that is not urgent."""
+    at_end: Callable[[Callable[[], object]], None]
+    """Has a function called when the run has ended, after the last call of `committed`."""
 
 
 class Committing:

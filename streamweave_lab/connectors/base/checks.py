@@ -52,7 +52,9 @@ def folder_for(path: Path) -> Path:
 
 
 def check_seconds(node: Node, *, lag: float, idle_after: float | None) -> None:
-    """Raise GraphError if one of them is negative."""
+    """Raise GraphError if one of them is negative or NaN. Infinity is allowed."""
+    if lag != lag or idle_after != idle_after:
+        raise GraphError(f"{node!r}: lag and idle_after are seconds and cannot be NaN")
     if lag < 0 or (idle_after is not None and idle_after < 0):
         raise GraphError(f"{node!r}: lag and idle_after are seconds and cannot be negative")
 

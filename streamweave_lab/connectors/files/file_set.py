@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import glob
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from threading import Event
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import unquote
 
@@ -15,17 +16,18 @@ from streamweave_lab.connectors.base.splits.in_splits import part_of
 from streamweave_lab.connectors.files.follow.rotated_names import log_of
 from streamweave_lab.connectors.files.not_data import is_data, is_unfinished
 from streamweave_lab.connectors.files.places import is_pipe
-from streamweave_lab.connectors.files.urls import Url
+from streamweave_lab.connectors.files.urls import Url, warn_nobody
 from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
-    from streamweave_lab.graph.node import Node
+    from streamweave_lab.graph.source import Source
 
 MOST_FILES = 10_000
 """How many files one source reads. A checkpoint has the names of all of them."""
 
 Paths = str | os.PathLike[str] | Sequence[str | os.PathLike[str]]
 """A file, folder, pattern or URL, or a list of them."""
+Warn = Callable[[str, str], None]
 
 
 class File(NamedTuple):
@@ -50,7 +52,7 @@ class Listing(NamedTuple):
 class FileSet:
     """The files that the places of a source mean."""
 
-    node: Node
+    node: Source[Any]
     places: tuple[Path | Url, ...]
     is_list: bool = False
     base: Path = Path()
@@ -92,11 +94,14 @@ class FileSet:
             part_of(Path(log_of(name) if self.keeps_logs_together else name).as_posix(), self.part[1]) == self.part[0]
         )
 
-    def find(self) -> Listing:
-        """Return the files of all parts. Raises: OSError; ValueError for a Delta table; GraphError for too many."""
+    def find(self, stop: Event | None = None, warn: Warn = warn_nobody) -> Listing:
+        """Return the files of all parts. `stop` and `warn` are for the waits of a URL.
+
+        Raises: OSError; ValueError for a Delta table; GraphError for too many files.
+        """
         listing = Listing({}, [])
         for place in self.places:
-            for file in self._files_of(place, listing.unfinished):
+            for file in self._files_of(place, listing.unfinished, stop, warn):
                 listing.files.setdefault(file.name, file)  # two patterns of a list may mean the same file
         self.check_count(len(listing.files))
         return listing
@@ -196,7 +201,7 @@ class FileSet:
         else:
             yield from _with_partitions(root, "")
 
-    def _files_of(self, place: Path | Url, unfinished: list[str]) -> Iterator[File]:
+    def _files_of(self, place: Path | Url, unfinished: list[str], stop: Event | None, warn: Warn) -> Iterator[File]:
         if not self._is_several(place):
             name = (place.as_posix() if isinstance(place, Path) else str(place)) if self.is_list else place.name
             yield File(name, place if isinstance(place, Url) else self.base / place)
@@ -204,7 +209,7 @@ class FileSet:
         found: Iterable[tuple[str, Path | Url]]
         if isinstance(place, Url):
             pattern = "" if str(place).partition("::")[0].endswith("/") else str(place)
-            found, before = [(file.name, file) for file in place.find(deep=True)], ""
+            found, before = [(file.name, file) for file in place.find(deep=True, stop=stop, warn=warn)], ""
         else:
             root, pattern = self._divided(place)
             folder = Path(*place.parts[: len(place.parts) - len(Path(pattern).parts)])

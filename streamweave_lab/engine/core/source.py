@@ -264,6 +264,10 @@ class SourceRunner(NodeRunner):
 
     def rest(self) -> None:
         """Stop until the source is restarted. Its items pile up meanwhile, so it is not idle."""
+        self._cease_idling()
+
+    def _cease_idling(self) -> None:
+        self.quiet_since = self.core.clock.now()
         if self.idle and not self.finished:
             self.idle = False
             self._mark_all(Watermark(self.promised))

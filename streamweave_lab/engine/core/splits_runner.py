@@ -53,7 +53,9 @@ class SplitsRunner(SourceRunner):
         splits = self._merging
         if splits is not None and not self.finished and not self.core.paused and self.reopening is None:
             self._catch_up()
-        if splits is None or (splits.has_nothing and not self.source._has_backlog()):
+        if self.source._is_away:
+            self._cease_idling()
+        elif splits is None or (splits.has_nothing and not self.source._has_backlog()):
             super()._look_for_idleness()
 
     def _count_silence(self, silence: Silence) -> None:

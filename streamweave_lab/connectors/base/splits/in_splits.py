@@ -7,7 +7,7 @@ from copy import copy
 from functools import partial
 from hashlib import sha256
 from math import inf
-from typing import Self, TypeVar
+from typing import TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.splits.facts import seen
@@ -45,6 +45,8 @@ class InSplits(Source[T]):
     """Which part of the splits this source reads, and how many parts there are; None if it reads all."""
     _other_shards: Callable[[], Reach] | None = None
     _has_several = True
+    _is_away = False
+    """Whether the system that it reads cannot be reached."""
     _seen: tuple[float, SplitsSeen] | None = None
     """The last description of the splits, and until when it is used."""
 
@@ -52,7 +54,7 @@ class InSplits(Source[T]):
         """Divide the splits by their names."""
         if not self._has_several:
             return (self,)
-        parts: list[Self] = [copy(self) for _ in range(number)]
+        parts = [copy(self) for _ in range(number)]
         for index, part in enumerate(parts):
             part._part = (index, number)
         return parts

@@ -19,7 +19,7 @@ from streamweave_lab.connectors.files.follow.followed_files import (
 from streamweave_lab.connectors.files.follow.rotated_names import log_of
 from streamweave_lab.connectors.files.follow.rotation import Matching
 from streamweave_lab.connectors.files.read import text_file
-from streamweave_lab.connectors.files.read.reader import QUIET_FILE, other_file_error
+from streamweave_lab.connectors.files.read.reader import other_file_error
 from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, place_of
 from streamweave_lab.errors import StateError
 
@@ -240,12 +240,10 @@ class Follower(TextReader):
 
     def _patience(self, track: Track, split: Split) -> float:
         """Return for how many seconds a file that nobody writes holds event time back."""
-        given = getattr(self._node, "idle_after", None)
-        seconds: float = QUIET_FILE if given is None else given
         is_finished = track.is_rotated or not track.is_listed
         if is_finished or (not track.has_grown and self._splits.is_succeeded(split)):
-            return min(seconds, _FINISHED_AFTER)
-        return seconds
+            return min(self._quiet_seconds, _FINISHED_AFTER)
+        return self._quiet_seconds
 
     def _take_turn(self, track: Track, text: TextFile, split: Split) -> Steps[None]:
         try:

@@ -7,6 +7,7 @@ from contextlib import closing
 from functools import partial
 from typing import Any
 
+from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.columnar_files import Batch, ColumnarFile
 from streamweave_lab.connectors.files.read.record_source import BadRecord, Records
 from streamweave_lab.connectors.formats.arrow.pandas_metadata import range_indexes
@@ -20,10 +21,10 @@ _FEWEST_ROWS = 16
 
 
 class ColumnarRows:
-    """The rows of an open file. `name` is for messages."""
+    """The rows of an open file."""
 
-    def __init__(self, file: ColumnarFile, name: str) -> None:
-        self._file, self._name = file, name
+    def __init__(self, file: ColumnarFile, content: Content) -> None:
+        self._file, self._content, self._name = file, content, content.name
         self._fields = dict(zip(unique_names(file.schema.names), file.schema, strict=True))
         # A program that filters or divides a table keeps its metadata, whose numbers are then those of other rows.
         indexes = range_indexes(file.schema)
@@ -51,7 +52,11 @@ class ColumnarRows:
                 while count := min(step, batch.rows.num_rows - at):
                     rows = self._rows(columns, batch.first, at, count)
                     yield Records(batch.first + at, rows, [batch.checksum] * count, {})
-                    at, step = at + count, max(_FEWEST_ROWS, _CELLS // max(4, len(names)))
+                    at, step = at + count, self._step(len(names))
+
+    def _step(self, columns: int) -> int:
+        rows = _CELLS // max(4, columns)
+        return max(_FEWEST_ROWS, self._content.share_of(rows))
 
     def _columns(
         self, batch: Batch, names: Sequence[str], stored: Mapping[str, Values], same: Mapping[str, Any]

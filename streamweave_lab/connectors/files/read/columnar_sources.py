@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Collection, Generator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, suppress
 from datetime import datetime
 from threading import Event
 from typing import TYPE_CHECKING, Any
-from urllib.parse import unquote
 
+from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.record_source import Records, RecordSource, with_types
 from streamweave_lab.connectors.formats.record_types import check_types
@@ -30,7 +29,7 @@ class _ColumnarSource(RecordSource):
     def __init__(
         self,
         name: str,
-        path: str | os.PathLike[str],
+        path: Paths,
         *,
         columns: Sequence[str] | None = None,
         types: type | None = None,
@@ -39,6 +38,8 @@ class _ColumnarSource(RecordSource):
         lag: float = 0.0,
         idle_after: float | None = None,
         ahead: float | None = None,
+        file_column: str | None = None,
+        partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
     ) -> None:
         super().__init__(
@@ -49,6 +50,8 @@ class _ColumnarSource(RecordSource):
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,
+            file_column=file_column,
+            partitions=partitions,
             storage_options=storage_options,
         )
         if columns is not None and (isinstance(columns, str) or not len(columns)):
@@ -65,11 +68,11 @@ class _ColumnarSource(RecordSource):
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
         with self._open(content, stop) as file:
             rows = _rows_of(file, content)
-            own, every_added = dict.fromkeys(rows.names), {**_partition_of(name), **content.added}
+            own, every_added = dict.fromkeys(rows.names), content.added
             self._check_columns(content, name, [*own, *every_added], stop)
             listed = dict.fromkeys(self.columns or [*own, *every_added])
-            if file_column := getattr(self, "file_column", None):
-                listed[file_column] = None
+            if self.file_column:
+                listed[self.file_column] = None
             names = [each for each in listed if each in own]
             added = {each: every_added[each] for each in listed if each in every_added and each not in own}
             self._findings.note_columns(content.name, names)
@@ -144,13 +147,7 @@ class Arrow(_ColumnarSource):
 def _rows_of(file: ColumnarFile, content: Content) -> ColumnarRows:
     from streamweave_lab.connectors.files.read.columnar_rows import ColumnarRows
 
-    return ColumnarRows(file, content.name)
-
-
-def _partition_of(name: str) -> dict[str, str | None]:
-    """Return the columns that the folders of a path such as "year=2024/part.parquet" stand for."""
-    pairs = (folder.split("=", 1) for folder in name.split("/")[:-1] if "=" in folder)
-    return {unquote(key): None if value == "__HIVE_DEFAULT_PARTITION__" else unquote(value) for key, value in pairs}
+    return ColumnarRows(file, content)
 
 
 __all__ = ["Arrow", "Parquet"]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import codecs
 import json
-import os
 import re
 import zlib
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
@@ -16,6 +15,7 @@ from typing import Any
 
 from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.file_kinds import wrong_format
+from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.record_source import BadRecord, Records, RecordSource
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
@@ -48,7 +48,7 @@ class JSONArray(RecordSource):
     def __init__(
         self,
         name: str,
-        path: str | os.PathLike[str],
+        path: Paths,
         *,
         key: str | Sequence[str] | None = None,
         types: type | None = None,
@@ -58,6 +58,8 @@ class JSONArray(RecordSource):
         lag: float = 0.0,
         idle_after: float | None = None,
         ahead: float | None = None,
+        file_column: str | None = None,
+        partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
     ) -> None:
         super().__init__(
@@ -68,6 +70,8 @@ class JSONArray(RecordSource):
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,
+            file_column=file_column,
+            partitions=partitions,
             storage_options=storage_options,
         )
         if key is not None and not (isinstance(key, Sequence) and key and all(isinstance(each, str) for each in key)):
@@ -93,6 +97,7 @@ class JSONArray(RecordSource):
                     rows.inspect(sample, self._findings, content.name)
                     document.first_texts.clear()
                 yield records
+                document.batch = content.share_of(_BATCH)
             document.leave(keys)
 
 
@@ -101,6 +106,7 @@ class _Document:
 
     def __init__(self, pieces: Iterator[bytes], name: str, encoding: str | None, rows: JSONRows) -> None:
         self._name, self._head, self._rows = name, b"", rows
+        self.batch = _BATCH
         self.first_texts: list[str] = []
         """The texts of the first elements."""
         while len(self._head) < 4 and (piece := next(pieces, b"")):
@@ -176,7 +182,7 @@ class _Document:
         values, raws, checksums = [], [], []
         text, at, checksum, decode, crc32 = self._text, self._at, self._checksum, _decode, zlib.crc32
         with suppress(ValueError, RecursionError, StopIteration):  # `_next_element` finds out why
-            for _ in range(_BATCH if self._count else _FIRST_BATCH):
+            for _ in range(self.batch if self._count else _FIRST_BATCH):
                 value, end = decode(text, at)
                 if not (comma := _COMMA.match(text, end)):
                     break

@@ -117,7 +117,7 @@ class ListReader(TextReader):
         yield THREAD_WAIT  # the network is first asked in a poll, when it is known whether the run resumes
         thread = OwnThread("streamweave-read-ahead")
         thread.release()
-        listing = yield from result_of(thread.submit(self._files.find))
+        listing = yield from result_of(thread.submit(self._find))
         self._files.check_found(listing)
         return listing
 
@@ -200,5 +200,6 @@ class ListReader(TextReader):
 
     def close(self) -> None:
         """Close all files."""
+        self._stop.set()
         for each in self._texts:
             each.close()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -13,6 +12,7 @@ from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.file_kinds import reader_hint
+from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.syslog_years import LogYears
 from streamweave_lab.connectors.formats.encodings import GuessingParser
@@ -134,7 +134,7 @@ class Syslog(FileSource[Entry]):
     def __init__(
         self,
         name: str,
-        path: str | os.PathLike[str],
+        path: Paths,
         *,
         year: int | None = None,
         zone: str | tzinfo = UTC,
@@ -144,6 +144,8 @@ class Syslog(FileSource[Entry]):
         lag: float = 0.0,
         idle_after: float | None = None,
         ahead: float | None = None,
+        file_column: str | None = None,
+        partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
     ) -> None:
         super().__init__(
@@ -155,6 +157,8 @@ class Syslog(FileSource[Entry]):
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,
+            file_column=file_column,
+            partitions=partitions,
             storage_options=storage_options,
         )
         from zoneinfo import ZoneInfo

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from concurrent.futures import Future, wait
+from threading import Event
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.connectors.files.places import Content
@@ -11,7 +12,7 @@ from streamweave_lab.errors import StateError
 if TYPE_CHECKING:
     from streamweave_lab.connectors.base.splits.split import Steps
     from streamweave_lab.connectors.base.splits.splits import Splits
-    from streamweave_lab.connectors.files.file_set import File, FileSet
+    from streamweave_lab.connectors.files.file_set import File, FileSet, Listing
     from streamweave_lab.connectors.formats.findings import Findings
     from streamweave_lab.graph.node import Node
 
@@ -32,11 +33,18 @@ class Reader:
     def __init__(self, files: FileSet, splits: Splits, findings: Findings) -> None:
         self._node, self._files, self._splits, self._findings = files.node, files, splits, findings
         self._are_several = files.means_several
+        self._quiet_seconds = QUIET_FILE if files.node.idle_after is None else files.node.idle_after
+        self._stop = Event()
+        """Ends the waits of threads."""
 
     def _content_of(self, file: File) -> Content:
         content = Content(file.place)
         content.added, content.is_pooled = self._files.columns_of(file), self._are_several
+        content.warn, content.wants_data = self._findings.warn, True
         return content
+
+    def _find(self) -> Listing:
+        return self._files.find(self._stop, self._findings.warn)
 
     @property
     def detected_format(self) -> dict[str, str]:

@@ -10,7 +10,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice
 from math import inf
-from threading import Event
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.clock import VirtualClock
@@ -19,7 +18,7 @@ from streamweave_lab.connectors.base.splits.split import Refused, Split, Steps
 from streamweave_lab.connectors.files import file_set
 from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.input_size import InputSize
-from streamweave_lab.connectors.files.read.reader import JUDGED_TOGETHER, QUIET_FILE, Reader, result_of
+from streamweave_lab.connectors.files.read.reader import JUDGED_TOGETHER, Reader, result_of
 from streamweave_lab.connectors.files.read.record_file import (
     OtherFileError,
     Piece,
@@ -81,7 +80,7 @@ class RecordReader(Reader):
         super().__init__(files, splits, findings)
         self._read_records, self._is_pipe = read, files.is_pipe
         self._known: dict[str, _Known] = {}
-        self._thread, self._stop = OwnThread("streamweave-read-ahead"), Event()
+        self._thread = OwnThread("streamweave-read-ahead")
         self._next: deque[_Known] = deque()
         """The files that will probably be opened next."""
         self._has_glanced = False
@@ -154,7 +153,7 @@ class RecordReader(Reader):
 
     def _list(self) -> tuple[Listing, dict[str, str]]:
         """Return the files of all parts, and the versions of this part's. In the thread."""
-        listing = self._files.find()
+        listing = self._find()
         if not self._files.follow:
             self._files.check_found(listing)
         if getattr(self._node, "_judges_together", False) and len(listing.files) > 1 and not self._findings.known:
@@ -282,7 +281,7 @@ class RecordReader(Reader):
         return is_cut
 
     def _note_size(self, known: _Known, *, has_ended: bool) -> None:
-        records = known.progress.taken if has_ended else known.open and known.open.content.records
+        records = known.progress.taken if has_ended else known.open.content.records if known.open else None
         if (
             self._size is not None and records is not None and records >= known.progress.taken
         ):  # a workbook may be wrong
@@ -299,8 +298,7 @@ class RecordReader(Reader):
         elif isinstance(error, CutOffError) and follow:
             if known.cut_off is None:
                 node.tell("source.file_incomplete", f"{error}; it will be tried again when it changes", "warning")
-            given = getattr(node, "idle_after", None)
-            known.cut_off, known.split.idle_at = known.version, node.clock.now() + (given or QUIET_FILE)
+            known.cut_off, known.split.idle_at = known.version, node.clock.now() + self._quiet_seconds
         elif isinstance(error, OtherFileError) and follow:
             text = f"{file.place} was replaced; the new file is read from its beginning"
             node.tell("source.file_replaced", text, "warning")

@@ -86,7 +86,10 @@ class TextReader(Reader):
 
     def _open_input(self, file: File) -> ByteInput:
         if isinstance(file.place, Url):
-            return SlowInput(self._content_of(file))
+            content = self._content_of(file)
+            content.wants_data = getattr(self._node, "_wants_data", True)
+            content.guesses_encoding = getattr(self._node, "encoding", None) is None
+            return SlowInput(content)
         return LocalInput(file.place, is_pooled=self._are_several)
 
     def _judge_together(self, files: Callable[[], Iterable[File]]) -> Steps[None]:

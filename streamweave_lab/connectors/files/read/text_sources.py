@@ -18,10 +18,10 @@ from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
-    import os
     from collections.abc import Callable, Collection, Mapping, Sequence
     from datetime import datetime
 
+    from streamweave_lab.connectors.files.file_set import Paths
     from streamweave_lab.connectors.formats.text_parser import TextParser
 
 Value = TypeVar("Value", default=Any)
@@ -44,6 +44,8 @@ class Lines(FileSource[str]):
     Raises: FileNotFoundError; GraphError for an option that cannot be used with this path.
     """
 
+    _wants_data = False
+
     def _new_parser(self) -> TextParser[str]:
         return _LinesParser(guess=not self.encoding)
 
@@ -65,7 +67,7 @@ class JSONLines(FileSource[Value]):
     def __init__(
         self,
         name: str,
-        path: str | os.PathLike[str],
+        path: Paths,
         *,
         types: type[Value] | Literal["guess"] | None = None,
         encoding: str | None = None,
@@ -74,6 +76,8 @@ class JSONLines(FileSource[Value]):
         lag: float = 0.0,
         idle_after: float | None = None,
         ahead: float | None = None,
+        file_column: str | None = None,
+        partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
     ) -> None:
         super().__init__(
@@ -85,6 +89,8 @@ class JSONLines(FileSource[Value]):
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,
+            file_column=file_column,
+            partitions=partitions,
             storage_options=storage_options,
         )
         if types is not list:
@@ -119,7 +125,7 @@ class CSV(FileSource[Row]):
     def __init__(
         self,
         name: str,
-        path: str | os.PathLike[str],
+        path: Paths,
         *,
         types: type[Row] | Literal["guess"] | None = None,
         columns: Sequence[str] | None = None,
@@ -139,6 +145,8 @@ class CSV(FileSource[Row]):
         lag: float = 0.0,
         idle_after: float | None = None,
         ahead: float | None = None,
+        file_column: str | None = None,
+        partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
     ) -> None:
         super().__init__(
@@ -150,6 +158,8 @@ class CSV(FileSource[Row]):
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,
+            file_column=file_column,
+            partitions=partitions,
             storage_options=storage_options,
         )
         check_types(self, types)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
@@ -15,6 +14,7 @@ from threading import Event
 from typing import IO, Any, Literal
 
 from streamweave_lab.connectors.files.file_kinds import wrong_format
+from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.record_source import BadRecord, Records, RecordSource, identify
 from streamweave_lab.connectors.formats.cell_values import Exact
@@ -44,7 +44,7 @@ class XLSX(RecordSource):
     def __init__(
         self,
         name: str,
-        path: str | os.PathLike[str],
+        path: Paths,
         *,
         sheet: str | int | None = None,
         header: bool | None = None,
@@ -59,6 +59,8 @@ class XLSX(RecordSource):
         lag: float = 0.0,
         idle_after: float | None = None,
         ahead: float | None = None,
+        file_column: str | None = None,
+        partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
     ) -> None:
         super().__init__(
@@ -69,6 +71,8 @@ class XLSX(RecordSource):
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,
+            file_column=file_column,
+            partitions=partitions,
             storage_options=storage_options,
         )
         check_types(self, types)

@@ -1,0 +1,265 @@
+"""SplitSource: the base of a source of your own whose input has several timelines."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from concurrent.futures import Future, wait
+from dataclasses import dataclass
+from datetime import datetime
+from math import inf
+from typing import Any, TypeVar
+
+from streamweave_lab.clock import VirtualClock
+from streamweave_lab.connectors.base.checks import check_seconds
+from streamweave_lab.connectors.base.splits.in_splits import InSplits, part_of
+from streamweave_lab.connectors.base.splits.reach import Reach
+from streamweave_lab.connectors.base.splits.reader_calls import MOST_SPLITS, ReaderCalls
+from streamweave_lab.connectors.base.splits.split import Split, Steps
+from streamweave_lab.connectors.base.splits.split_reader import Chunk, SplitReader
+from streamweave_lab.connectors.base.splits.splits import LEAD, Splits
+from streamweave_lab.graph.functions import check_function
+from streamweave_lab.state.committing import Committing
+
+T = TypeVar("T")
+R = TypeVar("R")
+
+_TIMEOUT = 0.05
+"""Seconds for which a read may wait for items."""
+_LONGEST_LISTENING = 1.0
+"""At most so many seconds between two reads count towards `idle_after`. A longer gap was a pause or backpressure."""
+_READ_AT_ONCE, _FEWEST, _MOST = 8192, 16, 1024
+"""How many items are asked for: of all splits together, and of each at least and at most."""
+
+
+@dataclass(eq=False)
+class _Place:
+    """Where one split continues after the items that it has got."""
+
+    split: Split
+    position: Any = None
+    skip: int = 0
+    """How many items after `position` were sent before."""
+    is_over: bool = False
+    is_listed: bool = False
+
+    def saved(self) -> list[Any]:
+        position, skip = self.position, self.skip
+        if (unsent := self.split.unsent()) is not None:
+            (position, skip), sent = unsent
+            skip += sent
+        return [position, skip, self.is_over and unsent is None, self.split.marks()]
+
+
+class SplitSource(InSplits[T], Committing):
+    """A source whose input has named splits, such as the partitions of a topic. Define `splits` and `reader`.
+
+    Each split has its own position, watermark and idleness, and the source promises only what all have reached. The
+    base class reads ahead in a thread, saves the positions by name, and divides the splits among shards.
+
+    The source ends when all splits have ended, unless `follow` is set.
+    """
+
+    follow: bool = False
+    """Whether to wait for new splits when all have ended."""
+    list_every: float = 1.0
+    """After how many seconds `splits` is asked again."""
+    max_lead: float = LEAD
+    """A split waits once it is more than this many seconds of event time, and 10,000 items, ahead of the slowest."""
+
+    _calls: ReaderCalls | None = None
+    _is_done = False
+
+    def __init__(
+        self,
+        name: str,
+        *,
+        time: Callable[[T], float | datetime] | None = None,
+        lag: float | None = None,
+        idle_after: float | None = None,
+    ) -> None:
+        """What is not given stays as the class has it. `idle_after` counts for each split by itself."""
+        super().__init__(name)
+        for option, value in (("time", time), ("lag", lag), ("idle_after", idle_after)):
+            if value is not None:
+                setattr(self, option, value)
+        check_function(self, "time", self.time)
+        check_seconds(self, lag=self.lag, idle_after=self.idle_after)
+
+    def splits(self) -> Iterable[str]:
+        """Return the names of all splits there are now. A name must always mean the same split, in every process.
+
+        This is called again and again, in the reader's thread. A new split is read from its beginning.
+        """
+        raise NotImplementedError(f"{type(self).__name__} must define splits")
+
+    def reader(self) -> SplitReader:
+        """Return a new reader. This is called in its thread, after `configure`, so it may connect."""
+        raise NotImplementedError(f"{type(self).__name__} must define reader")
+
+    def shard_of(self, split: str, shards: int) -> int:
+        """Return which of so many shards reads a split. The answer must depend on nothing else."""
+        return part_of(split, shards)
+
+    # --- In a run ---
+
+    def opened(self) -> None:
+        """Begin without a split. Nothing is asked before the first `poll`."""
+        self._stop_steps()
+        if self._calls is not None:
+            self._calls.close()
+        splits = self._new_splits(self.max_lead)
+        self._places: dict[str, _Place] = {}
+        self._listened, self._is_away, self._is_done, self.position = 0.0, False, False, 0
+        self._calls = ReaderCalls(self, is_direct=isinstance(self.clock, VirtualClock))
+        self._steps = self._read(splits, self._calls)
+
+    def closed(self) -> None:
+        """Close the reader; if it acknowledges, after the last checkpoint."""
+        self._stop_steps()
+        if (calls := self._calls) is None:
+            return
+        if calls.acknowledges and self._link is not None:
+            self._link.at_end(lambda: wait([calls.close()], 2 * _TIMEOUT))
+        elif (closing := calls.close()) in wait([closing], 2 * _TIMEOUT).done:
+            closing.result()
+
+    def snapshot(self) -> dict[str, Any]:
+        """Return the position of each split after the items that were sent."""
+        if self._splits is not None:
+            self._splits.settle()
+        return {"position": self.position, "splits": {name: each.saved() for name, each in self._places.items()}}
+
+    def restore(self, state: dict[str, Any]) -> None:
+        """Continue at the positions of a `snapshot`."""
+        self.position = state["position"]
+        for name, (position, skip, is_over, marks) in state["splits"].items() if self._splits else ():
+            self._add(name, marks)
+            place = self._places[name]
+            place.position, place.skip, place.is_over = position, skip, is_over
+
+    def committed(self, state: dict[str, Any]) -> None:
+        """Let the reader acknowledge the positions of a durable checkpoint."""
+        positions = {name: saved[0] for name, saved in state["splits"].items() if saved[0] is not None}
+        if self._calls is not None and self._calls.acknowledges and positions:
+            self._calls.acknowledge(positions).result()
+
+    def _has_backlog(self) -> bool:
+        return self._is_away or super()._has_backlog() or any(each.split.backlog for each in self._places.values())
+
+    def _reach(self) -> Reach:
+        return super()._reach()._replace(has_ended=self._is_done)
+
+    def _report(self) -> None:
+        splits = [each.split for each in self._places.values() if not each.split.has_ended or each.split.items]
+        is_known = all(split.backlog is not None or split.has_ended for split in splits)
+        self.backlog = sum((split.backlog or 0) + len(split.items) for split in splits) if is_known else None
+
+    # --- Reading ---
+
+    def _read(self, splits: Splits, calls: ReaderCalls) -> Steps[None]:
+        """Read until all splits have ended, and try again while the system is away."""
+        while True:
+            try:
+                yield from self._rounds(splits, calls)
+            except Exception as error:
+                if self._link is None or not self._may_pass(error):
+                    raise
+                self._is_away, is_virtual = True, isinstance(self.clock, VirtualClock)
+                yield self._link.outage.failed(error, self.clock.now(), is_virtual=is_virtual)
+            else:
+                return
+
+    def _rounds(self, splits: Splits, calls: ReaderCalls) -> Steps[None]:
+        listed_at, read_at, heard = -inf, self.clock.now(), splits.others
+        coming: Future[list[Chunk]] | None = None
+        while True:
+            has_arrivals, began = False, self.clock.now()
+            if coming is None and began >= listed_at + self.list_every:
+                heard, listed_at = splits.hear(), began
+                has_arrivals = self._take_names((yield from self._result_of(calls.names()))) and splits.has_looked
+            chunks = yield from self._result_of(coming or self._ask(calls))
+            now = self.clock.now()
+            self._listened, read_at = self._listened + min(now - read_at, _LONGEST_LISTENING), now
+            has_news = self._take_chunks(splits, chunks)
+            coming = self._ask(calls) if has_news and now < listed_at + self.list_every else None
+            splits.looked(heard, self._listened, has_arrivals=has_arrivals)
+            yield from splits.merged()
+            self._is_done = not splits.has_items and all(each.split.has_ended for each in self._places.values())
+            if self._is_done and not self.follow:
+                if listed_at < began:  # the last splits may have made way for new ones
+                    listed_at, coming = -inf, None
+                    continue
+                if splits.hear().has_ended:
+                    return
+            yield 0 if has_news else max(0.001, _TIMEOUT - (now - began))
+
+    def _ask(self, calls: ReaderCalls) -> Future[list[Chunk]]:
+        places = {name: each for name, each in self._places.items() if not each.split.has_ended}
+        limit = min(_MOST, max(_FEWEST, _READ_AT_ONCE // max(1, len(places))))
+        wanted = [name for name, each in places.items() if len(each.split.items) < 2 * limit]
+        return calls.read({name: each.position for name, each in places.items()}, wanted, limit, _TIMEOUT)
+
+    def _result_of(self, future: Future[R]) -> Steps[R]:
+        if (link := self._link) is not None and not future.done():
+            future.add_done_callback(lambda _: link.wake())
+        while not future.done():
+            yield _TIMEOUT
+        return future.result()
+
+    def _add(self, name: str, marks: list[Any] | None = None) -> None:
+        assert self._splits is not None  # noqa: S101 - the source is open
+        self._places[name] = _Place(self._splits.add(name, len(self._places), marks))
+
+    def _take_names(self, names: list[str]) -> bool:
+        """Begin the splits that are new, and end those that are gone. Return whether some are new."""
+        part, parts = self._part or (0, 1)
+        mine = dict.fromkeys(name for name in names if parts == 1 or self._shard_of(name, parts) == part)
+        new = [name for name in mine if name not in self._places]
+        for name in new:
+            self._add(name)
+        for name, place in self._places.items():
+            split = place.split
+            if name in mine and not place.is_listed:
+                self._renew(split)
+            elif name not in mine and not split.has_ended and (split.backlog or not (place.is_listed or place.is_over)):
+                said = f"the split {name!r} is gone, and may have had items that were not read"
+                self.tell("source.split_removed", f"{said}; the run continues with the others", "warning")
+            place.is_listed, split.has_ended = name in mine, place.is_over or name not in mine
+        gone = [name for name, place in self._places.items() if not place.is_listed and not place.split.items]
+        for name in gone[: max(0, len(self._places) - MOST_SPLITS)]:  # the others may come back
+            if self._splits is not None:
+                self._splits.remove(self._places.pop(name).split)
+        return bool(new)
+
+    def _shard_of(self, name: str, shards: int) -> int:
+        if (shard := self.shard_of(name, shards)) not in range(shards):
+            raise ValueError(f"{self.kind}.shard_of must return 0 to {shards - 1}, not {shard!r}, for {name!r}")
+        return shard
+
+    def _take_chunks(self, splits: Splits, chunks: list[Chunk]) -> bool:
+        """Give the items to their splits. Return whether there were some."""
+        if self._is_away and self._link is not None:
+            self._is_away = False
+            self._link.outage.passed(self.clock.now())
+            for place in self._places.values():
+                self._renew(place.split)
+        for chunk in chunks:
+            place = self._places[chunk.split]
+            split, skipped = place.split, min(place.skip, len(chunk.items))
+            split.put(chunk.items[skipped:], (place.position, skipped))
+            if chunk.position is not None:
+                place.position, place.skip = chunk.position, place.skip - skipped
+            place.is_over = split.has_ended = place.is_over or chunk.ended
+            split.backlog = 0 if split.has_ended else chunk.backlog
+            if chunk.items or chunk.backlog or split.idle_at == inf:
+                self._renew(split)
+            if split.items:
+                splits.wake(split)
+        return any(chunk.items for chunk in chunks)
+
+    def _renew(self, split: Split) -> None:
+        """Let a split hold event time back for `idle_after` from now on."""
+        split.idle_at = inf if self.idle_after is None or split.backlog else self._listened + self.idle_after
+
+
+__all__ = ["SplitSource"]
