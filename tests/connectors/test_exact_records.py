@@ -276,14 +276,9 @@ ADDED = {"month": "07", "day": "20240705", "id": "9", "shop": None, "file": "a"}
 
 def adding(kind):
     class Adding(kind):
-        def _new_text(self, *arguments, **options):
-            text = super()._new_text(*arguments, **options)
-            text.parser.added = ADDED
-            return text
-
-        def _records(self, content, *arguments):
-            content.added = ADDED
-            return super()._records(content, *arguments)
+        def _new_reader(self, files, splits):
+            object.__setattr__(files, "columns_of", lambda _: ADDED)
+            return super()._new_reader(files, splits)
 
     return Adding
 

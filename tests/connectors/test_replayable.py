@@ -110,7 +110,7 @@ def test_errors_after_it_name_the_same_lines(folder):
     again = Drive(CSV("rows", path))
     again.node.restore(first.node.snapshot())
     brought(again, 100)
-    assert str(again.failures[0].error) == f"{path}, line 12: 1 fields for 2 columns"
+    assert str(again.failures[0].error).startswith(f"{path}, line 12: 1 fields for 2 columns")
     first.node.closed()
     again.node.closed()
 

@@ -33,6 +33,8 @@ class TextParser(Generic[T]):
 
     sample_size: int = 0
     """How many bytes of the beginning of the file `begin` wants to see."""
+    wants_data: bool = True
+    """Whether a web page is refused, because it cannot be what the user wants."""
     path: str = ""
     """The name of the file, for messages."""
     findings: Findings

@@ -91,6 +91,10 @@ class FileSource(FilesSource[T], Generic[T]):
         kind = PipeReader if files.is_pipe else Follower if self.follow else ListReader
         return kind(files, splits, self._findings, new_text)
 
+    def on_epoch(self, shard: int, epoch: int) -> FileSource[T]:
+        """Return this source as it runs on a worker: a relative path begins where the source was drawn."""
+        return super().on_epoch(shard, epoch)
+
     def restore(self, state: dict[str, Any]) -> None:
         """Continue at the place of a checkpoint.
 

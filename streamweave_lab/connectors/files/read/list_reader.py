@@ -142,7 +142,7 @@ class ListReader(TextReader):
         text = self._new_text(each.file)
         if each.place is not None:
             text.restore(each.place)
-        each.input, each.text = self._open_input(each.file), text
+        each.input, each.text = self._open_input(each.file, text), text
         self._size_piece(text, each.split)
         self._current = text
         if difference := (yield from text.continue_in(each.input)):

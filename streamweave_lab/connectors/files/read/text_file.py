@@ -44,7 +44,7 @@ class TextFile:
         """About how many bytes to parse at once; None for all that are there."""
         self.is_behind = False
         """Whether whole lines are left because of `most`. Call `parse_whole_lines` until they are not."""
-        self._given_encoding = encoding
+        self._given_encoding, self.guesses_encoding = encoding, encoding is None
         self._format: LineFormat | None = None
         self._unparsed = bytearray()
         self._offset = self._line = 0

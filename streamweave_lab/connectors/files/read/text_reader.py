@@ -10,6 +10,7 @@ from streamweave_lab.connectors.files.byte_input import THREAD_WAIT, ByteInput, 
 from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.connectors.files.read.reader import JUDGED_TOGETHER, Reader
 from streamweave_lab.connectors.files.urls import Url
+from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -84,11 +85,10 @@ class TextReader(Reader):
         self._kept[split], self._kept_bytes = size, self._kept_bytes + size
         return True
 
-    def _open_input(self, file: File) -> ByteInput:
+    def _open_input(self, file: File, text: TextFile) -> ByteInput:
         if isinstance(file.place, Url):
             content = self._content_of(file)
-            content.wants_data = getattr(self._node, "_wants_data", True)
-            content.guesses_encoding = getattr(self._node, "encoding", None) is None
+            content.wants_data, content.guesses_encoding = text.parser.wants_data, text.guesses_encoding
             return SlowInput(content)
         return LocalInput(file.place, is_pooled=self._are_several)
 
@@ -99,7 +99,8 @@ class TextReader(Reader):
         for file in islice(files(), JUDGED_TOGETHER):
             text = self._new_text(file)
             text.most = 1
-            with suppress(OSError, ValueError), closing(self._open_input(file)) as opened:  # its reader reports those
+            # Errors are reported when the file is read, unless another file has settled the question by then.
+            with suppress(OSError, ValueError, GraphError), closing(self._open_input(file, text)) as opened:
                 yield from opened.skip_to(0)
                 while not text.has_begun and (piece := opened.read(text_file.PIECE)) != b"":
                     if piece:

@@ -44,13 +44,13 @@ class Lines(FileSource[str]):
     Raises: FileNotFoundError; GraphError for an option that cannot be used with this path.
     """
 
-    _wants_data = False
-
     def _new_parser(self) -> TextParser[str]:
         return _LinesParser(guess=not self.encoding)
 
 
 class _LinesParser(GuessingParser[str]):
+    wants_data = False
+
     def parse(self, text: str, line: int) -> list[Any]:
         lines = text.replace("\r\n", "\n")[:-1].split("\n")
         return [with_added({"line": each}, self.added) for each in lines] if self.added else lines
