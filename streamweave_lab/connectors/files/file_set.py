@@ -94,6 +94,10 @@ class FileSet:
             part_of(Path(log_of(name) if self.keeps_logs_together else name).as_posix(), self.part[1]) == self.part[0]
         )
 
+    def may_mean(self, name: str) -> bool:
+        """Return False for a file that is not data. A checkpoint of an earlier version may name such files."""
+        return is_data(name) or any(is_data(name, str(place).replace(os.sep, "/")) for place in self.places)
+
     def find(self, stop: Event | None = None, warn: Warn = warn_nobody) -> Listing:
         """Return the files of all parts. `stop` and `warn` are for the waits of a URL.
 
@@ -141,7 +145,7 @@ class FileSet:
 
     def tell_of_removed(self, names: Sequence[str]) -> None:
         """Report files that are gone although they were not read to their ends."""
-        if names:
+        if names := [name for name in names if self.may_mean(name)]:
             more = f" and {len(names) - 1} more" if names[1:] else ""
             text = f"files were removed before they were read to their ends: {self._shown(names[0])}{more}"
             self.node.tell("source.file_removed", f"{text}; the run continues with the others", "warning")

@@ -81,8 +81,14 @@ class Follower(TextReader):
                 raise _other_mode_error(self._node, follow=False)
             only = {"entry": Entry(self._single, log_of(self._single)), "text": state}
             state = {"tracks": [only] if "offset" in state else [], "is_first": True}
-        self._tracks = [Track.restored(track, self._text_of) for track in state["tracks"]]
+        self._tracks = [Track.restored(track, self._text_of) for track in state["tracks"] if self._is_kept(track)]
         self._is_first, self._is_resuming = state["is_first"], True
+
+    def _is_kept(self, track: dict[str, Any]) -> bool:
+        """Return whether to go on with a saved file. One that is not data but was begun may yet get a name that is."""
+        text = track["text"]
+        is_untouched = text and not (text["offset"] or text["taken"] or track.get("is_rotated"))
+        return not is_untouched or self._files.may_mean(track["entry"][0])
 
     def close(self) -> None:
         """Close all files."""

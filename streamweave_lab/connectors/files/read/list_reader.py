@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.connectors.base.own_thread import OwnThread
 from streamweave_lab.connectors.files.byte_input import THREAD_WAIT
 from streamweave_lab.connectors.files.input_size import FileSize, InputSize
-from streamweave_lab.connectors.files.not_data import is_data
 from streamweave_lab.connectors.files.read.reader import other_file_error, result_of
 from streamweave_lab.connectors.files.read.text_reader import TextReader, place_of
 
@@ -89,7 +88,7 @@ class ListReader(TextReader):
             yield from self._judge_together(listing.files.values)
         saved = self._saved_files(self._saved or {}, list(files))
         self._files.tell_of_unfinished(listing)
-        gone = [name for name, (_, _, is_done) in saved.items() if name not in files and not is_done and is_data(name)]
+        gone = [name for name, (_, _, is_done) in saved.items() if name not in files and not is_done]
         self._files.tell_of_removed(gone)
         self._texts, self._saved = [], None
         for rank, name in enumerate(name for name in {**saved, **files} if name in files):

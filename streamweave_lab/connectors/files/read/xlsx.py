@@ -156,6 +156,7 @@ class XLSX(RecordSource):
 
 def _load(file: IO[bytes]) -> Any:
     """Open a workbook, and leave the escapes in its texts. openpyxl removes one kind and obscures the rest."""
+    import_module("openpyxl")  # on a worker, threads that begin with different submodules would see each other's halves
     from openpyxl.cell.text import Text
     from openpyxl.reader.excel import ExcelReader
     from openpyxl.xml.constants import SHARED_STRINGS, SHEET_MAIN_NS
