@@ -21,7 +21,8 @@ import signal
 import subprocess
 import sys
 import tarfile
-from contextlib import chdir
+from collections.abc import Iterator
+from contextlib import chdir, contextmanager
 from io import BytesIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -118,12 +119,18 @@ def pack(folder: Path, target: Path) -> None:
                 packed.addfile(about, BytesIO(content))
 
 
+@contextmanager
+def as_earlier_host() -> Iterator[dict[str, str]]:
+    """Yield an environment in which processes do not know the name of this machine."""
+    with TemporaryDirectory() as name:
+        Path(name, "sitecustomize.py").write_text("import socket\nsocket.gethostname = lambda: 'earlier-host'\n")
+        yield os.environ | {"PYTHONPATH": name + os.pathsep + os.environ["PYTHONPATH"]}
+
+
 def write_jobs(target: Path) -> None:
     """Pack a folder for each case, with its database as `postgres.sql`, and `results.json` of an uninterrupted run."""
-    with TemporaryDirectory() as name, Server() as server:
+    with TemporaryDirectory() as name, Server() as server, as_earlier_host() as environment:
         top = Path(name)
-        (top / "sitecustomize.py").write_text("import socket\nsocket.gethostname = lambda: 'earlier-host'\n")
-        environment = os.environ | {"PYTHONPATH": name + os.pathsep + os.environ["PYTHONPATH"]}
         (top / "cases").mkdir()
         with chdir(top):
             write_inputs()

@@ -5,7 +5,7 @@
 
 `results.json` beside it holds what uninterrupted runs of that version bring out, and `names.txt` where its classes and
 functions were. `names.json`, `commands.json` and `routes.json` describe what programs could use. `jobs.tar.xz` has the
-runs of `write_jobs`, for which `pg_dump` must be in the PATH.
+runs of `write_jobs`, for which `pg_dump` must be in the PATH, and `folders.tar.xz` those of `write_folders`.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from tests.promises.stored_graphs import GRAPHS, write_inputs
 from tests.promises.stored_history import write_history
 from tests.promises.stored_names import stored_names
 from tests.promises.stored_results import results
+from tests.promises.write_folders import write_folders
 from tests.promises.write_jobs import write_jobs
 
 HALF_WAY, LATER = 75.5, 21.0
@@ -83,6 +84,7 @@ def main(version: str) -> None:
     (target / "commands.json").write_text(as_text(commands.describe(commands.main())) + "\n")
     (target / "routes.json").write_text(as_text(routes.described()) + "\n")
     write_jobs(target / "jobs.tar.xz")
+    write_folders(target / "folders.tar.xz")
 
 
 if __name__ == "__main__":
