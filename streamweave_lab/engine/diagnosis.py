@@ -29,6 +29,7 @@ from streamweave_lab.status.standstill import (
     same_time,
     silent_source,
     silent_splits,
+    source_away,
 )
 
 _SHORTEST_LOOK = 0.2
@@ -72,8 +73,7 @@ def diagnose(core: Core, state: str, splits: Mapping[str, SplitsStatus]) -> Diag
     nodes = [
         NodeUse(
             each.node.name, each.slot_count or None, 0.0 if each.ended else min(1.0, worked * per_second),
-            0.0 if each.ended else min(1.0, occupied * per_second),
-            bool(per_second) and _is_late_source(each, splits.get(each.node.name)),
+            0.0 if each.ended else min(1.0, occupied * per_second), bool(per_second) and _is_late_source(each),
         )
         for each, worked, occupied in zip(core.states, recent.worked, recent.occupied, strict=True)
     ]  # fmt: skip
@@ -112,11 +112,9 @@ def waiting_for_a_source(core: Core) -> set[Channel]:
     return waiting
 
 
-def _is_late_source(state: NodeRunner, splits: SplitsStatus | None) -> bool:
+def _is_late_source(state: NodeRunner) -> bool:
     """Return whether this source awaits items that exist already. Others may just have none."""
     if not isinstance(state, AsyncSourceRunner) or state.finished or state.source.pauses:
-        return False
-    if splits is not None and _is_held_by_quiet(splits):  # its backlog waits for that split
         return False
     total, position = reading(state.source, "total"), reading(state.source, "position")
     return bool(reading(state.source, "backlog")) or (total is not None and total > (position or 0))
@@ -148,26 +146,22 @@ def _standstill_of(
     name, newest = source.node.name, None if source.newest == -inf else source.newest
     since = source.items_out["out"] - source.sent_when_advanced
     is_stuck = since >= _STUCK_ITEMS and source.quiet_since - source.advanced_at >= _STUCK_SECONDS
-    behind = _watermark(source, splits) - source.latest
+    # With splits, `newest` is that of the slowest; and it may come from other shards, if this one has sent nothing.
+    behind = source.newest - source.source.lag - source.latest if source.deliveries else 0.0
     # Such items may keep coming, each a little later than the one before.
     is_far_ahead = behind > _DAY and source.newest > SYSTEM_CLOCK.wall() + _DAY
     if newest is not None and (is_far_ahead or (is_stuck and behind > 0)):
         return future_time(name, source.newest)
     if not is_lowest:
         return None
+    if splits is not None and splits.is_away:
+        return source_away(name) if core.recent.seconds_standing(source) >= SILENT_SECONDS else None
     if _is_silent(source, core.clock.now()) and (splits is None or not has_items(splits)):
         return silent_source(name, newest) if splits is None else silent_splits(name)
     if splits is not None and _is_held_by_quiet(splits):
         held = holding_split(name, splits)
         return quiet_split(held) if held is not None and _has_waited_long(core, source, splits) else None
     return same_time(name, source.newest) if is_stuck and source.latest == source.newest else None
-
-
-def _watermark(source: SourceRunner, splits: SplitsStatus | None) -> float:
-    """Return the event time before which the source's own items make others late. Splits each go at their own pace."""
-    if splits is None:
-        return source.newest - source.source.lag
-    return -inf if splits.holder is None or splits.holder.watermark is None else splits.holder.watermark
 
 
 def _is_silent(source: SourceRunner, now: float) -> bool:

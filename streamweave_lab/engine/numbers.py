@@ -12,6 +12,7 @@ from streamweave_lab.engine.core.async_node import AsyncRunner
 from streamweave_lab.engine.core.interfaces import BLOCKED
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.events import reading
+from streamweave_lab.engine.splits import newest_of
 from streamweave_lab.errors import user_failure
 
 if TYPE_CHECKING:
@@ -58,7 +59,7 @@ class NumberReader:
             _, _, blocked = seconds
             if activity is BLOCKED and flowing:
                 blocked += max(0.0, now - state.since)
-            if (own := state.newest) > newest:
+            if (own := newest_of(state) if is_source else state.newest) > newest:
                 newest = own
             try:
                 held = state.holds if is_async or state in waiting else state.node.holds  # the same, without a call

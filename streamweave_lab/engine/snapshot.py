@@ -27,7 +27,7 @@ from streamweave_lab.engine.in_flight import items_owed, seconds_each, workloads
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.losses import read_losses
 from streamweave_lab.engine.parts import Draining, Pausing, Reloads
-from streamweave_lab.engine.splits import read_splits
+from streamweave_lab.engine.splits import newest_of, read_splits
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import Source
@@ -312,8 +312,9 @@ def _node(state: NodeRunner, core: Core, now: float, timed: bool, over: bool, fa
     if timed:
         seconds[IDLE if core.paused else state.activity] += max(0.0, now - state.since)
     position = backlog = total = None
+    newest = state.newest
     if isinstance(state, SourceRunner):
-        source = state.source
+        source, newest = state.source, newest_of(state)
         position, backlog, total = [reading(source, name) for name in ("position", "backlog", "total")]
     return NodeCounts(
         "failed" if failed else "ended" if over or state.ended else _DOING[state.activity],
@@ -329,7 +330,7 @@ def _node(state: NodeRunner, core: Core, now: float, timed: bool, over: bool, fa
         seconds[IDLE],
         state.seconds_run(now) if timed or state.works_apart else state.run_seconds,
         None if state.frontier == -inf else state.frontier,
-        None if state.newest == -inf else state.newest,
+        None if newest == -inf else newest,
         position,
         backlog,
         total,

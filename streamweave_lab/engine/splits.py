@@ -3,35 +3,47 @@
 from __future__ import annotations
 
 from math import isfinite
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.engine.core.splits_runner import SplitsRunner
 from streamweave_lab.showing import show_text
 from streamweave_lab.status.document import SplitsStatus, SplitStatus
 
 if TYPE_CHECKING:
     from streamweave_lab.config.secrets import Secrets
+    from streamweave_lab.connectors.base.splits.in_splits import InSplits
+    from streamweave_lab.engine.core.node import NodeRunner
     from streamweave_lab.engine.execution import Execution
-    from streamweave_lab.graph.split_facts import SplitFacts, SplitsSeen
+    from streamweave_lab.graph.split_facts import SplitFacts
 
 
 def read_splits(run: Execution) -> dict[str, SplitsStatus]:
     """Return the splits of each source that has some, by its name. From any thread."""
     found = {}
     for state in run.core.sources:
-        source = state.source
-        ask = getattr(type(source), "_engine_splits", None)
-        seen: SplitsSeen | None = None if ask is None else ask.__get__(source)
-        if seen is None:
+        if not isinstance(state, SplitsRunner) or (seen := state.splits_seen()) is None:
             continue
+        source = state.source
         listed = {each.name: _split(each, run.secrets) for each in seen.listed}
         holds = seen.holder is not None and source.time is not None and not state.finished and not state.idle
         found[source.name] = SplitsStatus(
             counts={kind: count for kind, count in seen.counts.items() if count},
             listed=tuple(listed.values()),
             holder=listed.get(seen.holder or "") if holds else None,
-            idle_after=source.idle_after,
+            idle_after=_idle_after(source),
+            is_away=source._is_away,
         )
     return found
+
+
+def newest_of(state: NodeRunner) -> float:
+    """Return the newest event time that a node has seen, in any of its splits. From any thread."""
+    return state.newest_sent if isinstance(state, SplitsRunner) else state.newest
+
+
+def _idle_after(source: InSplits[Any]) -> float | None:
+    after = getattr(getattr(source, "_reader", None), "_quiet_seconds", source.idle_after)  # files have a default
+    return after if after is not None and isfinite(after) else None
 
 
 def _split(facts: SplitFacts, secrets: Secrets) -> SplitStatus:

@@ -1,4 +1,4 @@
-"""What a source in splits tells the Status about them, through its property `_engine_splits`."""
+"""What a source in splits tells the Status about them."""
 
 from __future__ import annotations
 
@@ -7,12 +7,13 @@ from typing import Literal, NamedTuple
 
 MOST_LISTED = 20
 
-SplitState = Literal["reading", "ahead", "unopened", "quiet", "idle", "ended"]
+SplitState = Literal["reading", "ahead", "unopened", "new", "quiet", "idle", "ended"]
 """
-- "reading": its items are being sent.
+- "reading": its items are being sent, or the last was sent a moment ago.
 - "ahead": it has items, which wait until the other splits have come as far in event time.
 - "unopened": its turn has not come.
-- "quiet": it has nothing now, and still holds event time back.
+- "new": it has just appeared, and event time waits a moment for others of its period.
+- "quiet": it has had nothing for a while, and event time still cannot pass it.
 - "idle": it has had nothing for so long that it holds nothing back.
 - "ended": all its items were sent.
 """

@@ -105,7 +105,7 @@ def _standstills(sources: Mapping[str, NodeStatus], shards: Sequence[Status], lo
 
 def _among_splits(found: Standstill, part: NodeStatus, whole: NodeStatus) -> Iterator[Standstill]:
     """Yield what the standstill of one shard's part means for the whole source, whose other splits may have items."""
-    if part.splits is None or whole.splits is None or found.cause != "silent source":
+    if part.splits is None or whole.splits is None or found.cause != "silent source" or part.splits.is_away:
         yield found
     elif part.splits.holder == whole.splits.holder:
         is_active = found.split is not None or has_items(whole.splits) or (whole.quiet_seconds or 0.0) < SILENT_SECONDS

@@ -148,6 +148,8 @@ def _held_back_by(status: Status) -> Found:
     if status.frontier_held_by is None:
         return _no_holder(status)
     holder = status.node(status.frontier_held_by)
+    if status.frontier is None and status.frontier_split is not None and not (holder.held or holder.sent):
+        holder = status.node(status.frontier_split.source)  # a shard only knows from which step it has heard nothing
     if holder.resting_seconds is not None and (trouble := trouble_of(holder)) is not None:
         return trouble[0], f"{holder.name} {trouble[1]}", {"node": holder.name} | trouble[2]
     if holder.state == "blocked" and (blocked := _blocked(status, holder)):
@@ -176,7 +178,7 @@ def _source(status: Status, node: NodeStatus) -> Found:
         "backlog": node.backlog, "quiet_seconds": node.quiet_seconds,
     }  # fmt: skip
     found = status.standstill if status.standstill and status.standstill.source == node.name else None
-    if node.newest is None and not (node.splits and node.sent):  # one split without items leaves it no event time
+    if node.newest is None and not (node.splits and node.splits.is_away):
         return "missing watermark", f"{node.name} has not sent an item yet", facts
     ahead = [n.name for n in status.nodes if n.role == "source" and n.frontier is not None and _is_ahead(n, node)]
     if found is not None:
@@ -219,7 +221,7 @@ def _blocked(status: Status, node: NodeStatus) -> Found | None:
     """Return the full edge for which a node waits, and the slow node behind it."""
     edge = _last_full_edge(status, node.name)
     if edge is None or edge.queued < edge.capacity:
-        if (slowest := status.bottleneck_node) is None:
+        if (slowest := status.bottleneck_node) in (None, node.name):
             return None
         said = f"{node.name} waits because {slowest} {(trouble_of(status.node(slowest)) or ('', 'is slow'))[1]}"
         return "blocked edge", said, {"node": node.name, "edge": status.bottleneck_edge, "slow": slowest}

@@ -84,7 +84,9 @@ def combine(
     if there and all(how_ended(status) in ("finished", "drained") for status in there):
         # The rest was for nodes that needed no more. On one loop these receive such items, and ignore them.
         edges = tuple(each.model_copy(update={"queued": 0, "received": each.received + each.queued}) for each in edges)
-    frontier = _least(status.frontier for status in there if status.state != "stopped" or state == "stopped")
+    counting = [status for status in there if status.state != "stopped" or state == "stopped"]
+    is_unknown = any(status.frontier is None and status.frontier_split is not None for status in counting)
+    frontier = None if is_unknown else _least(status.frontier for status in counting)
     newest = _most(node.newest for node in nodes)
     events = _events_of_graph(event for status in there for event in status.events)
     sums = Status(

@@ -75,8 +75,9 @@ class SplitStatus(_Document):
     name: str
     state: SplitState
     """Its items are being sent ("reading"), or wait for splits that are behind in event time ("ahead"); its turn has
-    not come ("unopened"); it has nothing now, and holds event time back ("quiet") or no longer does ("idle"); or all
-    its items were sent ("ended")."""
+    not come ("unopened"); it has just appeared, and event time waits for others of its period ("new"); it has had
+    nothing for 2 s, and counts for event time ("quiet") or no longer does ("idle"); or all its items were sent
+    ("ended")."""
     items: int
     """Items it has sent."""
     watermark: float | None = None
@@ -95,7 +96,9 @@ class SplitsStatus(_Document):
     holder: SplitStatus | None = None
     """The split that holds the event time of the source back."""
     idle_after: float | None = None
-    """After how many seconds without an item a split is idle; None: never."""
+    """After at most how many seconds without an item a split is idle; None: never."""
+    is_away: bool = False
+    """Whether the system that has the splits cannot be reached. Meanwhile none becomes idle."""
 
 
 class NodeStatus(_Document):

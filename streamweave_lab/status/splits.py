@@ -28,14 +28,28 @@ def holding_split(source: str, splits: SplitsStatus | None) -> HoldingSplit | No
     if splits is None or (holder := splits.holder) is None:
         return None
     said = f"the split {show(holder.name)} holds back the event time of {source}: "
-    said += f"it {_DOING.get(holder.state, f'is {holder.state}')}"
+    said += f"it {_doing(holder, splits)}"
     if waiting := splits.counts.get("ahead", 0) - (holder.state == "ahead"):
         said += f", and {how_many(waiting, 'other split')} {'waits' if waiting == 1 else 'wait'} for it"
-    if holder.state == "quiet" and splits.idle_after is not None:
-        said += f"; it stops counting after {splits.idle_after:g} s without an item"
-    elif holder.state == "quiet":
-        said += "; with idle_after= a quiet split stops counting"
+    if holder.state == "quiet" and not splits.is_away:
+        said += f"; {_remedy(splits.idle_after)}"
     return HoldingSplit(source=source, split=holder.name, state=holder.state, sentence=said)
+
+
+def _doing(holder: SplitStatus, splits: SplitsStatus) -> str:
+    if splits.is_away:
+        return "cannot be read now"
+    if holder.state == "new":
+        return "has just appeared, and others of its period may follow"
+    if holder.state == "unopened" and holder.watermark is not None:  # its first event time was read
+        return _DOING["ahead"]
+    return _DOING.get(holder.state, f"is {holder.state}")
+
+
+def _remedy(idle_after: float | None) -> str:
+    if idle_after is None:
+        return "with idle_after= a quiet split stops counting"
+    return f"it stops counting after at most {idle_after:g} s without an item (idle_after=)"
 
 
 def has_items(splits: SplitsStatus) -> bool:
@@ -54,7 +68,11 @@ def combined_splits(parts: Iterable[SplitsStatus | None]) -> SplitsStatus | None
     holder = min((part.holder for part in found if part.holder is not None), key=_place, default=None)
     listed = sorted((each for part in found for each in part.listed), key=lambda each: (each != holder, _place(each)))
     return SplitsStatus(
-        counts=dict(counts), listed=tuple(listed[:MOST_LISTED]), holder=holder, idle_after=found[0].idle_after
+        counts=dict(counts),
+        listed=tuple(listed[:MOST_LISTED]),
+        holder=holder,
+        idle_after=found[0].idle_after,
+        is_away=any(part.is_away for part in found if part.holder == holder),
     )
 
 

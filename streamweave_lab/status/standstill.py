@@ -26,6 +26,11 @@ def silent_splits(source: str) -> Standstill:
     return Standstill(source=source, cause="silent source", sentence=f"{source} has no items in any split now")
 
 
+def source_away(source: str) -> Standstill:
+    """Return the standstill of a source in splits whose reader fails, and is tried again."""
+    return Standstill(source=source, cause="silent source", sentence=f"{source} cannot reach the system that it reads")
+
+
 def quiet_split(held: HoldingSplit) -> Standstill:
     """Return the standstill of a source that has items, but none in the split that is furthest behind."""
     # Older clients refuse a Status with a cause that they do not know.

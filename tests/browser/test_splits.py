@@ -16,15 +16,20 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.browser
 
 CELL = """
-import streamweave_lab as sw
-from tests.status.in_splits import AHEAD, QUIET, InSplits, many
+import os, pathlib, tempfile
 
-NOON = 1_700_000_000.0
-odd = "<img src=x>" + "-a-very-long-name" * 12 + "-web-2.log"
-source = InSplits(
-    QUIET._replace(watermark=NOON), AHEAD._replace(name=odd, items=1_234_567, watermark=NOON + 90), *many(9998),
-    times=[NOON],
-)
+import streamweave_lab as sw
+from streamweave_lab.connectors import Lines
+
+NOON, scratch = 1_700_000_000, tempfile.TemporaryDirectory()
+logs = pathlib.Path(scratch.name)
+(logs / "old.log").write_text(f"{NOON}\\n")
+for name in ("web-1.log", "<img src=x>" + "-a-very-long-name" * 12 + "-web-2.log"):
+    (logs / name).write_text("".join(f"{NOON + second}\\n" for second in range(10_000)))
+for day in range(1, 31):
+    (archive := logs / f"october-{day:02}.log").write_text(f"{NOON - (45 - day) * 86400}\\n")
+    os.utime(archive, (NOON, NOON))
+source = Lines("logs", logs, follow=True, time=float, idle_after=600)
 minutes = sw.Window("minutes", sw.count(), sw.Tumbling(seconds=60))
 run = sw.Graph("visits", source >> minutes >> sw.Count("done")).start()
 run
@@ -38,14 +43,16 @@ def test_the_drawer_lists_splits_and_progress_names_the_one_that_holds_the_front
     console = live(book)
     progress = open_tab(console, "Progress")
     expect(progress).to_contain_text("The split 'old.log' holds back the event time of logs: it is quiet")
-    expect(progress).to_contain_text("idle_after=")
+    expect(progress).to_contain_text("2 other splits wait for it; it stops counting after at most 600 s")
+    expect(progress).to_contain_text("behind the newest item; logs holds it back")
+    book.screenshot("splits-progress", of=console)
 
     console.locator("[data-do='why-standstill']").click()
     splits = console.locator(".sw-drawer section[aria-label='Splits']")
     expect(splits.locator("tbody")).to_have_count(20)
     expect(splits.locator("[data-holds]")).to_contain_text("old.log")
     expect(splits.locator("[data-holds]")).to_contain_text("2023-11-14 22:13:20")
-    expect(splits).to_contain_text("and 9,980 more: 9,980 not opened")
+    expect(splits).to_contain_text("and 13 more: 13 idle")
     expect(splits).to_contain_text("<img src=x>")
     assert splits.evaluate(FITS)
     for theme in ("dark", "light"):

@@ -17,6 +17,7 @@ from streamweave_lab.errors import UnreachableError
 from streamweave_lab.runbooks import Incident, orders, troubled_shops
 from streamweave_lab.runbooks.questions import folded_nodes, obstacle
 from streamweave_lab.runbooks.trend import Over, Trend
+from tests.status.in_splits import Topic
 
 RUNBOOKS = Path(__file__).parents[2] / "notebooks" / "runbooks"
 
@@ -124,6 +125,24 @@ def test_a_silent_source_is_blamed_only_if_the_run_waits_for_it(idle_after, want
         async with served(sw.Graph("shop", busy >> days, silent >> days >> sw.Count("closed"))) as (_, incident):
             await incident.until("it is silent", lambda status: status.node("payments").quiet_seconds > 3)
             assert await proposed("the_frontier_stands_still", incident, silent_seconds=3) == wanted
+
+    asyncio.run(main())
+
+
+def test_a_quiet_split_is_blamed_only_if_the_others_are_far_ahead(capsys):
+    async def keep_coming(times):
+        while True:
+            times.append(await asyncio.sleep(0.1, 200))
+
+    async def main():
+        source = Topic({"north": [100], "south": (south := [200])})
+        feed = asyncio.create_task(keep_coming(south))
+        async with served(sw.Graph("shop", source >> sw.Count("seen"))) as (_, incident):
+            await incident.until("it stands still", lambda status: status.standstill)
+            assert await proposed("the_frontier_stands_still", incident) == []
+            assert await proposed("the_frontier_stands_still", incident, silent_seconds=60) == ["repair_command"]
+            assert "quiet split 'north'" in capsys.readouterr().out
+        feed.cancel()
 
     asyncio.run(main())
 

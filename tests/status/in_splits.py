@@ -1,53 +1,59 @@
-"""A source that says about its splits whatever a test wants."""
+"""Real sources in splits, whose items are their own event times."""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
 from typing import Any
 
 import streamweave_lab as sw
-from streamweave_lab.graph.split_facts import MOST_LISTED, SplitFacts, SplitsSeen
-
-QUIET = SplitFacts("old.log", "quiet", 1, 100.0, 0)
-AHEAD = SplitFacts("new.log", "ahead", 1, 200.0, 7)
-READING = SplitFacts("busy.log", "reading", 1, 100.0, 7)
+from streamweave_lab.connectors import Lines
 
 
-class InSplits(sw.Source[float]):
-    """Sends `times`, ten a second, and then nothing. The first split is the holder, unless it is idle or has ended."""
+class Topic(sw.SplitSource[float]):
+    """Has a split for each list, to which a test may append. The n-th split is read by the n-th shard."""
 
     time = float
+    follow = True
+    is_down = False
 
-    def __init__(self, *splits: SplitFacts, times: Iterable[float] = (100,), name: str = "logs") -> None:
-        super().__init__(name)
-        self.splits, self.times, self.due = splits, list(times), 0.0
+    def __init__(self, board: dict[str, Sequence[float]], **options: Any) -> None:
+        super().__init__("logs", **options)
+        self.board = board
 
-    def poll(self, limit: int) -> Any:
-        if self.position == len(self.times) or self.clock.now() < self.due:
-            return sw.Wait(0.1)
-        self.position, self.due = self.position + 1, self.clock.now() + 0.09
-        return [self.times[self.position - 1]]
+    def splits(self) -> list[str]:
+        return list(self.board)
 
-    def seek(self, position: int) -> None:
-        self.position = position
+    def shard_of(self, split: str, shards: int) -> int:
+        return list(self.board).index(split) % shards
 
-    @property
-    def _engine_splits(self) -> SplitsSeen | None:
-        holder = next((each.name for each in self.splits[:1] if each.state not in ("idle", "ended")), None)
-        return SplitsSeen(Counter(each.state for each in self.splits), self.splits[:MOST_LISTED], holder)
+    def reader(self) -> sw.SplitReader:
+        return _Reader(self)
 
 
-class InParts(InSplits):
-    """Has one of these sources on each shard."""
+class _Reader(sw.SplitReader):
+    def __init__(self, topic: Topic) -> None:
+        self.topic, self.at = topic, {}
 
-    def __init__(self, *parts: InSplits) -> None:
-        super().__init__()
-        self.given = parts
+    def add(self, split: str, position: int | None) -> None:
+        self.at[split] = position or 0
 
-    def parts(self, number: int) -> tuple[InSplits, ...]:
-        return self.given
+    def read(self, splits: Sequence[str], limit: int, timeout: float) -> Iterator[sw.Chunk]:
+        if self.topic.is_down:
+            raise ConnectionError("the broker is down")
+        for split in splits:
+            times = self.topic.board[split]
+            items = list(times[self.at[split] : self.at[split] + limit])
+            self.at[split] += len(items)
+            yield sw.Chunk(split, items, self.at[split], backlog=len(times) - self.at[split])
 
 
-def many(count: int, prefix: str = "part") -> list[SplitFacts]:
-    return [SplitFacts(f"{prefix}-{n}.log", "unopened", 0, 300.0 + n, None) for n in range(count)]
+def append(path: Path, times: Iterable[float]) -> None:
+    with path.open("a") as file:
+        file.writelines(f"{time}\n" for time in times)
+
+
+def folder(path: Path, files: dict[str, Iterable[float]], **options: Any) -> Lines:
+    for name, times in files.items():
+        append(path / name, times)
+    return Lines("logs", path, **{"time": float} | options)

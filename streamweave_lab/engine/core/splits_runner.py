@@ -2,17 +2,28 @@
 
 from __future__ import annotations
 
+from collections import deque
+from itertools import chain
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.connectors.base.splits.facts import seen
 from streamweave_lab.connectors.base.splits.reach import Reach
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.graph.batch import Barrier
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.base.splits.in_splits import InSplits
+    from streamweave_lab.connectors.base.splits.split import Split
     from streamweave_lab.connectors.base.splits.splits import Splits
+    from streamweave_lab.engine.core.interfaces import Turns
     from streamweave_lab.engine.core.silence import Silence
+    from streamweave_lab.graph.split_facts import SplitsSeen
+
+_QUIET_AFTER = 2.0
+"""For how many seconds after its last item a split is shown as being read."""
+_ALWAYS_FRESH, _SECONDS_FOR_EACH = 200, 0.0001
+"""Describing many splits takes long, so it is done less often: 10,000 once a second."""
 
 
 class SplitsRunner(SourceRunner):
@@ -20,6 +31,13 @@ class SplitsRunner(SourceRunner):
 
     source: InSplits[Any]
     empty_seconds = 0.0
+
+    def __init__(self, core: Turns, index: int, node: InSplits[Any]) -> None:
+        super().__init__(core, index, node)
+        self._senders: deque[tuple[float, list[Split]]] = deque()
+        """When which splits have sent items, in the last seconds."""
+        self._seen: tuple[float, SplitsSeen] | None = None
+        """The last description of the splits, and until when it is used."""
 
     @property
     def _merging(self) -> Splits | None:
@@ -31,6 +49,35 @@ class SplitsRunner(SourceRunner):
         """Return what the other shards need to know. From any thread."""
         reach = self.source._reach()
         return reach._replace(low=inf, has_ended=True) if self.finished else reach
+
+    @property
+    def newest_sent(self) -> float:
+        """The newest event time of all splits; `newest` stays with the slowest. From any thread."""
+        splits = self._merging
+        return self.newest if splits is None else max(self.newest, splits.high)
+
+    def splits_seen(self) -> SplitsSeen | None:
+        """Return the splits for the Status; None for a single file. From any thread."""
+        if (splits := self.source._splits) is None or not self.source._has_several:
+            return None
+        now, is_over = self.core.clock.now(), self.finished or self.core.halted
+        if self._seen is None or now >= self._seen[0] or is_over:
+            since = self.core.held_clock.now() - _QUIET_AFTER
+            lately = chain.from_iterable(senders for at, senders in tuple(self._senders) if at > since)
+            until = now + _SECONDS_FOR_EACH * max(0, len(splits.all) - _ALWAYS_FRESH)
+            self._seen = until, seen(splits, self.source.lag, lately, is_over=is_over)
+        return self._seen[1]
+
+    def deliver(self, items: list[Any]) -> None:
+        """Send items, and note from which splits they are."""
+        if (splits := self.source._splits) is not None and self.source._has_several:
+            now, senders = self.core.held_clock.now(), self._senders
+            if senders and senders[-1][1] is splits.merge.splits:
+                senders.pop()
+            senders.append((now, splits.merge.splits))
+            while senders[0][0] < now - _QUIET_AFTER:
+                senders.popleft()
+        super().deliver(items)
 
     def wake_now(self) -> None:
         """Poll the source soon, because its thread has something."""

@@ -43,7 +43,7 @@ test("the splits that are not listed are counted by state", () => {
   const listed = [{ name: "a", state: "quiet", items: 1, watermark: 1, backlog: 0, holds: true } as const];
   expect(restText({ counts: { quiet: 1 }, listed })).toBe("");
   expect(restText({ counts: { ended: 980, quiet: 1, unopened: 9000 }, listed })).toBe(
-    "and 9,980 more: 9,000 not opened, 980 finished",
+    "and 9,980 more: 9,000 not begun, 980 finished",
   );
 });
 

@@ -6,16 +6,17 @@ import type { Store } from "../store.js";
 import type { DrawerNews, Split, SplitState, Splits, Want } from "./subscription.js";
 
 const STATES: Record<SplitState, [words: string, hint: string]> = {
-  reading: ["being read", "its items are being sent"],
+  reading: ["being read", "its items are being sent, or the last was sent a moment ago"],
   ahead: ["waiting", "its items wait until the other splits have come as far in event time"],
-  unopened: ["not opened", "its turn has not come"],
-  quiet: ["quiet", "it has nothing now, and still holds event time back"],
+  unopened: ["not begun", "its turn has not come"],
+  new: ["new", "it has just appeared, and event time waits a moment for others of its period"],
+  quiet: ["quiet", "it has had nothing for a while, and event time still cannot pass it"],
   idle: ["idle", "it has had nothing for so long that it holds nothing back"],
   ended: ["finished", "all its items were sent"],
 };
 const TAIL = 16; // characters at the end of a name that stay when it is shortened: files of a folder differ there
 
-/** Count the splits that are not listed, such as "and 9,980 more: 9,000 not opened, 980 finished". */
+/** Count the splits that are not listed, such as "and 9,980 more: 9,000 not begun, 980 finished". */
 export function restText({ counts, listed }: Splits): string {
   const rest = (Object.keys(STATES) as SplitState[])
     .map((state) => ({ state, n: (counts[state] ?? 0) - listed.filter((each) => each.state === state).length }))

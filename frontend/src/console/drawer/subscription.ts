@@ -21,7 +21,7 @@ export interface Refusal {
   examples?: { at: number; item: string; error: string }[];
 }
 
-export type SplitState = "reading" | "ahead" | "unopened" | "quiet" | "idle" | "ended";
+export type SplitState = "reading" | "ahead" | "unopened" | "new" | "quiet" | "idle" | "ended";
 
 export interface Split {
   name: string;
