@@ -46,7 +46,7 @@ FOLDERS: dict[str, tuple[str, dict[str, Any]]] = {
 }
 """The class and the options of the sources of each folder."""
 
-CUTS, CUTS_OF_PARTS = (0, 2, 4, 7, 18, 20), (0, 3, 4)
+CUTS, CUTS_OF_PARTS = (0, 2, 4, 7, 18, 20), (3, 4, 3, 4, 0)
 """After how many rows, refused ones included, the source or each of its parts was suspended."""
 
 
@@ -62,10 +62,11 @@ class Case(NamedTuple):
 
 
 def cases(where: str) -> list[Case]:
-    """Return all combinations for one folder on one loop; or for "workers" all folders, whose cuts take turns."""
+    """Return all combinations for one folder on one loop; or for "workers" all folders, whose options take turns."""
     if where in FOLDERS:
         return [Case(*each) for each in product([where], (False, True), (False, True), CUTS)]
-    kinds = product((name for name in FOLDERS if "leftovers" not in name), (False, True), (False, True))
+    others = cycle([(False, False), (True, False), (False, True)])
+    kinds = [(name, *each) for name in FOLDERS if "leftovers" not in name for each in ((True, True), next(others))]
     return [Case(*kind, cut) for kind, cut in zip(kinds, cycle(CUTS_OF_PARTS))]
 
 

@@ -202,6 +202,8 @@ def _check_no_second_header(rows: Sequence[Row], numbers: Sequence[int], filled:
         row, below = rows[index], [rows[each] for each in filled[place + 1 :][:_COMPARED]]
         is_apart = (not _extent(rows[index - 1]) or (has_gaps and place == 1)) and row != top
         if is_apart and {*map(kind_of, row)} == {"text"} and len(below) > 1 and _stands_out(row, below):
+            if any(cell == own for other in below if other != row for cell, own in zip(other, row, strict=False)):
+                continue  # it shares a value with the data
             raise ValueError(
                 f"the header may be the first row or {[cell[:30] for cell in row[:8]]}; "
                 f"give skip_rows={numbers[filled[0]] - 1} for the first, "

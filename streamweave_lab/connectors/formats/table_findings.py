@@ -37,14 +37,14 @@ class TableFindings:
 
     @property
     def header(self) -> Sequence[str]:
-        """The names in the first header that was read."""
+        """The names in the first header of several columns that was read."""
         names: Sequence[str] = self._findings.known.get("header", ())
         return names
 
     def note_header(self, header: Header, rows: Sequence[Sequence[str]]) -> None:
         """Warn if the columns have changed, or if those that `columns=` names by position have changed places."""
         self._findings.note_columns(self._path, header.names)
-        if header.present:
+        if header.present and len(header.names) > 1:  # a single name may be the title of a report without rows
             own = list(map(str, rows[header.start - 1]))
             first = self._findings.known.setdefault("header", own)
             path, names = self._findings.known["columns"]

@@ -122,6 +122,8 @@ class CSV(FileSource[Row]):
     The run fails if the header is unreadable or the layout is ambiguous. Everything else is as for `Lines`.
     """
 
+    _has_headers = True
+
     def __init__(
         self,
         name: str,

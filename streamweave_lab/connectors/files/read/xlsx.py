@@ -41,6 +41,8 @@ class XLSX(RecordSource):
     result. With `follow`, new files are read as they arrive.
     """
 
+    _has_headers = True
+
     def __init__(
         self,
         name: str,
