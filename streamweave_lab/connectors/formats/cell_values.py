@@ -27,7 +27,10 @@ _LONGEST_NUMBER = 4300
 _TO_ASCII = str.maketrans("０１２３４５６７８９．，－−", "0123456789.,--")
 _TO_ONES = str.maketrans("23456789", "1" * 8)
 _NOT_FINITE = re.compile(r"[-+]?(?:nan|NaN|inf|Inf|Infinity)")
-_CODE = re.compile(r"0\d[\d.,]*|\+\d{7,}|\+\d+(?: \d{3}){2,}|\d{20,}|\d+[eE]\d+")
+_CODE = re.compile(r"0\d+|0\d\.\d\d|\+\d{7,}|\+\d+(?: \d{3}){2,}|\d{20,}|\d+[eE]\d+")
+_DOTTED_DATE = re.compile(r"\d\d?\.\d\d?\.\d{4}\b")
+_LAST_ROWS = 20
+"""How many rows of a sample are searched for signs of a country."""
 _DATE = re.compile(r"(\d{4}|\d\d?)([-./])(\d\d?)\2(\d{4}|\d\d?)(?:,?[ T](\d\d?:\d\d.*))?", re.ASCII)
 # `fromisoformat` takes more than these two: it reads 10.30 as ten o'clock and 0.3 seconds, the zone of 2024-01-02+01:00
 # as a time of day, the week 2024-W01 as its Monday, the span 10:00-11:00 as a time with a zone, and some Unix times.
@@ -83,6 +86,12 @@ def decimal_marks(texts: Iterable[str]) -> set[str]:
     marked = (text for text in number_shapes(texts) if "." in text or "," in text)
     fitting = {"".join(mark for mark in ".," if _plain(text, mark)) for text in marked} - {""}
     return {marks if len(marks) == 1 else "" for marks in fitting}
+
+
+def is_continental(rows: Sequence[Sequence[str]]) -> bool:
+    """Return whether a column has dates with dots or decimal commas, as where 1.234 is more than a thousand."""
+    cells = {cell.strip() for row in rows[-_LAST_ROWS:] for cell in row}
+    return any(map(_DOTTED_DATE.match, cells)) or "," in decimal_marks(cells)
 
 
 def is_number(text: str) -> bool:

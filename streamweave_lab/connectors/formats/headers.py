@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from streamweave_lab.connectors.formats.cell_values import MISSING, is_date, is_number
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Callable, Collection, Sequence
 
     Row = Sequence[str]
 
@@ -93,11 +93,13 @@ def find_header(
     added: Collection[str] = (),
     known: Sequence[str] = (),
     advice: str = "",
+    warn: Callable[[str], None] | None = None,
 ) -> Header:
     """Find where the data begins, and name the columns. `numbers` has the line of each row, counted from 1.
 
     `added` has the columns that rows get from elsewhere, and `known` those of another file of the source. `advice`
     ends the message about an unclear title. Raises: ValueError, naming the option, if the rows can be read in two ways.
+    If they probably begin with the header, and a later row may be another, `warn` gets that message instead.
     """
     header, columns = options.header, options.columns
     filled = [index for index, row in enumerate(rows) if _extent(row)]
@@ -107,7 +109,7 @@ def find_header(
     expected = [name for name in options.fields if simplified(name) not in elsewhere]
     wanted = set(map(simplified, expected or known)) - {""}
     has_titles = options.skip_rows is None and header is not False
-    top = _after_titles(rows, numbers, filled, wanted, advice) if has_titles else filled[0]
+    top = _after_titles(rows, numbers, filled, wanted, advice, warn) if has_titles else filled[0]
     first, below = rows[top], [rows[index] for index in filled if index > top]
     if header or (header is None and (has_names(first, wanted) or _is_header(first[:_VOTING], below[:_COMPARED]))):
         return Header(top + 1, list(columns or _names(first, below)), True, top)
@@ -152,15 +154,26 @@ def has_names(row: Row, wanted: set[str]) -> bool:
 
 def _stands_out(row: Row, below: Sequence[Row]) -> bool:
     """Return whether more cells differ in kind from the numbers, dates or addresses below them than are alike."""
+    return _contrast(row, below) > 0
+
+
+def _contrast(row: Row, below: Sequence[Row]) -> int:
     votes = 0
     for index, own in enumerate(map(kind_of, row[:_VOTING])):
         kinds = Counter(filter(None, map(kind_of, _column(below, index))))
         if own and kinds and (usual := kinds.most_common(1)[0][0]) != "text":
             votes += -1 if own == usual else 1
-    return votes > 0
+    return votes
 
 
-def _after_titles(rows: Sequence[Row], numbers: Sequence[int], filled: list[int], wanted: set[str], advice: str) -> int:
+def _after_titles(
+    rows: Sequence[Row],
+    numbers: Sequence[int],
+    filled: list[int],
+    wanted: set[str],
+    advice: str,
+    warn: Callable[[str], None] | None,
+) -> int:
     """Return the index of the first row of the table."""
     body = [rows[index] for index in filled[(len(filled) - 1) // 2 :]]
     width = Counter(map(_extent, body)).most_common(1)[0][0]
@@ -178,7 +191,7 @@ def _after_titles(rows: Sequence[Row], numbers: Sequence[int], filled: list[int]
     if has_names(first, wanted):
         return filled[0]
     if top == filled[0]:
-        _check_no_second_header(rows, numbers, filled)
+        _check_no_second_header(rows, numbers, filled, warn)
         return top
     below = [rows[index] for index in filled if index > top][:_COMPARED]
     is_apart = first[0].startswith("#") or not _extent(rows[top - 1])
@@ -194,7 +207,9 @@ def _after_titles(rows: Sequence[Row], numbers: Sequence[int], filled: list[int]
     )
 
 
-def _check_no_second_header(rows: Sequence[Row], numbers: Sequence[int], filled: list[int]) -> None:
+def _check_no_second_header(
+    rows: Sequence[Row], numbers: Sequence[int], filled: list[int], warn: Callable[[str], None] | None
+) -> None:
     """Refuse a file in which another header follows an empty row near the top, or a row of names for groups."""
     top = rows[filled[0]]
     has_gaps = sum(not cell.strip() for cell in top[: _extent(top)]) > 1
@@ -204,11 +219,16 @@ def _check_no_second_header(rows: Sequence[Row], numbers: Sequence[int], filled:
         if is_apart and {*map(kind_of, row)} == {"text"} and len(below) > 1 and _stands_out(row, below):
             if any(cell == own for other in below if other != row for cell, own in zip(other, row, strict=False)):
                 continue  # it shares a value with the data
-            raise ValueError(
+            doubt = (
                 f"the header may be the first row or {[cell[:30] for cell in row[:8]]}; "
                 f"give skip_rows={numbers[filled[0]] - 1} for the first, "
                 f"or skip_rows={numbers[index] - 1} for the other"
             )
+            is_full = len(top) > 2 and all(map(str.strip, top))
+            if warn is None or not (is_full or any(_contrast(rows[each], below) < 0 for each in filled[1:place])):
+                raise ValueError(doubt)
+            warn(doubt)
+            return
 
 
 def _is_series(row: Row, below: Sequence[Row]) -> bool:

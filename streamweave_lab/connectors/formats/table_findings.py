@@ -55,6 +55,10 @@ class TableFindings:
                 )
                 self._findings.warn("source.columns_changed", text, tuple(own))
 
+    def doubt_header(self, doubt: str) -> None:
+        """Warn that the first row is taken for the header, although another row may be it."""
+        self._findings.warn("source.header_unclear", f"{self._path} is read from its first row, but {doubt}", "")
+
     def decimal_marks(self, own: Collection[str]) -> set[str]:
         """Return the decimal marks that the files of this style prove."""
         if "," in own and self._pooled("assumed points", self.style):

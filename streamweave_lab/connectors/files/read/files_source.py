@@ -37,8 +37,6 @@ class FilesSource(InSplits[T]):
     """Whether `follow` also reads what is appended to a file, through rotations."""
     _judges_together = False
     """Whether a file may be read differently because of what the others show."""
-    _has_headers = False
-    """Whether the header of one file may settle that of a later one."""
     _reader: Reader | None = None
 
     def __init__(
@@ -154,8 +152,6 @@ class FilesSource(InSplits[T]):
         self._has_several, self._findings = files.means_several, Findings(state and state.get("findings"))
         self._reader = reader = self._new_reader(files, self._new_splits())
         if state is not None:
-            # Earlier versions did not save what the files before the checkpoint have shown.
-            self._judges_together |= self._has_headers and position > 0 and "findings" not in state
             reader.restore(state)
         preparing = reader.prepare()
 

@@ -122,8 +122,6 @@ class CSV(FileSource[Row]):
     The run fails if the header is unreadable or the layout is ambiguous. Everything else is as for `Lines`.
     """
 
-    _has_headers = True
-
     def __init__(
         self,
         name: str,
@@ -173,7 +171,7 @@ class CSV(FileSource[Row]):
             raise GraphError(f"{self!r}: {problem}")
         self.columns, self.delimiter = None if columns is None else list(columns), delimiter
         self._csv_options = CSVOptions(given, table._replace(columns=self.columns), types, spelling)
-        self._judges_together = types is not None
+        self._judges_together = True  # also the header and the escape may come from another file
         _declare_items(self, dict[str, Any] if types == "guess" else types or dict[str, str])
 
     def _new_parser(self) -> TextParser[Row]:

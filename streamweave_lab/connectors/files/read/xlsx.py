@@ -9,7 +9,7 @@ from datetime import date, datetime
 from decimal import Decimal
 from functools import cache
 from importlib import import_module
-from itertools import chain, islice, zip_longest
+from itertools import chain, islice, starmap, zip_longest
 from threading import Event
 from typing import IO, Any, Literal
 
@@ -17,7 +17,7 @@ from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.record_source import BadRecord, Records, RecordSource, identify
-from streamweave_lab.connectors.formats.cell_values import Exact
+from streamweave_lab.connectors.formats.cell_values import Exact, is_continental
 from streamweave_lab.connectors.formats.column_types import RowTypes, Spelling
 from streamweave_lab.connectors.formats.headers import HeaderOptions, find_header
 from streamweave_lab.connectors.formats.record_types import check_types, field_names
@@ -40,8 +40,6 @@ class XLSX(RecordSource):
     the same. `decimal`, `date_format` and `missing` describe values that are stored as text. A formula gives its saved
     result. With `follow`, new files are read as they arrive.
     """
-
-    _has_headers = True
 
     def __init__(
         self,
@@ -80,8 +78,7 @@ class XLSX(RecordSource):
         check_types(self, types)
         names = columns if columns is None or isinstance(columns, str) else list(map(str, columns))
         table = HeaderOptions(None, names, skip_rows, field_names(types))
-        # A workbook does not say from which country its texts are, so 1.234 needs proof.
-        self._spelling = Spelling(decimal, date_format, missing, prefer_point=False)
+        self._spelling = Spelling(decimal, date_format, missing)
         if problem := table.problem() or Spelling(decimal, missing=missing).problem(types):
             raise GraphError(f"{self!r}: {problem}")
         self._judges_together = types is not None
@@ -107,11 +104,14 @@ class XLSX(RecordSource):
                     detected["other sheets"] = ", ".join(others)
                 content.records = sheet.max_row
                 with closing(_rows(sheet, place)) as rows:
-                    items, first = self._items(rows, place, content.added, detected), 0
+                    above, items = self._items(rows, place, content.added, detected)
+                    if start < above:  # a checkpoint among those rows needs a checksum too
+                        yield Records(start + 1, [], [checksum], detected)
+                    first = above
                     while batch := list(islice(items, _BATCH)):
                         yield Records(first, batch, [checksum] * len(batch), detected)
                         first += len(batch)
-                if not first and others and self.sheet is None:
+                if first == above and others and self.sheet is None:
                     raise ValueError(f"{place} has no rows; give sheet= one of {', '.join(map(repr, others))}")
 
     def _sheet_of(self, sheets: list[Any], name: str) -> Any:
@@ -123,37 +123,56 @@ class XLSX(RecordSource):
 
     def _items(
         self, cells: Iterator[list[Any]], place: str, added: Mapping[str, Any], detected: dict[str, str]
-    ) -> Iterator[Any]:
-        """Yield an item for each row below the header that is not empty, and add the findings to `detected`."""
+    ) -> tuple[int, Iterator[Any]]:
+        """Return the number of the first item, and an item for each row below the header that is not empty.
+
+        The findings are added to `detected`.
+        """
         rows = ((number, row) for number, row in islice(enumerate(cells, 1), self.skip_rows, None) if row)
         if not (sample := _with_gaps(islice(rows, _SAMPLE))):
-            return
+            return 0, iter(())
         margin = min(next(at for at, cell in enumerate(row) if cell is not None) for _, row in sample if row)
         width = max(len(row) for _, row in sample) - margin
         numbers, texts = [number for number, _ in sample], [_texts(row[margin:], width) for _, row in sample]
         others, typed = TableFindings(self._findings, place), None
+        # Only with types has every shard looked at the same files first.
+        known = others.header if self.types is not None else ()
         try:
-            found = find_header(texts, numbers, self._table, added=added, known=others.header)
+            found = find_header(texts, numbers, self._table, added=added, known=known, warn=others.doubt_header)
             names, data = found.names, [(number, row) for number, row in sample[found.start :] if row]
             if self.types is not None:
-                typed = RowTypes(self.types, names, self._spelling, added=added, others=others)
+                spelling = self._spelling._replace(prefer_point=not is_continental(texts[found.start :]))
+                typed = RowTypes(self.types, names, spelling, added=added, others=others)
                 typed.learn([_texts(row[margin:], len(names)) for _, row in data])
         except ValueError as error:
             raise ValueError(f"{place}: {error}") from None
         others.note_header(found, texts)
         detected["header"] = f"row {numbers[found.start - 1]}" if found.present else "none"
         added = {name: value for name, value in added.items() if name not in names}
-        for number, row in chain(data, rows):
+
+        def item(number: int, row: list[Any]) -> Any:
             try:
                 if len(row) > margin + len(names) or any(cell is not None for cell in row[:margin]):
                     raise ValueError(f"a cell is outside the {len(names)} columns; give its column a name")
                 inside = row[margin:]
                 if typed is None:
-                    yield dict(zip_longest(names, inside), **added)
-                else:
-                    yield typed.convert(_texts(inside, len(names)))
+                    return dict(zip_longest(names, inside), **added)
+                return typed.convert(_texts(inside, len(names)))
             except ValueError as error:
-                yield BadRecord(row, f"{place}, row {number}: {error}")
+                return BadRecord(row, f"{place}, row {number}: {error}")
+
+        filled = [row for row, (_, values) in zip(texts, sample, strict=True) if values]
+        return self._once_items(filled, len(data)), starmap(item, chain(data, rows))
+
+    def _once_items(self, filled: list[list[str]], items: int) -> int:
+        """Return how many rows above the data were items in the releases that saw no empty row below a title.
+
+        They still count, because the checkpoints of those releases have counted them.
+        """
+        try:
+            return max(0, len(filled) - items - find_header(filled, range(len(filled)), self._table).start)
+        except ValueError:
+            return 0
 
 
 def _load(file: IO[bytes]) -> Any:

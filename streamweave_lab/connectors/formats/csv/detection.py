@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
 _DELIMITERS = ",;\t|"
+_NEXT_FIELD = re.compile(r"[;\t]|,[^\d ]")
 _LINES = 100
 """How many lines each dialect is tried on."""
 _TITLE_LINES = 10
@@ -129,7 +130,8 @@ def _has_header(trial: _Trial, wanted: set[str]) -> bool:
 
 
 def _has_values(trial: _Trial) -> bool:
-    return any(kind_of(cell) in ("number", "date") for cell in trial.rows[-1])
+    # Anything may follow the minutes of a date, also the real delimiter and the next field.
+    return any(kind_of(cell) in ("number", "date") and not _NEXT_FIELD.search(cell) for cell in trial.rows[-1])
 
 
 def _divides_names(trial: _Trial) -> bool:

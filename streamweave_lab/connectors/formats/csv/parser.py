@@ -6,9 +6,10 @@ import re
 import zlib
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from streamweave_lab.connectors.formats.cell_values import decimal_marks
+from streamweave_lab.connectors.formats.cell_values import is_continental
 from streamweave_lab.connectors.formats.column_types import RowTypes, Spelling
 from streamweave_lab.connectors.formats.csv.detection import detect_dialect, is_spaced, suits
+from streamweave_lab.connectors.formats.csv.earlier_records import EarlierRecords
 from streamweave_lab.connectors.formats.csv.records import CSVRecords, Dialect, Record
 from streamweave_lab.connectors.formats.encodings import GuessingParser
 from streamweave_lab.connectors.formats.findings import Findings
@@ -20,12 +21,9 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 _SEP_LINE = re.compile(r'"?sep=([^\r"])"?[,;\t]*\r?', re.IGNORECASE)
-_DOTTED_DATE = re.compile(r"\d\d?\.\d\d?\.\d{4}\b")
 _SAMPLE_LINES = 1000
 _HEADER_LINES = 20
 """For how many lines a followed file may leave a quote in its header open."""
-_LAST_ROWS = 20
-"""How many rows of the sample are searched for signs of a country."""
 _ONE_COLUMN = "; for one column with decimal commas, give delimiter=';'"
 _OTHER_FORMATS = {'{"': "JSONLines", "[{": "JSONArray", "PAR1\x15": "Parquet", "ARROW1\0": "Arrow"}
 
@@ -58,6 +56,8 @@ class CSVParser(GuessingParser[Any]):
         self._complete = self._is_continental = False
         self._undecodable: dict[int, bytes] = {}
         """The lines of the open record that could not be decoded, by their numbers."""
+        self._as_earlier = False
+        """Whether an earlier release began this file. Its checkpoint has counted the items in its own way."""
         self.findings = Findings()
 
     def begin(self, sample: str, *, complete: bool) -> None:
@@ -100,7 +100,7 @@ class CSVParser(GuessingParser[Any]):
             self._check_header(records[header.start - 1])
         self._start = records[header.start].line if header.start < len(records) else first + len(lines)
         self._layout = _described(dialect, header, records)
-        self._is_continental = dialect.delimiter != "," and _is_continental(rows[header.start :][-_LAST_ROWS:])
+        self._is_continental = dialect.delimiter != "," and is_continental(rows[header.start :])
         self._use(dialect, header.names)
         others.note_header(header, rows)
         width = len(header.names)
@@ -139,7 +139,8 @@ class CSVParser(GuessingParser[Any]):
 
     def _use(self, dialect: Dialect, names: list[str]) -> None:
         options = self._options
-        self._names, self._records = names, CSVRecords(dialect, len(names), padded=options.table.pad_rows)
+        splitter = EarlierRecords if self._as_earlier else CSVRecords
+        self._names, self._records = names, splitter(dialect, len(names), padded=options.table.pad_rows)
         # Spreadsheets write semicolons in the countries where 1.234 is more than a thousand.
         spelling = options.spelling._replace(prefer_point=dialect.delimiter != ";" and not self._is_continental)
         others = TableFindings(self.findings, self.path, dialect.delimiter)
@@ -247,7 +248,7 @@ class CSVParser(GuessingParser[Any]):
             self._detect([raw.decode(self.encoding, "replace")], line)
         if line < self._start:
             return []
-        if not self._names:
+        if not self._names or self._as_earlier:
             return self.end() + super().undecodable(raw, line)
         if not self._records.open:
             self._undecodable.clear()
@@ -275,7 +276,7 @@ class CSVParser(GuessingParser[Any]):
         state = super().snapshot() | {"start": self._start, "columns": self._names, "dialect": self._given}
         if self._names:
             state |= {"dialect": self._records.dialect._asdict(), "layout": self._layout, "types": self._learned}
-        return state | {"dotted_dates": self._is_continental}
+        return state | {"dotted_dates": self._is_continental, "as_earlier": self._as_earlier}
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue from a snapshot, or from an older one that has only the columns."""
@@ -283,16 +284,11 @@ class CSVParser(GuessingParser[Any]):
         self._start, self._layout = state.get("start", self._start), state.get("layout", {})
         self._given = state.get("dialect", {}) | self._given
         self._is_continental = state.get("dotted_dates", False)
+        self._as_earlier = state.get("as_earlier", True)
         if state.get("columns"):
             self._use(Dialect(**self._given), state["columns"])
             self._types.restore(state.get("types"))
             self._report()
-
-
-def _is_continental(rows: list[list[str]]) -> bool:
-    """Return whether a column has dates with dots or decimal commas, as where 1.234 is more than a thousand."""
-    cells = {cell.strip() for row in rows for cell in row}
-    return any(map(_DOTTED_DATE.match, cells)) or "," in decimal_marks(cells)
 
 
 def _described(dialect: Dialect, header: Header, records: list[Record]) -> dict[str, str]:

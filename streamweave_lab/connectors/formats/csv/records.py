@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 _LONGEST_RECORD = 16 * 2**20
 """How many characters of an open record are held at most."""
-_UNCLOSED = "a quote is not closed; if quotes are ordinary characters in this file, give quote=''"
+UNCLOSED = "a quote is not closed; if quotes are ordinary characters in this file, give quote=''"
 _COMPARED = 1000
 """How many of the lines after an open quote are looked at to tell whether they are rows."""
 
@@ -131,7 +131,7 @@ class CSVRecords:
             if (self._held or self._skipping) and self._continue(line, records):
                 continue
             record = self._record(line, number)
-            if record.problem == _UNCLOSED:
+            if record.problem == UNCLOSED:
                 self._held, self._first, self._size = [line], number, len(line)
             else:
                 records.append(record)
@@ -139,7 +139,9 @@ class CSVRecords:
 
     def holds_rows(self) -> bool:
         """Return whether most lines after the open quote look like rows of their own."""
-        lines = self._held[1 : _COMPARED + 1]
+        return self._are_rows(self._held[1 : _COMPARED + 1])
+
+    def _are_rows(self, lines: list[str]) -> bool:
         fitting = sum(len(self._record(line, 0).fields) >= self._width for line in lines)
         return self._width > 1 and 2 * fitting > len(lines)
 
@@ -155,13 +157,13 @@ class CSVRecords:
     def _continue(self, line: str, records: list[Record]) -> bool:
         """Add a line to the open record. Return False if it does not belong there."""
         quote = self.dialect.quote
-        problem = self._record(quote + line, 0).problem if quote in line else _UNCLOSED
+        problem = self._record(quote + line, 0).problem if quote in line else UNCLOSED
         if self._skipping:
-            self._skipping = problem == _UNCLOSED
+            self._skipping = problem == UNCLOSED
             return self._skipping or not problem
-        self._size += len(line) + 1
-        if problem == _UNCLOSED:
-            if self._size <= _LONGEST_RECORD:
+        if problem == UNCLOSED:
+            if self._has_room_for(line):
+                self._size += len(line) + 1
                 self._held.append(line)
                 return True
             if not self._holds_rows_like_the_first():
@@ -177,6 +179,9 @@ class CSVRecords:
                 return True
         records += self.give_up()
         return False
+
+    def _has_room_for(self, line: str) -> bool:
+        return self._size + len(line) < _LONGEST_RECORD
 
     def _holds_rows_like_the_first(self) -> bool:
         """Return whether most held lines have the length, and the numbers and dates, of the one with the open quote."""
@@ -196,7 +201,7 @@ class CSVRecords:
             return Record(number, text, next(self.dialect.reader([text + "\n"])))
         except _csv.Error as error:
             if "unexpected end" in str(error):
-                return Record(number, text, [], _UNCLOSED)
+                return Record(number, text, [], UNCLOSED)
             return Record(number, text, [], f"{str(error).partition(' - ')[0]}; check quote= and escape=")
 
 
