@@ -134,6 +134,10 @@ def test_a_bar_in_the_cell_after_a_time_is_not_the_delimiter(delimiter):
     assert items[0] == {"column_1": datetime(2024, 1, 2, 10), "column_2": "a|b"}
 
 
+def test_a_bar_loses_a_tie_to_a_delimiter_that_gives_more_numbers():
+    assert list(parsed("1,2.5,7|9\n2,3.5,8|4\n", header=False)[0].values()) == ["1", "2.5", "7|9"]
+
+
 def test_a_file_is_read_alike_whether_the_one_that_settles_its_header_comes_before_or_after_it(tmp_path, polled):
     (tmp_path / "a.csv").write_text("Staff\nname,city\nBob,Nice\n")
     (tmp_path / "b.csv").write_text("name,city\nAnn,Lyon\n")

@@ -94,7 +94,7 @@ def _best_delimiter(trials: list[_Trial], wanted: set[str]) -> _Trial:
         lambda each: _has_header(each, wanted),
         lambda each: not any(cell.count('"') % 2 for row in each.rows for cell in row),
         # A bar often separates the entries of a list inside one field.
-        lambda each: each.dialect.delimiter != "|" or _has_values(each) or not any(map(_has_values, trials)),
+        lambda each: each.dialect.delimiter != "|" or _values(each) == max(map(_values, trials)),
     ]
     for sign in signs:
         if len(tied) > 1:
@@ -129,9 +129,10 @@ def _has_header(trial: _Trial, wanted: set[str]) -> bool:
     return any(len(row) == trial.width and has_names(row, wanted) for row in trial.rows)
 
 
-def _has_values(trial: _Trial) -> bool:
+def _values(trial: _Trial) -> int:
+    """Return how many numbers and dates the last row has."""
     # Anything may follow the minutes of a date, also the real delimiter and the next field.
-    return any(kind_of(cell) in ("number", "date") and not _NEXT_FIELD.search(cell) for cell in trial.rows[-1])
+    return sum(kind_of(cell) in ("number", "date") and not _NEXT_FIELD.search(cell) for cell in trial.rows[-1])
 
 
 def _divides_names(trial: _Trial) -> bool:
