@@ -42,13 +42,6 @@ def to_seconds(time: Any) -> float:
     return seconds
 
 
-class Timed(list[Any]):
-    """Items whose event times are known and valid, so that the engine need not call `time` again."""
-
-    __slots__ = ("times",)
-    times: list[float]
-
-
 def event_times(
     time: Callable[[Any], Any], ahead: float | None, items: list[Any]
 ) -> tuple[list[Any], dict[int, BaseException]]:

@@ -22,7 +22,7 @@ from streamweave_lab.state.file_errors import explain_errors
 
 STDIN = Path("-")
 
-_FEWEST_RECORDS = 128
+_FEWEST_RECORDS, _RECORDS_IN_TURNS = 16, 64_000
 _LOOK_FOR_STOP = 20
 """After how many milliseconds the reader of a silent pipe checks whether it should stop."""
 
@@ -73,7 +73,7 @@ class Content:
 
     def share_of(self, records: int) -> int:
         """Return how many records to make next instead of the usual number, so that many open files fit in memory."""
-        return min(records, max(_FEWEST_RECORDS, int(2 * self.portion * records)))
+        return min(records, max(_FEWEST_RECORDS, int(self.portion * _RECORDS_IN_TURNS)))
 
     def estimate_records(self, records: int, offset: int) -> None:
         """Set `records` of a local file, whose first `offset` unpacked bytes have so many."""

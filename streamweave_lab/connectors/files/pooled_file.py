@@ -5,8 +5,6 @@ from __future__ import annotations
 import errno
 import io
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from threading import BoundedSemaphore
 from typing import Any
@@ -26,8 +24,7 @@ class PooledFile(io.RawIOBase):
     def __init__(self, path: Path) -> None:
         self.name, self._offset = path, 0
         self._known: tuple[os.stat_result, bytes] | None = None
-        with self._opened():
-            pass
+        self._shut(self._open())
 
     def readable(self) -> bool:
         """Return True."""
@@ -51,9 +48,12 @@ class PooledFile(io.RawIOBase):
 
     def read(self, size: int = -1) -> bytes:
         """Return at most `size` bytes."""
-        with self._opened() as file:
+        file = self._file or self._open()
+        try:
             file.seek(self._offset)
             data = file.read(size)
+        finally:
+            self._shut(file)
         self._offset += len(data)
         return data
 
@@ -65,8 +65,11 @@ class PooledFile(io.RawIOBase):
 
     def stat(self) -> os.stat_result:
         """Return the facts of the file."""
-        with self._opened() as file:
+        file = self._file or self._open()
+        try:
             return os.fstat(file.fileno())
+        finally:
+            self._shut(file)
 
     def close(self) -> None:
         """Close the file."""
@@ -76,22 +79,22 @@ class PooledFile(io.RawIOBase):
             _SLOTS.release()
         super().close()
 
-    @contextmanager
-    def _opened(self) -> Iterator[io.FileIO]:
-        if self._file is not None:
-            yield self._file
-            return
+    def _open(self) -> io.FileIO:
         if self.closed:
             raise ValueError(f"{self.name} is closed")
         file = io.FileIO(self.name)
         try:
             self._check(file)
-            if _SLOTS.acquire(blocking=False):
-                self._file = file
-            yield file
-        finally:
-            if self._file is None:
-                file.close()
+        except BaseException:
+            file.close()
+            raise
+        if _SLOTS.acquire(blocking=False):
+            self._file = file
+        return file
+
+    def _shut(self, file: io.FileIO) -> None:
+        if file is not self._file:
+            file.close()
 
     def _check(self, file: io.FileIO) -> None:
         """Compare the beginning too, because a new file may get the inode of a deleted one."""

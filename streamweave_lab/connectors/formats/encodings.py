@@ -50,6 +50,8 @@ def detect_encoding(sample: bytes) -> str:
     for pattern, encoding in _ZEROS.items():
         if zeros == pattern and "\n" in sample.decode(encoding, "replace"):
             return encoding
+    if sample.isascii():
+        return "utf-8"
     lines = [line for line in sample.splitlines(keepends=True) if not line.isascii()]
     others = [line for line in lines if not _begins_utf8(line)]
     if 2 * len(others) > len(lines) and sum(map(_is_western, others)) >= 0.9 * len(others):

@@ -33,6 +33,8 @@ class LineFormat:
         """Return the format of a file that begins with `sample`. `encoding` is the user's choice, if any."""
         encoding = _exact_encoding(sample, encoding)
         text = cls(encoding)._narrow(sample)
+        if b"\r" not in text:
+            return cls(encoding)
         outside_quotes = b"".join(text.split(b'"')[::2])
         if not complete:  # its "\n" may be still to come
             outside_quotes = outside_quotes.removesuffix("\udcff".encode(errors="surrogatepass")).removesuffix(b"\r")

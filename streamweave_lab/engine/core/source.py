@@ -179,8 +179,8 @@ class SourceRunner(NodeRunner):
         for channel in out:
             core.changed |= channel.receiver_bit
 
-    def _deliver_stamped(self, items: list[Any]) -> None:
-        for entry in self.watermarker.stamp(items):
+    def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
+        for entry in self.watermarker.stamp(items, times):
             if isinstance(entry, Watermark):
                 assert entry.time is not None  # noqa: S101 - a watermarker is never idle
                 self.frontier = self.promised = max(self.frontier, entry.time)

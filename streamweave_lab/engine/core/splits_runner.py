@@ -90,10 +90,10 @@ class SplitsRunner(SourceRunner):
             self.newest = max(self.newest, splits.high)
         super().inject(barrier)
 
-    def _deliver_stamped(self, items: list[Any]) -> None:
+    def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
         splits = self._merging
         self.watermarker.most = inf if splits is None else splits.low
-        super()._deliver_stamped(items)
+        super()._deliver_stamped(items, None if splits is None or self._copies else splits.merge.last_times())
         self._catch_up()
 
     def _look_for_idleness(self) -> None:

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from itertools import accumulate, chain, pairwise
+from itertools import accumulate, pairwise
 from math import inf
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.graph.event_time import Timed
-
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Sequence
 
     from streamweave_lab.connectors.base.splits.split import Split
 
@@ -24,42 +22,41 @@ class Merge:
         self.splits = [split for split, _ in parts]
         self.is_clean = all(split.is_clean for split in self.splits)
         self._ends = [0, *accumulate(count for _, count in parts)]
-        self._order: list[int] | None = None
-        self._taken = 0
         self.left = self._ends[-1]
-        is_whole = len(parts) == 1 and self.left == len(self.splits[0].items)
-        self._items = self.splits[0].items if is_whole else _joined(split.items[:count] for split, count in parts)
-        self._keys = self._times = _joined(split.keys[:count] for split, count in parts)
-        if not (is_sorted := all(split.is_sorted for split in self.splits)):
-            self._times = _joined(split.times[:count] for split, count in parts)
-        if len(parts) > 1 and self.left > 1:
-            self._order = sorted(range(self.left), key=self._keys.__getitem__)
-            pick = itemgetter(*self._order)
-            self._items, self._keys = pick(self._items), pick(self._keys)
-            self._times = self._keys if is_sorted else pick(self._times)
+        self._last = slice(0, 0)
+        self._items = _joined([(split.items, count) for split, count in parts])
+        self._keys = self._times = _joined([(split.keys, count) for split, count in parts])
+        if not all(split.is_sorted for split in self.splits):
+            self._times = _joined([(split.times, count) for split, count in parts])
+        self._order: Sequence[int] = range(self.left)
+        if any(self._keys[end - 1] > self._keys[end] for end in self._ends if 0 < end < len(self._keys)):
+            self._order = sorted(self._order, key=self._keys.__getitem__)
 
     @property
     def key(self) -> float:
         """No item that is still to come from its splits has a lower key."""
-        return self._keys[min(self._taken, len(self._keys) - 1)] if self._keys else inf
+        return self._keys[self._order[self._last.stop if self.left else -1]] if self._keys else inf
 
     @property
     def last_key(self) -> float:
         """The key of the last item that was taken."""
-        return self._keys[self._taken - 1] if self._keys and self._taken else -inf
+        return self._keys[self._order[self._last.stop - 1]]
 
     def take(self, limit: int) -> list[Any]:
-        """Return the next items; with their event times, if they all have one."""
-        part = slice(self._taken, self._taken + limit)
-        items: list[Any]
-        if self._keys and self.is_clean:
-            items = Timed(self._items[part])
-            items.times = list(self._times[part])
-        else:
-            items = self._items[part] if isinstance(self._items, list) else list(self._items[part])
-        self._taken += len(items)
-        self.left -= len(items)
-        return items
+        """Return the next items."""
+        count, start = min(limit, self.left), self._last.stop
+        self._last, self.left = slice(start, start + count), self.left - count
+        return self._picked(self._items)
+
+    def last_times(self) -> list[float] | None:
+        """Return the event times of the items that were taken last; None unless each has one."""
+        return self._picked(self._times) if self.is_clean else None
+
+    def _picked(self, values: list[Any]) -> list[Any]:
+        if isinstance(self._order, range):
+            return values[self._last]
+        order = self._order[self._last]
+        return list(itemgetter(*order)(values)) if order[1:] else [values[index] for index in order]
 
     def settle(self) -> None:
         """Remove the items that were taken from their splits. The merge is useless afterwards."""
@@ -70,12 +67,15 @@ class Merge:
         """Return how many items of each split were taken. From any thread."""
         ends = self._ends
         if self.left:
-            taken = range(self._taken) if self._order is None else sorted(self._order[: self._taken])
+            taken = sorted(self._order[: self._last.stop])
             ends = [bisect_left(taken, end) for end in ends]
         return {split: end - start for split, (start, end) in zip(self.splits, pairwise(ends), strict=True)}
 
 
-def _joined(parts: Iterable[list[Any]]) -> Sequence[Any]:
-    first, *others = [*parts] or [[]]
-    first += chain.from_iterable(others)
-    return first
+def _joined(parts: list[tuple[list[Any], int]]) -> list[Any]:
+    if len(parts) == 1:
+        return parts[0][0][: parts[0][1]]
+    joined: list[Any] = []
+    for values, count in parts:
+        joined += values if count == len(values) else values[:count]
+    return joined

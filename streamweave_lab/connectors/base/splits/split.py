@@ -40,7 +40,7 @@ class Split:
         self.steps: Steps[None] | None = None
         """Reads on and calls `put`. It ends when the split has no more for now. The other splits wait for it."""
         self.portion = 1.0
-        """Which share of a usual piece the next step should read; 0 if only the first event time is needed."""
+        """Its share of the memory for items: 1 / the splits that are read in turns; 0 if one item is enough."""
         self.put_aside: Callable[[], None] | None = None
         """Called when the first event time is known and lies ahead. It may free memory, and then calls `forget`."""
         self.has_ended = False
@@ -68,7 +68,7 @@ class Split:
         return first[0] if first else max(self.newest, self._forgotten)
 
     def put(self, items: list[Any], start: Any, *, has_refused: bool = False) -> None:
-        """Add the next items, and keep their list. `start` is the reader's position before them."""
+        """Add the next items. `start` is the reader's position before them."""
         if not items:
             return
         if not self.items:
@@ -77,7 +77,7 @@ class Split:
         if self._timing is not None:
             self._add_times(self._timing, items, has_refused=has_refused)
         self._chunks.append((start, len(items)))
-        self.items = self.items + items if self.items else items
+        self.items += items
 
     def _add_times(self, timing: Timing, items: list[Any], *, has_refused: bool) -> None:
         times, errors = timing([item for item in items if type(item) is not Refused] if has_refused else items)

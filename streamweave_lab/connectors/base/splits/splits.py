@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections import deque
 from collections.abc import Callable
 from heapq import heappop, heappush
 from itertools import count
@@ -24,9 +23,10 @@ LEAD = 300.0
 SETTLE = 1.0
 """For how many seconds a new split keeps event time where it was, because others of its period may be on their way."""
 
-_MERGED = 2048
-_FEWEST_MERGED = 32
-"""How many items each split gives to a merge. With fewer, the work for each split would outweigh that for the items."""
+_MERGED = 4096
+"""About how many items a merge of a few splits has."""
+_OF_EACH, _OF_ALL = 128, 64_000
+"""Each of many splits gives more, within a limit, or the work for each split would outweigh that for the items."""
 
 _NOTHING = Merge()
 _ALONE = Reach()
@@ -62,7 +62,8 @@ class Splits:
         self._first = self._looked_at = -inf
         self._quiet_at = inf
         """The lowest key of the quiet splits."""
-        self._settling: deque[tuple[float, float]] = deque()
+        self._settling: list[tuple[float, float]] = []
+        """Until when new splits keep event time where."""
         self._leads = Lead(MOST_AHEAD), Lead(MOST_AHEAD_OF_SHARDS)
         self._others_at = inf
 
@@ -102,8 +103,7 @@ class Splits:
 
         The other shards have sent only what was there before this look, so this shard may promise as much as they have.
         """
-        while self._settling and self._settling[0][0] <= now:
-            self._settling.popleft()
+        self._settling = [each for each in self._settling if each[0] > now]
         if has_arrivals and self.timing is not None:
             self._settling.append((now + SETTLE, max(self.high, self.others.high)))
         self.others, self.has_looked, self._looked_at = heard, True, now
@@ -129,6 +129,8 @@ class Splits:
     def settle(self) -> None:
         """Bring the splits up to date with what was sent. Call this before a snapshot."""
         merge, self.merge = self.merge, _NOTHING
+        if merge is _NOTHING:
+            return
         merge.settle()
         for split in merge.splits:
             self._put_back(split)
@@ -153,12 +155,14 @@ class Splits:
     @property
     def held_at(self) -> float:
         """The event time at which quiet and new splits keep the source."""
-        return min([self._quiet_at, *(time for _, time in tuple(self._settling)[:1])])
+        settling = self._settling[:1]
+        return min(self._quiet_at, settling[0][1]) if settling else self._quiet_at
 
     @property
     def low(self) -> float:
         """The key of the slowest split that counts. From any thread."""
-        return min([self._floor, self.merge.key, self.held_at, *(each[0] for each in self._due[:1])])
+        first = self._due[:1]
+        return min(self._floor, self.merge.key, self.held_at, first[0][0] if first else inf)
 
     @property
     def progress(self) -> float:
@@ -200,30 +204,36 @@ class Splits:
         self._others_at = self.hear().low
         ceilings = map(Lead.ceiling, self._leads, (self.held_at, self._others_at), (self._lead, self._lead))
         horizon, due, chosen = (min(ceilings), inf), self._due, self._chosen
-        quota = max(_FEWEST_MERGED, _MERGED // self._crowd)
+        fewest, items, crowd = min(_OF_EACH, _OF_ALL // self._crowd), 0, 0
+        quota = max(fewest, _MERGED // self._crowd)
         while due and due[0][:2] <= horizon:
-            self._floor = chosen[0].key if chosen else due[0][0]
             key, rank, _, split = heappop(due)
+            self._floor = self._floor if chosen else key
             if not split.items:
-                yield from self._find_key(split)
-            if not split.items or split.key > key:
-                self._put_back(split)
-                continue
+                yield from self._find_key(split, max(self._crowd, crowd))
+                if not split.items or split.key > key:
+                    self._put_back(split)
+                    continue
             chosen.append(split)
-            if self._crowd > 1:
-                split.portion = 1 / self._crowd
-                yield from self._fill(split, _FEWEST_MERGED)
-            horizon = min(horizon, (split.keys[min(quota, len(split.keys)) - 1], rank))
-        self._crowd, self.is_waiting = len(chosen) or 1, bool(due) and not chosen
+            if len(split.items) < fewest and split.steps is not None:
+                split.portion = 1 / max(self._crowd, crowd)
+                yield from self._fill(split, len(split.items) + 1)
+            count = min(quota, len(split.keys))
+            items, is_whole = items + count, split.has_ended and count == len(split.keys)
+            crowd += not is_whole
+            if not is_whole or items >= _MERGED:  # small files that follow each other go into one merge
+                horizon = min(horizon, (split.keys[count - 1], rank))
+        self._crowd, self.is_waiting = crowd or 1, bool(due) and not chosen
         chosen.sort(key=attrgetter("rank"))
-        ends = [(bisect_right if each.rank <= horizon[1] else bisect_left)(each.keys, horizon[0]) for each in chosen]
-        self.merge = Merge(list(zip(chosen, ends, strict=True))) if chosen else _NOTHING
+        last, tie = horizon
+        parts = [(each, (bisect_right if each.rank <= tie else bisect_left)(each.keys, last)) for each in chosen]
+        self.merge = Merge(parts) if parts else _NOTHING
         self._chosen, self._floor = [], inf
 
-    def _find_key(self, split: Split) -> Steps[None]:
+    def _find_key(self, split: Split, crowd: int) -> Steps[None]:
         """Read up to the next item. Before a split has begun, read no more than that."""
         is_glance = split.key == -inf and not split.sent and len(self.all) > 1
-        split.portion = 0.0 if is_glance else 1 / max(self._crowd, len(self._chosen))
+        split.portion = 0.0 if is_glance else 1 / crowd
         yield from self._fill(split, 1)
         self._note(split)
         if is_glance and split.key > -inf and split.put_aside is not None:

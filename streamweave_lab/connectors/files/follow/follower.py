@@ -220,7 +220,7 @@ class Follower(TextReader):
         while True:
             was_busy = yield from self._wake_tracks()
             self._splits.looked(self._heard, self._listed_at, has_arrivals=self._has_arrivals)
-            self._has_arrivals, self._postponed = False, set()
+            self._has_arrivals, self._postponed, self._kept = False, set(), 0
             sent = self._node.position
             yield from self._splits.merged()
             was_busy = self._node.position > sent if self._splits.is_waiting else was_busy
@@ -267,7 +267,7 @@ class Follower(TextReader):
         text, split = track.text, track.split
         if text is None or split is None or split.steps is None or track.file is not None:
             return
-        if not self._may_keep(text, split, is_plain=not text.is_compressed) and (place := place_of(text, split)):
+        if not self._may_keep(split, text, is_unpacking=text.is_compressed) and (place := place_of(text, split)):
             split.stop()
             track.text, track.is_read = self._text_of(track.entry.name), False
             track.text.restore(place)
@@ -318,8 +318,7 @@ class Follower(TextReader):
             yield from self._parse_rest(text, split)
         text.begin(complete=file.compression is not None)
         text.parse_whole_lines()
-        if text.is_behind:
-            yield from self._parse_rest(text, split)
+        yield from self._catch_up(text, split)
         if file.compression:
             text.flush(ended=True)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import zlib
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -24,8 +25,9 @@ _PARQUET_BYTES = 512 * 1024
 """A batch of Parquet has fewer rows if these would have more bytes."""
 _COLUMN_BYTES = 2 * 2**20
 """What the decoder of a large column holds: a page and a dictionary, which writers keep to 1 MiB each."""
-_DECODER_BUDGET = 256 * 2**20
+_DECODER_BUDGET = 48 * 2**20
 """What the decoders of all open Parquet files of a process may hold. A source may have hundreds open."""
+_SMALL_DECODER = 128 * 1024
 _MOST_PARTS = 32
 _decoders: dict[object, int] = {}
 
@@ -58,7 +60,11 @@ def open_parquet(content: Content, stop: Event) -> Iterator[ColumnarFile]:
     with content.seekable(stop) as file:
         checksum = _checksum(content, file, b"PAR1", partial(wrong_format, wanted="a Parquet file", own="Parquet"))
         with _explain_damage(content):
-            opened = partial(parquet.ParquetFile, file, buffer_size=PIECE, pre_buffer=False)
+            if file.seek(0, os.SEEK_END) < PIECE:  # pyarrow is slow to call a Python file
+                file.seek(0)
+                opened = partial(parquet.ParquetFile, pa.BufferReader(file.read()), pre_buffer=False)
+            else:
+                opened = partial(parquet.ParquetFile, file, buffer_size=PIECE, pre_buffer=False)
             reader = opened(coerce_int96_timestamp_unit="us")
             schema, stored, fine = reader.schema_arrow, reader.schema, None
             if any(stored.column(index).physical_type == "INT96" for index in range(len(stored))):
@@ -101,7 +107,7 @@ def _within_budget(decode: Callable[[int], Iterator[Batch]], start: int, held: i
     While other files have used up the budget, `part` batches are decoded at once and the decoder is dropped. That takes
     more time, because Parquet can only be decoded from the beginning of a row group.
     """
-    while held > _COLUMN_BYTES and _decoders and sum(_decoders.copy().values()) + held > _DECODER_BUDGET:
+    while held > _SMALL_DECODER and _decoders and sum(_decoders.copy().values()) + held > _DECODER_BUDGET:
         if not (batches := list(islice(decode(start), part))):
             return
         start = batches[-1].first + batches[-1].rows.num_rows

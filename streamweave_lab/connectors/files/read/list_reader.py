@@ -158,7 +158,7 @@ class ListReader(TextReader):
                 raise
             self._files.tell_of_removed([each.file.name])
         each.close()
-        each.split.has_ended, each.split.put_aside = True, None
+        each.split.has_ended = True
         if each.text is not None:
             if self._size is not None:
                 self._size.note(each.file.name, each.text.items_so_far if each.place else each.text.parsed_items)
@@ -178,23 +178,25 @@ class ListReader(TextReader):
                 if text.has_begun:
                     yield from self._parse_rest(text, split)
                     continue
+                if len(piece) < text.next_size:  # probably all of a small file
+                    continue
             yield 0 if piece else THREAD_WAIT
         each.close()
         if text.most is not None and not text.has_begun:
             text.begin(complete=True)
             text.parse_whole_lines()
-            if text.is_behind:
-                yield from self._parse_rest(text, split)
+            yield from self._catch_up(text, split)
         text.flush(ended=True)
         self._hand_over(text, split)
 
     def _put_aside(self, each: _Text) -> None:
         text, file, split = each.text, each.input, each.split
-        is_plain = file is None or (file.compression is None and isinstance(each.file.place, Path))
-        if text is not None and not self._may_keep(text, split, is_plain=is_plain):
+        is_unpacking = file is not None and (file.compression is not None or not isinstance(each.file.place, Path))
+        if not self._may_keep(split, text, is_unpacking=is_unpacking):
             split.stop()
             each.close()
             each.place, each.text, split.steps = place_of(text, split), None, self._read(each)
+            split.has_ended = False
             split.forget()
 
     def close(self) -> None:

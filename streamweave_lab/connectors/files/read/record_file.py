@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import pickle
 from collections.abc import Callable, Generator
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from threading import Event
 from typing import NamedTuple
@@ -13,6 +14,9 @@ from streamweave_lab.connectors.files.read.records import Records
 from streamweave_lab.connectors.files.urls import Url
 
 ReadRecords = Callable[[Content, str, int, Event], Generator[Records, None, None]]
+
+_GLANCE_PORTION = 1 / 160
+"""This makes batches of 400 records."""
 
 
 class Progress(NamedTuple):
@@ -37,6 +41,18 @@ class Piece(NamedTuple):
     """What went wrong after these batches."""
 
 
+class Glance(NamedTuple):
+    """The first record of a file whose turn has not come, and some more in a tenth of their memory."""
+
+    first: Piece
+    packed: bytes = b""
+
+    def rest(self) -> Piece:
+        """Return the other records."""
+        piece: Piece = pickle.loads(self.packed)  # noqa: S301 - this process has just packed them
+        return piece
+
+
 class RecordFile:
     """The records of a file after `progress`."""
 
@@ -55,6 +71,20 @@ class RecordFile:
         except Exception as error:  # the records before it are sent first
             return Piece(batches, has_ended=True, error=error)
         return Piece(batches, has_ended=True)
+
+    def glance(self, records: int) -> Glance:
+        """Read about so many records and close the file. A small file then need not be opened again."""
+        with closing(self):
+            piece = self.read(records, _GLANCE_PORTION)
+        batches = [batch for batch in piece.batches if batch.items]
+        if not batches:
+            return Glance(piece)
+        head = batches[0]
+        first = Piece([head._replace(items=head.items[:1], checksums=head.checksums[:1])], has_ended=False)
+        with suppress(Exception):  # a user's class may refuse it
+            if records > 1 and piece.error is None:
+                return Glance(first, pickle.dumps(piece._replace(batches=[head.after(1), *batches[1:]]), -1))
+        return Glance(first)
 
     def close(self) -> None:
         """Close the file."""

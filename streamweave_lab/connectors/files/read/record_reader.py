@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Sized
+from collections.abc import Callable
 from concurrent.futures import Future, wait
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -20,6 +20,7 @@ from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.input_size import InputSize
 from streamweave_lab.connectors.files.read.reader import JUDGED_TOGETHER, Reader, result_of
 from streamweave_lab.connectors.files.read.record_file import (
+    Glance,
     OtherFileError,
     Piece,
     Progress,
@@ -42,10 +43,12 @@ _READS_AHEAD = 3
 """How many pieces of a file that is read alone are asked for at once, and how many of the next files."""
 _RECORDS = 128
 """How many records a piece has at least. A file with fewer is read in one go."""
-_MOST_KEPT = 600_000
-"""How many cells the files whose turn has not come may keep. The others keep one record."""
-_MOST_WAITING = 16
+_GLANCED, _MOST_KEPT = 400, 100 * 2**20
+"""How many records a file whose turn has not come may keep, and how many bytes all of them."""
+_MOST_WAITING, _MOST_URLS_WAITING = 512, 16
 """Up to so many files stay open from the first look at them until their turn."""
+_SMALL_PORTION = 1 / 16
+"""Below this, a piece of an open local file is read on the event loop, which takes less than asking the thread."""
 _LOOK_AGAIN = 1.0
 """After how many seconds a followed folder is listed again."""
 
@@ -62,8 +65,9 @@ class _Known:
     cut_off: str | None = None
     """The version at which a followed file ended too early."""
     open: RecordFile | None = None
-    coming: deque[Future[Piece]] = field(default_factory=deque)
-    kept: int = 0
+    coming: deque[Future[Any]] = field(default_factory=deque)
+    is_glanced: bool = False
+    """Whether `coming` has a Glance, after which the file is closed."""
 
     def sent(self) -> Progress:
         """Return the progress as of the last record that was sent."""
@@ -79,11 +83,11 @@ class RecordReader(Reader):
     def __init__(self, files: FileSet, splits: Splits, findings: Findings, read: ReadRecords) -> None:
         super().__init__(files, splits, findings)
         self._read_records, self._is_pipe = read, files.is_pipe
+        self._is_local = files.is_local
         self._known: dict[str, _Known] = {}
         self._thread = OwnThread("streamweave-read-ahead")
         self._next: deque[_Known] = deque()
         """The files that will probably be opened next."""
-        self._has_glanced = False
         self._detected: dict[str, str] = {}
         self._size: InputSize | None = None
         self._sent_before = self._kept = self._ranks = 0
@@ -141,6 +145,7 @@ class RecordReader(Reader):
     def read(self) -> Steps[None]:
         """Read the files that are there; with `follow`, again and again."""
         while True:
+            self._kept = 0
             heard, now = self._splits.hear(), self._node.clock.now()
             listing, versions = yield from result_of(self._call(self._list))
             has_arrivals = yield from self._take_listing(listing, versions)
@@ -208,46 +213,53 @@ class RecordReader(Reader):
     # --- Reading ---
 
     def _read(self, known: _Known, file: File) -> Steps[None]:
+        split, glance = known.split, None
         while True:
-            self._ask(known, known.split.portion)
-            piece = yield from result_of(known.coming[0])
-            known.coming.popleft()
-            is_glance = not known.split.portion
-            is_cut = self._put(known, piece, is_glance=is_glance)
-            if is_cut or (is_glance and not piece.has_ended and len(self._known) > _MOST_WAITING):
+            if glance is not None and glance.packed:
+                piece, glance = glance.rest(), None
+            else:
+                self._ask(known, split.portion)
+                answer = yield from result_of(known.coming[0])
+                known.coming.popleft()
+                if isinstance(answer, Glance):
+                    piece, glance, known.open = answer.first, answer, None
+                    self._kept += len(glance.packed)
+                else:
+                    piece = answer
+            self._put(known, piece)
+            if piece.has_ended:
                 self._shut(known)
-            elif piece.has_ended:
-                self._shut(known)
-                if piece.error is not None and known.split.items and not self._files.follow:
+                if piece.error is not None and split.items and not self._files.follow:
                     yield 0  # the records before the error are sent first
                 if self._after_end(known, file, piece.error):
                     return
-            elif not is_glance:
-                self._ask(known, known.split.portion)
+            elif known.open is not None and split.portion >= _SMALL_PORTION:
+                self._ask(known, split.portion)
             yield 0
 
     def _ask(self, known: _Known, portion: float) -> None:
-        """Keep the thread busy with this file, and with the next ones if this one is opened now."""
-        if known.open is None and not self._has_glanced and portion and self._splits.timing is not None:
-            self._has_glanced = True
-            waiting = (each for each in self._known.values() if each.split.steps is not None)
-            self._next = deque(sorted(waiting, key=lambda each: each.split.key))
+        """Keep the thread busy with this file, and with the files that are next in rank."""
         self._ask_for(known, portion, _READS_AHEAD if portion == 1 else 1)
         if known in islice(self._next, _READS_AHEAD + 1):
             while self._next.popleft() is not known:
                 pass
             for each in islice(self._next, _READS_AHEAD):
-                if each.split.steps is not None and (portion or each.split.key == -inf):
+                if each.split.steps is not None and each.split.key == -inf:
                     self._ask_for(each, portion, 1)
 
     def _ask_for(self, known: _Known, portion: float, pieces: int) -> None:
+        is_quick = known.open is not None and self._is_local and 0 < portion < _SMALL_PORTION
         if known.open is None and known.file is not None:
             known.open = self._opened(known.file, known.progress)
-        if not portion and self._kept < _MOST_KEPT:
-            portion = 1 / 8
-        records = 1 if self._is_pipe or not portion else _RECORDS
+            if not portion and len(self._known) > (_MOST_WAITING if self._is_local else _MOST_URLS_WAITING):
+                known.is_glanced = True
+                known.coming.append(self._call(partial(known.open.glance, _GLANCED if self._kept < _MOST_KEPT else 1)))
+        if known.is_glanced and known.coming:
+            return
+        known.is_glanced, records = False, 1 if self._is_pipe or portion < _SMALL_PORTION else _RECORDS
         while known.open is not None and len(known.coming) < pieces:
-            known.coming.append(self._call(partial(known.open.read, records, portion)))
+            read = partial(known.open.read, records, portion)
+            known.coming.append(outcome_of(read) if is_quick else self._call(read))
 
     def _opened(self, file: File, progress: Progress) -> RecordFile:
         name = file.name if self._are_several else ""
@@ -258,27 +270,15 @@ class RecordReader(Reader):
         known.coming.clear()
         return None if opened is None else self._call(opened.close)
 
-    def _put(self, known: _Known, piece: Piece, *, is_glance: bool) -> bool:
-        """Give the records to their split. Return True if some were left out to save memory."""
-        batches = [batch for batch in piece.batches if batch.items]
-        self._kept, known.kept = self._kept - known.kept, 0
-        is_cut = is_glance and self._kept >= _MOST_KEPT and sum(len(batch.items) for batch in batches) > 1
-        if is_cut:
-            batches = [batches[0]._replace(items=batches[0].items[:1])]
-        for batch in batches:
-            items = batch.items
-            if has_refused := BadRecord in map(type, items):
-                items = [
-                    Refused(each.raw, ValueError(each.reason)) if type(each) is BadRecord else each for each in items
-                ]
-            known.split.put(items, (known.progress, batch.first, batch.checksums), has_refused=has_refused)
-            known.progress = Progress(batch.first + len(items), batch.checksums[len(items) - 1])
-            self._detected = dict(batch.detected)
-            if is_glance:
-                known.kept += len(items) * (len(items[0]) + 2 if isinstance(items[0], Sized) else 10)
-        self._kept += known.kept
-        self._note_size(known, has_ended=piece.has_ended and not is_cut)
-        return is_cut
+    def _put(self, known: _Known, piece: Piece) -> None:
+        for batch in piece.batches:
+            if items := batch.items:
+                if has_refused := BadRecord in map(type, items):
+                    items = [Refused(x.raw, ValueError(x.reason)) if type(x) is BadRecord else x for x in items]
+                known.split.put(items, (known.progress, batch.first, batch.checksums), has_refused=has_refused)
+                known.progress = Progress(batch.first + len(items), batch.checksums[len(items) - 1])
+                self._detected = dict(batch.detected)
+        self._note_size(known, has_ended=piece.has_ended)
 
     def _note_size(self, known: _Known, *, has_ended: bool) -> None:
         records = known.progress.taken if has_ended else known.open.content.records if known.open else None

@@ -87,7 +87,12 @@ class TextFile:
     @property
     def next_size(self) -> int:
         """How many bytes to read for the next `feed`. The sample does not depend on `most`."""
-        return PIECE if self.most is None or self._format is None else self.most
+        return PIECE if self.most is None or self._format is None else min(PIECE, 2 * self.most)
+
+    @property
+    def bytes_in_a_line(self) -> float:
+        """How long its lines have been on average; a guess before the first."""
+        return self._offset / self._line if self._line else 16
 
     @property
     def unparsed_bytes(self) -> int:
@@ -164,7 +169,7 @@ class TextFile:
 
     def _parse_some(self, form: LineFormat, whole: int) -> None:
         length, size = 0, self.most or whole
-        while size < whole and not (length := form.whole_lines(self._unparsed[:size])):
+        while 2 * size < whole and not (length := form.whole_lines(self._unparsed[:size])):
             size *= 2
         self.is_behind = 0 < length < whole
         self._parse(length or whole)

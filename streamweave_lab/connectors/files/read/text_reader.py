@@ -21,12 +21,13 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.files.read.text_file import TextFile
     from streamweave_lab.connectors.formats.findings import Findings
 
-_GLANCE, _SMALLEST_PIECE = 512, 8 * 1024
-"""How many bytes are parsed to find the first event time, and at least at once when many files are read in turns."""
-_MOST_KEPT = 48 * 2**20
+_GLANCE = 512
+"""How many bytes are parsed to find the first event time."""
+_IN_TURNS_BYTES, _IN_TURNS_LINES = 8 * 2**20, 100_000
+"""At most so much is parsed in one turn of all files that are read in turns."""
+_MOST_KEPT = 128 * 2**20
 """How many bytes the files whose turn has not come may keep. The others are read again."""
-_KEPT_BY_EACH = 8 * 1024
-"""About how many bytes a parser and its first items take."""
+_PARSER_BYTES, _ITEM_BYTES = 6 * 1024, 500
 
 
 class NewText(Protocol):
@@ -43,8 +44,8 @@ class TextReader(Reader):
         super().__init__(files, splits, findings)
         self._new_text = new_text
         self._current: TextFile | None = None
-        self._kept: dict[Split, int] = {}
-        self._kept_bytes = 0
+        self._kept = 0
+        """How many bytes were kept since the files were listed."""
 
     @property
     def detected_format(self) -> dict[str, str]:
@@ -58,32 +59,35 @@ class TextReader(Reader):
             start = text.snapshot()
             split.put(text.take(len(text.ready)), start, has_refused=text.has_refused)
 
-    def _parse_rest(self, text: TextFile, split: Split) -> Steps[None]:
-        """Hand the items over, and parse the whole lines that are left, each piece in a step of its own."""
-        while True:
+    def _catch_up(self, text: TextFile, split: Split) -> Steps[None]:
+        """Parse the whole lines that were read, each piece in a step of its own. The last items stay in `text`."""
+        while text.is_behind:
             self._hand_over(text, split)
             yield 0
             self._size_piece(text, split)
-            if not text.is_behind:
-                return
             text.parse_whole_lines()
+
+    def _parse_rest(self, text: TextFile, split: Split) -> Steps[None]:
+        """Parse and hand over all whole lines that were read."""
+        yield from self._catch_up(text, split)
+        self._hand_over(text, split)
+        yield 0
+        self._size_piece(text, split)
 
     def _size_piece(self, text: TextFile, split: Split) -> None:
         if split.portion:
-            text.most = min(text_file.PIECE, max(_SMALLEST_PIECE, int(2 * split.portion * text_file.PIECE)))
-            self._kept_bytes -= self._kept.pop(split, 0)
+            share = max(_GLANCE, int(split.portion * min(_IN_TURNS_BYTES, _IN_TURNS_LINES * text.bytes_in_a_line)))
+            text.most = None if share >= text_file.PIECE else share
         else:
             text.most = _GLANCE
-        if split.portion == 1:
-            text.most = None
 
-    def _may_keep(self, text: TextFile, split: Split, *, is_plain: bool) -> bool:
+    def _may_keep(self, split: Split, text: TextFile | None, *, is_unpacking: bool) -> bool:
         """Return whether a file may keep what it has read until its turn comes."""
-        size = text.unparsed_bytes + _KEPT_BY_EACH + (0 if is_plain else 4 * text_file.PIECE)
-        if self._kept_bytes + size > _MOST_KEPT:
-            return False
-        self._kept[split], self._kept_bytes = size, self._kept_bytes + size
-        return True
+        size = _ITEM_BYTES * len(split.items) + (0 if text is None else text.unparsed_bytes + _PARSER_BYTES)
+        size += 4 * text_file.PIECE * is_unpacking
+        if may_keep := self._kept + size <= _MOST_KEPT:
+            self._kept += size
+        return may_keep
 
     def _open_input(self, file: File, text: TextFile) -> ByteInput:
         if isinstance(file.place, Url):
