@@ -22,7 +22,6 @@ from streamweave_lab.state.file_errors import explain_errors
 
 STDIN = Path("-")
 
-_FEWEST_RECORDS, _RECORDS_IN_TURNS = 16, 64_000
 _LOOK_FOR_STOP = 20
 """After how many milliseconds the reader of a silent pipe checks whether it should stop."""
 
@@ -67,13 +66,9 @@ class Content:
         """Whether the reader guesses the encoding of this text. Then the charset of a web server is obeyed."""
         self.is_pooled = False
         """Whether it is one of many files, which cannot all stay open."""
-        self.portion = 1.0
-        """Which share of its usual batch a reader of records should make next; see `share_of`."""
+        self.room = sys.maxsize
+        """How many records its reader should make at once, at most, so that many open files fit in memory."""
         self._size: FileSize | None = None
-
-    def share_of(self, records: int) -> int:
-        """Return how many records to make next instead of the usual number, so that many open files fit in memory."""
-        return min(records, max(_FEWEST_RECORDS, int(self.portion * _RECORDS_IN_TURNS)))
 
     def estimate_records(self, records: int, offset: int) -> None:
         """Set `records` of a local file, whose first `offset` unpacked bytes have so many."""

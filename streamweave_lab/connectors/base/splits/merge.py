@@ -24,10 +24,11 @@ class Merge:
         self._ends = [0, *accumulate(count for _, count in parts)]
         self.left = self._ends[-1]
         self._last = slice(0, 0)
+        self._pick: Any = None
         self._items = _joined([(split.items, count) for split, count in parts])
         self._keys = self._times = _joined([(split.keys, count) for split, count in parts])
-        if not all(split.is_sorted for split in self.splits):
-            self._times = _joined([(split.times, count) for split, count in parts])
+        if any(split.times is not None for split in self.splits):
+            self._times = _joined([(split.times or split.keys, count) for split, count in parts])
         self._order: Sequence[int] = range(self.left)
         if any(self._keys[end - 1] > self._keys[end] for end in self._ends if 0 < end < len(self._keys)):
             self._order = sorted(self._order, key=self._keys.__getitem__)
@@ -46,20 +47,21 @@ class Merge:
         """Return the next items."""
         count, start = min(limit, self.left), self._last.stop
         self._last, self.left = slice(start, start + count), self.left - count
-        return self._picked(self._items)
+        order = self._order[self._last]
+        if isinstance(order, range) or count < 2:
+            self._pick = itemgetter(slice(order[0], order[0] + count) if order else slice(0))
+        else:
+            self._pick = itemgetter(*order)
+        items = self._pick(self._items)
+        return items if type(items) is list else list(items)
 
     def last_times(self) -> list[float] | None:
         """Return the event times of the items that were taken last; None unless each has one."""
-        return self._picked(self._times) if self.is_clean else None
-
-    def _picked(self, values: list[Any]) -> list[Any]:
-        if isinstance(self._order, range):
-            return values[self._last]
-        order = self._order[self._last]
-        return list(itemgetter(*order)(values)) if order[1:] else [values[index] for index in order]
+        return list(self._pick(self._times)) if self.is_clean else None
 
     def settle(self) -> None:
         """Remove the items that were taken from their splits. The merge is useless afterwards."""
+        self._items.clear()  # so that the items are freed while their split touches them
         for split, count in self.taken().items():
             split.drop_sent(count)
 

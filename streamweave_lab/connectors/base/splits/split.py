@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Generator, Mapping, Sequence
+from gc import get_referents
 from itertools import accumulate
 from math import inf
+from sys import getsizeof
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -15,6 +17,9 @@ Steps = Generator[float, None, T]
 
 Timing = Callable[[list[Any]], tuple[list[Any], Mapping[int, BaseException]]]
 """Returns the event time of each item, and the errors of those whose time is None."""
+
+_IN_TURNS_BYTES, _FEWEST = 56 * 2**20, 8
+"""How much memory one step of each split may fill, and how many items it may always read."""
 
 
 class Refused:
@@ -48,14 +53,16 @@ class Split:
         """From when on it does not hold event time back while it has nothing."""
         self.backlog: int | None = None
         self.sent = 0
+        self.item_bytes = 500
         self.first: float | None = None
         self.newest = -inf
         """The key of the last item that was sent."""
         self.items: list[Any] = []
         self.keys: list[float] = []
-        self.times: list[Any] = []
-        self.is_sorted = self.is_clean = True
-        """Whether `times` equals `keys`; and whether all `items` are items that have event times."""
+        self.times: list[float] | None = None
+        """None while they are the same as the keys."""
+        self.is_clean = True
+        """Whether all `items` are items, and have event times if the source needs them."""
         self._timing = timing
         self._chunks: deque[tuple[Any, int]] = deque()
         self._sent_of_first = 0
@@ -67,14 +74,20 @@ class Split:
         first = self.keys[:1]  # a slice, because the Status asks from another thread
         return first[0] if first else max(self.newest, self._forgotten)
 
+    @property
+    def room(self) -> int:
+        """How many items the next step should read, so that those of all splits fit in memory."""
+        return max(_FEWEST, int(self.portion * _IN_TURNS_BYTES / self.item_bytes))
+
     def put(self, items: list[Any], start: Any, *, has_refused: bool = False) -> None:
         """Add the next items. `start` is the reader's position before them."""
         if not items:
             return
         if not self.items:
-            self.is_sorted = self.is_clean = True
+            self.times, self.is_clean = None, True
         self.is_clean &= not has_refused
         if self._timing is not None:
+            self.item_bytes = _bytes_of(items[-1]) if self.first is None or not self.keys else self.item_bytes
             self._add_times(self._timing, items, has_refused=has_refused)
         self._chunks.append((start, len(items)))
         self.items += items
@@ -88,17 +101,21 @@ class Split:
             times, self.is_clean = [-inf if time is None else time for time in times], False
         before, keys = self.keys[-1] if self.keys else self.newest, times
         if times[0] < before or sorted(times) != times:
-            keys, self.is_sorted = list(accumulate(times, max, initial=before))[1:], False
+            keys = list(accumulate(times, max, initial=before))[1:]
+            self.times = self.keys[:] if self.times is None else self.times
         if self.first is None and keys[-1] > -inf:
             self.first = next(key for key in keys if key > -inf)
         self.keys += keys
-        self.times += times
+        if self.times is not None:
+            self.times += times
 
     def drop_sent(self, count: int) -> None:
         """Note that the first `count` items were sent."""
         if count and self.keys:
             self.newest = self.keys[count - 1]
-            del self.keys[:count], self.times[:count]
+            del self.keys[:count]
+            if self.times is not None:
+                del self.times[:count]
         del self.items[:count]
         self.sent += count
         self._sent_of_first += count
@@ -112,7 +129,7 @@ class Split:
     def forget(self) -> None:
         """Drop the items that were not sent, because the reader will put them in again."""
         self._forgotten, self._sent_of_first = self.key, 0
-        self.items, self.keys, self.times = [], [], []
+        self.items, self.keys = [], []
         self._chunks.clear()
 
     def stop(self) -> None:
@@ -132,3 +149,12 @@ class Split:
         self.sent = marks[0]
         if marks[1:]:
             self.first, self.newest = marks[1:]
+
+
+def _bytes_of(item: Any) -> int:
+    """Return about how much memory an item takes, with its event time."""
+    size, level = 48, [item]
+    for _ in range(3):
+        size += sum(map(getsizeof, level))
+        level = [each for each in get_referents(*level[:1000]) if not isinstance(each, type)]
+    return size

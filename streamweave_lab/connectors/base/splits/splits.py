@@ -25,8 +25,8 @@ SETTLE = 1.0
 
 _MERGED = 4096
 """About how many items a merge of a few splits has."""
-_OF_EACH, _OF_ALL = 128, 64_000
-"""Each of many splits gives more, within a limit, or the work for each split would outweigh that for the items."""
+_OF_EACH = 160
+"""Each of many splits gives so many, memory permitting, or the work for each would outweigh that for the items."""
 
 _NOTHING = Merge()
 _ALONE = Reach()
@@ -204,8 +204,7 @@ class Splits:
         self._others_at = self.hear().low
         ceilings = map(Lead.ceiling, self._leads, (self.held_at, self._others_at), (self._lead, self._lead))
         horizon, due, chosen = (min(ceilings), inf), self._due, self._chosen
-        fewest, items, crowd = min(_OF_EACH, _OF_ALL // self._crowd), 0, 0
-        quota = max(fewest, _MERGED // self._crowd)
+        items = crowd = 0
         while due and due[0][:2] <= horizon:
             key, rank, _, split = heappop(due)
             self._floor = self._floor if chosen else key
@@ -215,10 +214,11 @@ class Splits:
                     self._put_back(split)
                     continue
             chosen.append(split)
-            if len(split.items) < fewest and split.steps is not None:
-                split.portion = 1 / max(self._crowd, crowd)
+            split.portion = 1 / max(self._crowd, crowd)
+            fewest = min(_OF_EACH, split.room // 2)
+            if len(split.items) < fewest:
                 yield from self._fill(split, len(split.items) + 1)
-            count = min(quota, len(split.keys))
+            count = min(max(fewest, _MERGED // self._crowd), len(split.keys))
             items, is_whole = items + count, split.has_ended and count == len(split.keys)
             crowd += not is_whole
             if not is_whole or items >= _MERGED:  # small files that follow each other go into one merge

@@ -315,6 +315,7 @@ class Follower(TextReader):
                 self._node.tell("source.line_unfinished", f"{said}; its rest comes as another line", "warning")
             text.feed(text.without_hole(piece), file)
             track.head, is_unread = file.head, False
+            del piece  # hundreds of files may wait here
             yield from self._parse_rest(text, split)
         text.begin(complete=file.compression is not None)
         text.parse_whole_lines()

@@ -25,9 +25,8 @@ _PARQUET_BYTES = 512 * 1024
 """A batch of Parquet has fewer rows if these would have more bytes."""
 _COLUMN_BYTES = 2 * 2**20
 """What the decoder of a large column holds: a page and a dictionary, which writers keep to 1 MiB each."""
-_DECODER_BUDGET = 48 * 2**20
+_DECODER_BUDGET = 32 * 2**20
 """What the decoders of all open Parquet files of a process may hold. A source may have hundreds open."""
-_SMALL_DECODER = 128 * 1024
 _MOST_PARTS = 32
 _decoders: dict[object, int] = {}
 
@@ -95,7 +94,8 @@ def _parquet_batches(
             group = reader.metadata.row_group(number)
             if first + group.num_rows > start:
                 size = max(8, min(_PARQUET_ROWS, _PARQUET_BYTES * group.num_rows // max(1, group.total_byte_size)))
-                held = min(group.total_byte_size, _COLUMN_BYTES * (len(columns) if columns else group.num_columns))
+                width = len(columns) if columns else group.num_columns
+                held = min(group.total_byte_size + PIECE * width, _COLUMN_BYTES * width)
                 part = max(4, group.num_rows // size // _MOST_PARTS)
                 yield from _within_budget(partial(decode, number, first, size), start, held, part)
             first += group.num_rows
@@ -107,11 +107,13 @@ def _within_budget(decode: Callable[[int], Iterator[Batch]], start: int, held: i
     While other files have used up the budget, `part` batches are decoded at once and the decoder is dropped. That takes
     more time, because Parquet can only be decoded from the beginning of a row group.
     """
-    while held > _SMALL_DECODER and _decoders and sum(_decoders.copy().values()) + held > _DECODER_BUDGET:
+    while _decoders and sum(_decoders.copy().values()) + held > _DECODER_BUDGET:
         if not (batches := list(islice(decode(start), part))):
             return
         start = batches[-1].first + batches[-1].rows.num_rows
         yield from batches
+        if len(batches) < part:
+            return
     _decoders[key := object()] = held
     try:
         yield from decode(start)

@@ -56,7 +56,7 @@ class ColumnarRows:
 
     def _step(self, columns: int) -> int:
         rows = _CELLS // max(4, columns)
-        return max(_FEWEST_ROWS, self._content.share_of(rows))
+        return max(_FEWEST_ROWS, min(rows, self._content.room))
 
     def _columns(
         self, batch: Batch, names: Sequence[str], stored: Mapping[str, Values], same: Mapping[str, Any]

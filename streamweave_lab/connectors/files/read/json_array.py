@@ -97,7 +97,7 @@ class JSONArray(RecordSource):
                     rows.inspect(sample, self._findings, content.name)
                     document.first_texts.clear()
                 yield records
-                document.batch = content.share_of(_BATCH)
+                document.batch = min(_BATCH, content.room)
             document.leave(keys)
 
 

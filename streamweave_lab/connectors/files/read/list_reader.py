@@ -176,6 +176,7 @@ class ListReader(TextReader):
                 self._parsing = parsing
                 text.feed(piece, file)
                 if text.has_begun:
+                    del piece  # hundreds of files may wait here
                     yield from self._parse_rest(text, split)
                     continue
                 if len(piece) < text.next_size:  # probably all of a small file

@@ -15,9 +15,6 @@ from streamweave_lab.connectors.files.urls import Url
 
 ReadRecords = Callable[[Content, str, int, Event], Generator[Records, None, None]]
 
-_GLANCE_PORTION = 1 / 160
-"""This makes batches of 400 records."""
-
 
 class Progress(NamedTuple):
     """How far one file was read."""
@@ -60,9 +57,9 @@ class RecordFile:
         self.content = content
         self._batches = self._after(read(content, name, max(0, progress.taken - 1), stop), progress, stop)
 
-    def read(self, records: int, portion: float) -> Piece:
-        """Return batches until they have so many records, or the file ends."""
-        self.content.portion, batches = portion, []
+    def read(self, records: int, room: int) -> Piece:
+        """Return batches until they have so many records, or the file ends. Each has at most about `room`."""
+        self.content.room, batches = room, []
         try:
             for batch in self._batches:
                 batches.append(batch)
@@ -75,7 +72,7 @@ class RecordFile:
     def glance(self, records: int) -> Glance:
         """Read about so many records and close the file. A small file then need not be opened again."""
         with closing(self):
-            piece = self.read(records, _GLANCE_PORTION)
+            piece = self.read(records, records)
         batches = [batch for batch in piece.batches if batch.items]
         if not batches:
             return Glance(piece)

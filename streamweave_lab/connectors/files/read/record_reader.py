@@ -164,7 +164,7 @@ class RecordReader(Reader):
         if getattr(self._node, "_judges_together", False) and len(listing.files) > 1 and not self._findings.known:
             for file in islice(listing.files.values(), JUDGED_TOGETHER):
                 with closing(self._opened(file, Progress())) as opened:
-                    opened.read(1, 0.0)  # its own reader reports an error
+                    opened.read(1, 1)  # its own reader reports an error
         mine = (file for file in listing.files.values() if self._files.is_mine(file.name))
         return listing, {file.name: "" if self._is_pipe else version_of(file.place) for file in mine}
 
@@ -257,8 +257,9 @@ class RecordReader(Reader):
         if known.is_glanced and known.coming:
             return
         known.is_glanced, records = False, 1 if self._is_pipe or portion < _SMALL_PORTION else _RECORDS
+        room = known.split.room // 2  # their libraries hold more beside the records than parsers of text do
         while known.open is not None and len(known.coming) < pieces:
-            read = partial(known.open.read, records, portion)
+            read = partial(known.open.read, records, room)
             known.coming.append(outcome_of(read) if is_quick else self._call(read))
 
     def _opened(self, file: File, progress: Progress) -> RecordFile:

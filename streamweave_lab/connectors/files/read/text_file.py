@@ -23,6 +23,8 @@ LONGEST_LINE = 16 * 2**20
 QUIET_AFTER = 0.5
 """After how many seconds without new bytes a parser is asked for the lines that it holds."""
 
+_GRACE = 1024
+"""So many bytes more than `most` are parsed with the others, if they are the last."""
 _SAMPLE = 64 * 1024
 """From how many bytes the encoding and the line ends are detected."""
 
@@ -87,7 +89,7 @@ class TextFile:
     @property
     def next_size(self) -> int:
         """How many bytes to read for the next `feed`. The sample does not depend on `most`."""
-        return PIECE if self.most is None or self._format is None else min(PIECE, 2 * self.most)
+        return PIECE if self.most is None or self._format is None else min(PIECE, self.most)
 
     @property
     def bytes_in_a_line(self) -> float:
@@ -169,7 +171,7 @@ class TextFile:
 
     def _parse_some(self, form: LineFormat, whole: int) -> None:
         length, size = 0, self.most or whole
-        while 2 * size < whole and not (length := form.whole_lines(self._unparsed[:size])):
+        while size + _GRACE < whole and not (length := form.whole_lines(self._unparsed[:size])):
             size *= 2
         self.is_behind = 0 < length < whole
         self._parse(length or whole)

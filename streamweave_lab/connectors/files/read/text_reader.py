@@ -23,11 +23,9 @@ if TYPE_CHECKING:
 
 _GLANCE = 512
 """How many bytes are parsed to find the first event time."""
-_IN_TURNS_BYTES, _IN_TURNS_LINES = 8 * 2**20, 100_000
-"""At most so much is parsed in one turn of all files that are read in turns."""
 _MOST_KEPT = 128 * 2**20
 """How many bytes the files whose turn has not come may keep. The others are read again."""
-_PARSER_BYTES, _ITEM_BYTES = 6 * 1024, 500
+_PARSER_BYTES = 6 * 1024
 
 
 class NewText(Protocol):
@@ -75,15 +73,17 @@ class TextReader(Reader):
         self._size_piece(text, split)
 
     def _size_piece(self, text: TextFile, split: Split) -> None:
-        if split.portion:
-            share = max(_GLANCE, int(split.portion * min(_IN_TURNS_BYTES, _IN_TURNS_LINES * text.bytes_in_a_line)))
+        if split.portion == 1:
+            text.most = None
+        elif split.portion:
+            share = max(_GLANCE, int(split.room * text.bytes_in_a_line))
             text.most = None if share >= text_file.PIECE else share
         else:
             text.most = _GLANCE
 
     def _may_keep(self, split: Split, text: TextFile | None, *, is_unpacking: bool) -> bool:
         """Return whether a file may keep what it has read until its turn comes."""
-        size = _ITEM_BYTES * len(split.items) + (0 if text is None else text.unparsed_bytes + _PARSER_BYTES)
+        size = split.item_bytes * len(split.items) + (0 if text is None else text.unparsed_bytes + _PARSER_BYTES)
         size += 4 * text_file.PIECE * is_unpacking
         if may_keep := self._kept + size <= _MOST_KEPT:
             self._kept += size
