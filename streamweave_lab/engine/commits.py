@@ -68,6 +68,8 @@ class Commits:
         self._is_shard = run.graph.cluster_run is not None
         self._links: dict[str, Link] = {}
         self._outages = {STORE: Outage("store", "the run", self.shown, partial(self._tell, None))}
+        self._read_outages: dict[str, Outage] = {}
+        """Of the sources. A commit that succeeds does not mean that reading does."""
         self._hooks: dict[str, Callable[[Any], None]] = {}
         self._in_store_since = inf
         for state in run.core.states:
@@ -80,7 +82,7 @@ class Commits:
 
     def waits(self) -> Iterator[str]:
         """Yield a sentence for each database for which the run waits. From any thread."""
-        for name, outage in self._outages.items():
+        for name, outage in (*self._outages.items(), *self._read_outages.items()):
             if why := outage.why:
                 yield f"{name or 'the run'} waits: {why}"
 
@@ -170,6 +172,8 @@ class Commits:
         kind = "sink" if isinstance(node, Sink) else "source"
         self._outages[name] = outage = Outage(kind, name, self.shown, partial(self._tell, name))
         if isinstance(node, Committing):
+            if kind == "source":
+                self._read_outages[name] = outage = Outage(kind, name, self.shown, partial(self._tell, name))
             ask, wake = partial(self._soon, self._ask), partial(self._soon, partial(self._wake, state.index))
             wait = inf if self._is_shard else _LONGEST_WAIT  # a shard commits at its own pace
             self._links[name] = node._link = Link(ask, wake, outage, has_store, wait, self._at_end)

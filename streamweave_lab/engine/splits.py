@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from math import isfinite
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.splits_runner import SplitsRunner
 from streamweave_lab.showing import show_text
@@ -11,7 +11,6 @@ from streamweave_lab.status.document import SplitsStatus, SplitStatus
 
 if TYPE_CHECKING:
     from streamweave_lab.config.secrets import Secrets
-    from streamweave_lab.connectors.base.splits.in_splits import InSplits
     from streamweave_lab.engine.core.node import NodeRunner
     from streamweave_lab.engine.execution import Execution
     from streamweave_lab.graph.split_facts import SplitFacts
@@ -30,7 +29,7 @@ def read_splits(run: Execution) -> dict[str, SplitsStatus]:
             counts={kind: count for kind, count in seen.counts.items() if count},
             listed=tuple(listed.values()),
             holder=listed.get(seen.holder or "") if holds else None,
-            idle_after=_idle_after(source),
+            idle_after=source._quiet_seconds if isfinite(source._quiet_seconds) else None,
             is_away=source._is_away,
         )
     return found
@@ -39,11 +38,6 @@ def read_splits(run: Execution) -> dict[str, SplitsStatus]:
 def newest_of(state: NodeRunner) -> float:
     """Return the newest event time that a node has seen, in any of its splits. From any thread."""
     return state.newest_sent if isinstance(state, SplitsRunner) else state.newest
-
-
-def _idle_after(source: InSplits[Any]) -> float | None:
-    after = getattr(getattr(source, "_reader", None), "_quiet_seconds", source.idle_after)  # files have a default
-    return after if after is not None and isfinite(after) else None
 
 
 def _split(facts: SplitFacts, secrets: Secrets) -> SplitStatus:

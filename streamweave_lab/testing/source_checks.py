@@ -10,6 +10,7 @@ from types import coroutine
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.connectors.base.splits.split_source import SplitSource
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.operators.copies import copy_state
@@ -17,6 +18,7 @@ from streamweave_lab.showing import show_error
 from streamweave_lab.state.store import EncodedState
 from streamweave_lab.testing.drive import Drive
 from streamweave_lab.testing.equality import are_equal
+from streamweave_lab.testing.watched_splits import difference, watched
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
@@ -47,12 +49,17 @@ def check_source(
     - From each position, set by `seek` or restored from a `snapshot`, the remaining items are the same as the first
       time. One of the two is enough. As in a run, the snapshot is encoded, and is also taken while a stream awaits.
 
+    For a `SplitSource`, only the order within each split counts. Its reader must give nothing of a split that it is not
+    asked for, and the position of each chunk must lead to the next item.
+
     The check reads at most `most` items, in virtual time. With `resumable=False` it checks instead that `seek` raises
     NotImplementedError.
 
     Returns: the items. Raises: AssertionError that says which promise the source breaks.
     """
-    whole = _Reading(make_source(), config, most, longest_poll)
+    if isinstance(source := make_source(), SplitSource):
+        return _check_splits(make_source, config, most, longest_poll, resumable=resumable)
+    whole = _Reading(source, config, most, longest_poll)
     with closing(whole):
         whole.read(max(1, most // 20))
         whole.check_end()
@@ -67,6 +74,28 @@ def check_source(
     for position in sorted({whole.seen * n // _POSITIONS for n in range(_POSITIONS + 1)}):
         _check_position(whole, make_source, config, position)
     return whole.items
+
+
+def _check_splits(
+    make_source: Callable[[], Any], config: Config | None, most: int, longest_poll: float, *, resumable: bool
+) -> list[Any]:
+    def reading(limit: int, most: int, saved: _Saved | None = None) -> _Reading:
+        each = _Reading(watched(make_source(), limit), None if saved else config, most, longest_poll, saves=True)
+        with closing(each):
+            if saved is not None:
+                _resume(each.node, saved, config)
+            each.read(50)
+            each.check_end()
+        return each
+
+    whole = reading(100, most)
+    for at in sorted({whole.seen * n // _POSITIONS for n in range(_POSITIONS + 1)}) if resumable else ():
+        before = reading(3, at)
+        after = reading(7, most - at, before.saved[""])
+        is_complete = whole.seen < most and before.seen + after.seen < most
+        if how := difference(whole.items, before.items + after.items, is_complete=is_complete):
+            raise _broken(f"read in small chunks and resumed after {at} items, {how}")
+    return [item for _, item in whole.items]
 
 
 def _check_position(whole: _Reading, make_source: Callable[[], Source[Any]], config: Config | None, at: int) -> None:

@@ -25,12 +25,13 @@ MODULES = (
     "checkpoints",
     "files",
     "files_memory",
+    "folders",
     "postgres_table",
     "keys",
     "windows",
 )
 NAMES = (*throughput.CONTENDERS, *MODULES)
-ONCE = ("browser", "files_memory", "slow_graphs")
+ONCE = ("browser", "files_memory", "folders", "slow_graphs")
 """These take minutes, and are measured once however many rounds are asked for."""
 
 

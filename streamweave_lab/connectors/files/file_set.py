@@ -8,19 +8,16 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Event
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from streamweave_lab.connectors.base.checks import check_file, check_folder
-from streamweave_lab.connectors.base.splits.in_splits import part_of
+from streamweave_lab.connectors.base.splits.in_splits import InSplits, part_of
 from streamweave_lab.connectors.files.follow.rotated_names import log_of
 from streamweave_lab.connectors.files.not_data import is_data, is_unfinished
 from streamweave_lab.connectors.files.places import is_pipe
 from streamweave_lab.connectors.files.urls import Url, warn_nobody
 from streamweave_lab.errors import GraphError
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.source import Source
 
 MOST_FILES = 10_000
 """How many files one source reads. A checkpoint has the names of all of them."""
@@ -52,7 +49,7 @@ class Listing(NamedTuple):
 class FileSet:
     """The files that the places of a source mean."""
 
-    node: Source[Any]
+    node: InSplits[Any]
     places: tuple[Path | Url, ...]
     is_list: bool = False
     base: Path = Path()

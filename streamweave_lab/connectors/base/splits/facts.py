@@ -29,6 +29,7 @@ def seen(splits: Splits, lag: float, lately: Iterable[Split] = (), *, is_over: b
     """
     every, taken = splits.all.copy(), splits.merge.taken()
     due = splits._is_due.intersection(every)
+    due -= {split for split, count in taken.items() if split.has_ended and count >= len(split.items)}
     groups = _by_state(splits, every, due, taken, lately)
     first_due = _first_due(splits, due)
     keys = {split: _key(split, taken.get(split, 0)) for split in first_due}
@@ -61,7 +62,7 @@ def _by_state(
     rest -= flowing
     quiet = rest & splits.quiet
     ahead = due if splits.is_waiting else set()
-    begun = (due.intersection(taken) | set(filter(attrgetter("sent"), due))) - ahead
+    begun = (due.intersection(filter(taken.get, taken)) | set(filter(attrgetter("sent"), due))) - ahead
     return {
         "reading": begun | flowing, "ahead": ahead, "unopened": due - begun - ahead, "quiet": quiet,
         "idle": rest - quiet, "ended": ended,

@@ -9,21 +9,16 @@ from hashlib import sha256
 from math import inf
 from typing import TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.splits.facts import seen
 from streamweave_lab.connectors.base.splits.reach import UNKNOWN, Reach
 from streamweave_lab.connectors.base.splits.split import Refused, Steps
 from streamweave_lab.connectors.base.splits.splits import LEAD, Splits
 from streamweave_lab.graph.event_time import event_times
 from streamweave_lab.graph.source import END, Poll, Source, Wait, ahead_of
-from streamweave_lab.graph.split_facts import SplitsSeen
 
 T = TypeVar("T")
 
 STEPS_IN_A_POLL = 12
 """How many steps a poll may take while they bring no items."""
-_ALWAYS_FRESH, _SECONDS_FOR_EACH = 200, 0.0002
-"""Describing many splits takes long, so it is done less often."""
 
 
 def part_of(name: str, number: int) -> int:
@@ -47,8 +42,6 @@ class InSplits(Source[T]):
     _has_several = True
     _is_away = False
     """Whether the system that it reads cannot be reached."""
-    _seen: tuple[float, SplitsSeen] | None = None
-    """The last description of the splits, and until when it is used."""
 
     def parts(self, number: int) -> Sequence[Source[T]]:
         """Divide the splits by their names."""
@@ -112,6 +105,11 @@ class InSplits(Source[T]):
             self._splits.settle()
             self._splits.close()
 
+    @property
+    def _quiet_seconds(self) -> float:
+        """For how long a split that has nothing holds event time back."""
+        return inf if self.idle_after is None else self.idle_after
+
     def _has_backlog(self) -> bool:
         """Return whether items wait, or may wait, so that the source is not silent."""
         return self._splits is None or self._splits.has_items or not self._splits.has_looked
@@ -119,13 +117,3 @@ class InSplits(Source[T]):
     def _reach(self) -> Reach:
         """Return what the other shards need to know. From any thread."""
         return UNKNOWN if self._splits is None else self._splits.reach(has_ended=False)
-
-    @property
-    def _engine_splits(self) -> SplitsSeen | None:
-        """The splits for the Status. From any thread."""
-        splits, now = self._splits, SYSTEM_CLOCK.now()
-        if splits is None or not self._has_several:
-            return None
-        if self._seen is None or now >= self._seen[0] or self._steps is None:
-            self._seen = now + _SECONDS_FOR_EACH * max(0, len(splits.all) - _ALWAYS_FRESH), seen(splits, self.lag)
-        return self._seen[1]

@@ -23,7 +23,7 @@ class Merge:
         self.is_clean = all(split.is_clean for split in self.splits)
         self._ends = [0, *accumulate(count for _, count in parts)]
         self.left = self._ends[-1]
-        self._last = slice(0, 0)
+        self._last: slice[int, int, None] = slice(0, 0)
         self._pick: Any = None
         self._items = _joined([(split.items, count) for split, count in parts])
         self._keys = self._times = _joined([(split.keys, count) for split, count in parts])

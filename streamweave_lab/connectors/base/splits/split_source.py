@@ -259,7 +259,7 @@ class SplitSource(InSplits[T], Committing):
 
     def _renew(self, split: Split) -> None:
         """Let a split hold event time back for `idle_after` from now on."""
-        split.idle_at = inf if self.idle_after is None or split.backlog else self._listened + self.idle_after
+        split.idle_at = inf if split.backlog else self._listened + self._quiet_seconds
 
 
 __all__ = ["SplitSource"]

@@ -167,7 +167,7 @@ class Splits:
     @property
     def progress(self) -> float:
         """The event time that all splits have reached. The watermark is `lag` behind it."""
-        return min(self.low, max(self.high, self.others.high))
+        return min(self.low, max(self.high, min(self.others.low, self.others.high)))
 
     @property
     def has_nothing(self) -> bool:

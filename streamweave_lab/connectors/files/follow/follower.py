@@ -248,8 +248,8 @@ class Follower(TextReader):
         """Return for how many seconds a file that nobody writes holds event time back."""
         is_finished = track.is_rotated or not track.is_listed
         if is_finished or (not track.has_grown and self._splits.is_succeeded(split)):
-            return min(self._quiet_seconds, _FINISHED_AFTER)
-        return self._quiet_seconds
+            return min(self._node._quiet_seconds, _FINISHED_AFTER)
+        return self._node._quiet_seconds
 
     def _take_turn(self, track: Track, text: TextFile, split: Split) -> Steps[None]:
         try:

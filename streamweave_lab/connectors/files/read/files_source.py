@@ -25,6 +25,8 @@ from streamweave_lab.showing import show
 
 T = TypeVar("T")
 
+_QUIET_FILE = 60.0
+"""For how many seconds a followed file that may get more holds event time back, unless `idle_after` is given."""
 _STEPS_AT_START = 64
 """How many steps are taken at once to find the place to begin. Polls take the rest."""
 
@@ -107,6 +109,10 @@ class FilesSource(InSplits[T]):
         own = copy(self)
         own._base = self._drawn_in
         return own
+
+    @property
+    def _quiet_seconds(self) -> float:
+        return _QUIET_FILE if self.idle_after is None else self.idle_after
 
     def _goes_back(self) -> bool:
         return not self._files.is_pipe

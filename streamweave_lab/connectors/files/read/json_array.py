@@ -174,8 +174,8 @@ class _Document:
         while not self._accept("]"):
             if not (records := self._whole_elements()).items:
                 records = records._replace(items=[self._next_element()], checksums=[self._checksum])
-            yield records
             self._count += len(records.items)
+            yield records
 
     def _whole_elements(self) -> Records:
         """Take the valid elements that have been read together with their commas. This is the fast way."""

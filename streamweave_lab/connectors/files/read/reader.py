@@ -20,9 +20,6 @@ T = TypeVar("T")
 
 JUDGED_TOGETHER = 16
 """From how many files of a folder every shard learns what they have in common."""
-QUIET_FILE = 60.0
-"""For how many seconds a followed file that may get more holds event time back, unless `idle_after` is given."""
-
 _HEAR_AGAIN = 0.05
 """After how many seconds a shard that is far ahead asks the others again."""
 
@@ -33,7 +30,6 @@ class Reader:
     def __init__(self, files: FileSet, splits: Splits, findings: Findings) -> None:
         self._node, self._files, self._splits, self._findings = files.node, files, splits, findings
         self._are_several = files.means_several
-        self._quiet_seconds = QUIET_FILE if files.node.idle_after is None else files.node.idle_after
         self._stop = Event()
         """Ends the waits of threads."""
 

@@ -279,6 +279,7 @@ class RecordReader(Reader):
                 known.split.put(items, (known.progress, batch.first, batch.checksums), has_refused=has_refused)
                 known.progress = Progress(batch.first + len(items), batch.checksums[len(items) - 1])
                 self._detected = dict(batch.detected)
+                batch.items.clear()  # or the waiting generators of hundreds of files would keep them
         self._note_size(known, has_ended=piece.has_ended)
 
     def _note_size(self, known: _Known, *, has_ended: bool) -> None:
@@ -299,7 +300,7 @@ class RecordReader(Reader):
         elif isinstance(error, CutOffError) and follow:
             if known.cut_off is None:
                 node.tell("source.file_incomplete", f"{error}; it will be tried again when it changes", "warning")
-            known.cut_off, known.split.idle_at = known.version, node.clock.now() + self._quiet_seconds
+            known.cut_off, known.split.idle_at = known.version, node.clock.now() + self._node._quiet_seconds
         elif isinstance(error, OtherFileError) and follow:
             text = f"{file.place} was replaced; the new file is read from its beginning"
             node.tell("source.file_replaced", text, "warning")

@@ -63,7 +63,7 @@ class RecordSource(FilesSource[Any]):
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
         """Yield the records of a file, in a thread; the first `start` may be left out. `name` is its name in the set.
 
-        Raises: CutOffError if the file ends too early.
+        The caller empties each list. Raises: CutOffError if the file ends too early.
         """
         raise NotImplementedError
 

@@ -109,8 +109,8 @@ class XLSX(RecordSource):
                         yield Records(start + 1, [], [checksum], detected)
                     first = above
                     while batch := list(islice(items, _BATCH)):
-                        yield Records(first, batch, [checksum] * len(batch), detected)
                         first += len(batch)
+                        yield Records(first - len(batch), batch, [checksum] * len(batch), detected)
                 if first == above and others and self.sheet is None:
                     raise ValueError(f"{place} has no rows; give sheet= one of {', '.join(map(repr, others))}")
 
