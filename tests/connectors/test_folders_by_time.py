@@ -21,7 +21,7 @@ from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
 from streamweave_lab.connectors import JSONLines, Lines
 from streamweave_lab.connectors.base.splits import split, splits
-from streamweave_lab.connectors.files.read import record_reader, text_file, text_reader
+from streamweave_lab.connectors.files.read import list_reader, record_reader, text_file, text_reader
 from streamweave_lab.state import codec
 from streamweave_lab.testing.loop import run_virtual
 from tests.connectors.conftest import Polled
@@ -57,7 +57,11 @@ def folder_of(files, form, *, is_tight=False):
         for file, rows in files.items():
             FORMATS[form].put(Path(name), file, rows)
         if is_tight:
-            limits = {text_file: {"PIECE": 50, "_GRACE": 0}, text_reader: {"_MOST_KEPT": 20_000, "_GLANCE": 10}}
+            limits = {
+                list_reader: {"_SMALL_FILE": 0},
+                text_file: {"PIECE": 50, "_GRACE": 0},
+                text_reader: {"_MOST_KEPT": 20_000, "_GLANCE": 10},
+            }
             limits[record_reader] = {"_MOST_WAITING": 2, "_GLANCED": 5, "_MOST_KEPT": 500, "_RECORDS": 2}
             limits |= {
                 splits: {"_MERGED": 7, "MOST_AHEAD": 3, "MOST_AHEAD_OF_SHARDS": 3},

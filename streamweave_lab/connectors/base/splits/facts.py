@@ -62,7 +62,9 @@ def _by_state(
     rest -= flowing
     quiet = rest & splits.quiet
     ahead = due if splits.is_waiting else set()
-    begun = (due.intersection(filter(taken.get, taken)) | set(filter(attrgetter("sent"), due))) - ahead
+    begun = (
+        due.intersection(split for split, count in taken.items() if count) | set(filter(attrgetter("sent"), due))
+    ) - ahead
     return {
         "reading": begun | flowing, "ahead": ahead, "unopened": due - begun - ahead, "quiet": quiet,
         "idle": rest - quiet, "ended": ended,

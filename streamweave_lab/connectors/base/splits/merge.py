@@ -23,10 +23,11 @@ class Merge:
         self.is_clean = all(split.is_clean for split in self.splits)
         self._ends = [0, *accumulate(count for _, count in parts)]
         self.left = self._ends[-1]
-        self._last: slice[int, int, None] = slice(0, 0)
+        self._taken = 0
         self._pick: Any = None
         self._items = _joined([(split.items, count) for split, count in parts])
-        self._keys = self._times = _joined([(split.keys, count) for split, count in parts])
+        self._keys: list[float] = _joined([(split.keys, count) for split, count in parts])
+        self._times = self._keys
         if any(split.times is not None for split in self.splits):
             self._times = _joined([(split.times or split.keys, count) for split, count in parts])
         self._order: Sequence[int] = range(self.left)
@@ -36,18 +37,18 @@ class Merge:
     @property
     def key(self) -> float:
         """No item that is still to come from its splits has a lower key."""
-        return self._keys[self._order[self._last.stop if self.left else -1]] if self._keys else inf
+        return self._keys[self._order[self._taken if self.left else -1]] if self._keys else inf
 
     @property
     def last_key(self) -> float:
         """The key of the last item that was taken."""
-        return self._keys[self._order[self._last.stop - 1]]
+        return self._keys[self._order[self._taken - 1]]
 
     def take(self, limit: int) -> list[Any]:
         """Return the next items."""
-        count, start = min(limit, self.left), self._last.stop
-        self._last, self.left = slice(start, start + count), self.left - count
-        order = self._order[self._last]
+        order = self._order[self._taken : self._taken + limit]
+        count = len(order)
+        self._taken, self.left = self._taken + count, self.left - count
         if isinstance(order, range) or count < 2:
             self._pick = itemgetter(slice(order[0], order[0] + count) if order else slice(0))
         else:
@@ -69,7 +70,7 @@ class Merge:
         """Return how many items of each split were taken. From any thread."""
         ends = self._ends
         if self.left:
-            taken = sorted(self._order[: self._last.stop])
+            taken = sorted(self._order[: self._taken])
             ends = [bisect_left(taken, end) for end in ends]
         return {split: end - start for split, (start, end) in zip(self.splits, pairwise(ends), strict=True)}
 

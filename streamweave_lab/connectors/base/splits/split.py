@@ -18,7 +18,7 @@ Steps = Generator[float, None, T]
 Timing = Callable[[list[Any]], tuple[list[Any], Mapping[int, BaseException]]]
 """Returns the event time of each item, and the errors of those whose time is None."""
 
-_IN_TURNS_BYTES, _FEWEST = 56 * 2**20, 8
+_IN_TURNS_BYTES, _FEWEST = 72 * 2**20, 8
 """How much memory one step of each split may fill, and how many items it may always read."""
 
 

@@ -28,6 +28,8 @@ _MERGED = 4096
 _OF_EACH = 160
 """Each of many splits gives so many, memory permitting, or the work for each would outweigh that for the items."""
 
+_LIKELY_CROWD = 512
+
 _NOTHING = Merge()
 _ALONE = Reach()
 
@@ -209,12 +211,12 @@ class Splits:
             key, rank, _, split = heappop(due)
             self._floor = self._floor if chosen else key
             if not split.items:
-                yield from self._find_key(split, max(self._crowd, crowd))
+                yield from self._find_key(split, crowd)
                 if not split.items or split.key > key:
                     self._put_back(split)
                     continue
             chosen.append(split)
-            split.portion = 1 / max(self._crowd, crowd)
+            split.portion = self._portion_of(split, crowd)
             fewest = min(_OF_EACH, split.room // 2)
             if len(split.items) < fewest:
                 yield from self._fill(split, len(split.items) + 1)
@@ -230,10 +232,14 @@ class Splits:
         self.merge = Merge(parts) if parts else _NOTHING
         self._chosen, self._floor = [], inf
 
+    def _portion_of(self, split: Split, crowd: int) -> float:
+        """When a split begins, all that are due may be about to begin with it."""
+        return 1 / max(self._crowd, crowd, 0 if split.sent else min(len(self._is_due), _LIKELY_CROWD))
+
     def _find_key(self, split: Split, crowd: int) -> Steps[None]:
         """Read up to the next item. Before a split has begun, read no more than that."""
         is_glance = split.key == -inf and not split.sent and len(self.all) > 1
-        split.portion = 0.0 if is_glance else 1 / crowd
+        split.portion = 0.0 if is_glance else self._portion_of(split, crowd)
         yield from self._fill(split, 1)
         self._note(split)
         if is_glance and split.key > -inf and split.put_aside is not None:

@@ -25,8 +25,9 @@ _PARQUET_BYTES = 512 * 1024
 """A batch of Parquet has fewer rows if these would have more bytes."""
 _COLUMN_BYTES = 2 * 2**20
 """What the decoder of a large column holds: a page and a dictionary, which writers keep to 1 MiB each."""
-_DECODER_BUDGET = 32 * 2**20
+_DECODER_BUDGET = 24 * 2**20
 """What the decoders of all open Parquet files of a process may hold. A source may have hundreds open."""
+_SMALL_FILE = 16 * 1024
 _MOST_PARTS = 32
 _decoders: dict[object, int] = {}
 
@@ -59,7 +60,7 @@ def open_parquet(content: Content, stop: Event) -> Iterator[ColumnarFile]:
     with content.seekable(stop) as file:
         checksum = _checksum(content, file, b"PAR1", partial(wrong_format, wanted="a Parquet file", own="Parquet"))
         with _explain_damage(content):
-            if file.seek(0, os.SEEK_END) < PIECE:  # pyarrow is slow to call a Python file
+            if file.seek(0, os.SEEK_END) < _SMALL_FILE:  # pyarrow is slow to call a Python file
                 file.seek(0)
                 opened = partial(parquet.ParquetFile, pa.BufferReader(file.read()), pre_buffer=False)
             else:

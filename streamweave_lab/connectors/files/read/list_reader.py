@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.files.file_set import File, Listing
     from streamweave_lab.connectors.files.read.text_file import TextFile
 
+_SMALL_FILE = 4096
+"""The items of so many bytes take about as much memory as a parser that waits."""
+
 _Saved = tuple[list[Any], dict[str, Any] | None, bool]
 """Of one file: the marks of its split, its place, and whether it was read to its end."""
 
@@ -183,7 +186,7 @@ class ListReader(TextReader):
                     continue
             yield 0 if piece else THREAD_WAIT
         each.close()
-        if text.most is not None and not text.has_begun:
+        if text.most is not None and not text.has_begun and text.unparsed_bytes > _SMALL_FILE:
             text.begin(complete=True)
             text.parse_whole_lines()
             yield from self._catch_up(text, split)

@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 
 _GLANCE = 512
 """How many bytes are parsed to find the first event time."""
-_MOST_KEPT = 128 * 2**20
+_MOST_KEPT = 144 * 2**20
 """How many bytes the files whose turn has not come may keep. The others are read again."""
-_PARSER_BYTES = 6 * 1024
+_PARSER_BYTES = 14 * 1024
 
 
 class NewText(Protocol):
