@@ -272,6 +272,23 @@ def test_files_of_one_period_that_arrive_one_after_the_other_are_not_late(tmp_pa
     run_virtual(main())
 
 
+def test_a_quiet_log_holds_windows_open_after_a_resume_too(tmp_path):
+    (logs := tmp_path / "logs").mkdir()
+    for number in range(100):  # so many that listing them takes several polls
+        (logs / f"{number}.log").write_text(lines(0, 100 if number else 15))
+
+    async def main(**options):
+        graph = windowed(JSONLines("in", logs, time=time_of, follow=True))
+        run = graph.start(store=sw.FolderStore(tmp_path / "state"), **options)
+        await asyncio.sleep(3)
+        await run.suspend()
+        return closed_until(run), run["late"].items
+
+    assert run_virtual(main()) == (10, [])
+    append(logs / "0.log", lines(15, 35))
+    assert run_virtual(main(resume=True)) == (30, [])
+
+
 def test_a_log_that_ended_long_ago_holds_nothing_back(tmp_path):
     async def main():
         for host, end in (("dead", 15), ("alive", 100)):

@@ -100,6 +100,8 @@ class Split:
         if errors or has_refused:  # the engine rejects an item without a time, unless a subclass's `poll` mends it
             times, self.is_clean = [-inf if time is None else time for time in times], False
         before, keys = self.keys[-1] if self.keys else self.newest, times
+        if before == times[0] == -inf:  # items without a time wait for the first that has one
+            before = next((time for time in times if time > -inf), -inf)
         if times[0] < before or sorted(times) != times:
             keys = list(accumulate(times, max, initial=before))[1:]
             self.times = self.keys[:] if self.times is None else self.times

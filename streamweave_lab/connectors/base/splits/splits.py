@@ -27,8 +27,8 @@ _MERGED = 4096
 """About how many items a merge of a few splits has."""
 _OF_EACH = 160
 """Each of many splits gives so many, memory permitting, or the work for each would outweigh that for the items."""
-
 _LIKELY_CROWD = 512
+"""Up to so many splits are taken to begin together, until merges show otherwise."""
 
 _NOTHING = Merge()
 _ALONE = Reach()
@@ -57,10 +57,10 @@ class Splits:
         self._due: list[tuple[float, int, int, Split]] = []
         self._is_due: set[Split] = set()
         self._turns = count()
-        self._chosen: list[Split] = []
         self._floor = inf
-        """The lowest key of the chosen splits."""
+        """The lowest key of the splits that are being chosen for a merge."""
         self._crowd = 1
+        """How many splits took turns in the last merge."""
         self._first = self._looked_at = -inf
         self._quiet_at = inf
         """The lowest key of the quiet splits."""
@@ -163,6 +163,8 @@ class Splits:
     @property
     def low(self) -> float:
         """The key of the slowest split that counts. From any thread."""
+        if not self.has_looked:
+            return -inf
         first = self._due[:1]
         return min(self._floor, self.merge.key, self.held_at, first[0][0] if first else inf)
 
@@ -183,8 +185,7 @@ class Splits:
 
     def reach(self, *, has_ended: bool) -> Reach:
         """Return what the other shards need to know. From any thread."""
-        low = self.low if self.has_looked else -inf
-        return Reach(float(low), float(self.high), float(self._first), has_ended)
+        return Reach(float(self.low), float(self.high), float(self._first), has_ended)
 
     def is_due(self, split: Split) -> bool:
         """Return whether a split has items, or is to be read."""
@@ -205,7 +206,7 @@ class Splits:
         """Merge the items up to the highest key before which no other item can come."""
         self._others_at = self.hear().low
         ceilings = map(Lead.ceiling, self._leads, (self.held_at, self._others_at), (self._lead, self._lead))
-        horizon, due, chosen = (min(ceilings), inf), self._due, self._chosen
+        horizon, due, chosen = (min(ceilings), inf), self._due, list[Split]()
         items = crowd = 0
         while due and due[0][:2] <= horizon:
             key, rank, _, split = heappop(due)
@@ -218,7 +219,7 @@ class Splits:
             chosen.append(split)
             split.portion = self._portion_of(split, crowd)
             fewest = min(_OF_EACH, split.room // 2)
-            if len(split.items) < fewest:
+            if len(split.items) < fewest and key > -inf:
                 yield from self._fill(split, len(split.items) + 1)
             count = min(max(fewest, _MERGED // self._crowd), len(split.keys))
             items, is_whole = items + count, split.has_ended and count == len(split.keys)
@@ -230,7 +231,7 @@ class Splits:
         last, tie = horizon
         parts = [(each, (bisect_right if each.rank <= tie else bisect_left)(each.keys, last)) for each in chosen]
         self.merge = Merge(parts) if parts else _NOTHING
-        self._chosen, self._floor = [], inf
+        self._floor = inf
 
     def _portion_of(self, split: Split, crowd: int) -> float:
         """When a split begins, all that are due may be about to begin with it."""
@@ -238,7 +239,7 @@ class Splits:
 
     def _find_key(self, split: Split, crowd: int) -> Steps[None]:
         """Read up to the next item. Before a split has begun, read no more than that."""
-        is_glance = split.key == -inf and not split.sent and len(self.all) > 1
+        is_glance = split.key == -inf and split.sent < _OF_EACH and len(self.all) > 1
         split.portion = 0.0 if is_glance else self._portion_of(split, crowd)
         yield from self._fill(split, 1)
         self._note(split)

@@ -9,7 +9,7 @@ from typing import Any
 
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.columnar_files import Batch, ColumnarFile
-from streamweave_lab.connectors.files.read.record_source import BadRecord, Records
+from streamweave_lab.connectors.files.read.records import Records, bad_record
 from streamweave_lab.connectors.formats.arrow.pandas_metadata import range_indexes
 from streamweave_lab.connectors.formats.arrow.values import Values, fields_in, int96_values, values_for
 from streamweave_lab.connectors.formats.headers import unique_names
@@ -91,7 +91,7 @@ class ColumnarRows:
         rows: list[Any] = [dict(zip(cells, row, strict=False)) for row in zip(*cells.values(), strict=True)]
         rows = rows or [{} for _ in range(count)]
         for index, problem in problems.items():
-            rows[index] = BadRecord(rows[index], f"{self._name}, row {first + at + index + 1}: {problem}")
+            rows[index] = bad_record(rows[index], f"{self._name}, row {first + at + index + 1}: {problem}")
         return rows
 
 

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.record_source import Records, RecordSource, with_types
+from streamweave_lab.connectors.files.read.record_source import RecordSource
+from streamweave_lab.connectors.files.read.records import Records, with_types
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.errors import GraphError

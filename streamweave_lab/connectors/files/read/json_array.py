@@ -17,7 +17,8 @@ from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.record_source import BadRecord, Records, RecordSource
+from streamweave_lab.connectors.files.read.record_source import RecordSource
+from streamweave_lab.connectors.files.read.records import Records, bad_record
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
@@ -206,12 +207,12 @@ class _Document:
         try:
             return self._rows.item(text)
         except json.JSONDecodeError as error:
-            return BadRecord(text, f"{self._name}, element {number}: this is not JSON ({error})")
+            return bad_record(text, f"{self._name}, element {number}: this is not JSON ({error})")
         except ValueError as error:
             refused = text
             with suppress(ValueError):
                 refused = _UNTYPED.item(text)
-            return BadRecord(refused, f"{self._name}, element {number}: {error}")
+            return bad_record(refused, f"{self._name}, element {number}: {error}")
 
     def _next_element(self) -> Any:
         text, place = self._pass_value().rstrip(" \t\r\n"), f"{self._name}, element {self._count + 1}"
@@ -222,7 +223,7 @@ class _Document:
         try:
             text = raw.decode()
         except UnicodeError:
-            return BadRecord(raw, f"{place}: this is not {self._encoding}; give the file's encoding=")
+            return bad_record(raw, f"{place}: this is not {self._encoding}; give the file's encoding=")
         if self._count < _FIRST_BATCH:
             self.first_texts.append(text)
         return self._item(text, self._count + 1)

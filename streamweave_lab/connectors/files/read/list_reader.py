@@ -11,13 +11,15 @@ from streamweave_lab.connectors.base.own_thread import OwnThread
 from streamweave_lab.connectors.files.byte_input import THREAD_WAIT
 from streamweave_lab.connectors.files.input_size import FileSize, InputSize
 from streamweave_lab.connectors.files.read.reader import other_file_error, result_of
-from streamweave_lab.connectors.files.read.text_reader import TextReader, place_of
+from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, place_of
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.base.splits.split import Split, Steps
+    from streamweave_lab.connectors.base.splits.splits import Splits
     from streamweave_lab.connectors.files.byte_input import ByteInput
-    from streamweave_lab.connectors.files.file_set import File, Listing
+    from streamweave_lab.connectors.files.file_set import File, FileSet, Listing
     from streamweave_lab.connectors.files.read.text_file import TextFile
+    from streamweave_lab.connectors.formats.findings import Findings
 
 _SMALL_FILE = 4096
 """The items of so many bytes take about as much memory as a parser that waits."""
@@ -46,12 +48,15 @@ class _Text:
 class ListReader(TextReader):
     """Reads the files that are there at the start. After a resume, new files rank behind the others."""
 
-    _saved: dict[str, Any] | None = {}  # noqa: RUF012 - it is replaced, never changed
-    """The restored state, until the files have been listed."""
-    _texts: list[_Text] = []  # noqa: RUF012 - the same
-    _size: InputSize | None = None
-    _sent_before = 0
-    _parsing: tuple[str, TextFile, FileSize] | None = None
+    def __init__(self, files: FileSet, splits: Splits, findings: Findings, new_text: NewText) -> None:
+        super().__init__(files, splits, findings, new_text)
+        self._saved: dict[str, Any] | None = {}
+        """The restored state, until the files have been listed."""
+        self._texts: list[_Text] = []
+        self._size: InputSize | None = None
+        self._sent_before = 0
+        self._parsing: tuple[str, TextFile, FileSize] | None = None
+        """The local file that was read last, and has not ended."""
 
     def items_in_all(self) -> float | None:
         """Estimate the items of local files from their sizes."""
@@ -84,7 +89,7 @@ class ListReader(TextReader):
         return place_of(each.text, each.split) or each.place
 
     def prepare(self) -> Steps[None]:
-        """List the files, and open those that were begun, or else the first."""
+        """List the files. Open a single one or the first that was begun, so that the start shows if it is wrong."""
         listing = yield from self._list()
         files = {name: file for name, file in listing.files.items() if self._files.is_mine(name)}
         if len(listing.files) > 1:
@@ -105,7 +110,8 @@ class ListReader(TextReader):
         if self._files.is_local:
             self._size = InputSize({each.file.name: each.file.place for each in due})
             self._sent_before = sum(each.split.sent for each in due)
-        for each in [each for each in due if each.place is not None][:1] or due[: not self._are_several]:
+        begun = [each for each in due if each.place is not None or not self._are_several]
+        for each in begun[:1]:
             each.split.portion = 1 / len(due) if self._splits.timing else 1
             yield from self._open(each)
 

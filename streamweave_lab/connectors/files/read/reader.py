@@ -6,6 +6,7 @@ from concurrent.futures import Future, wait
 from threading import Event
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from streamweave_lab.connectors.files.byte_input import THREAD_WAIT
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.errors import StateError
 
@@ -88,7 +89,11 @@ def other_file_error(node: Node, path: object, difference: str) -> StateError:
 
 
 def result_of(future: Future[T]) -> Steps[T]:
-    """Wait for a thread. The short waits here give it the GIL."""
-    while not future.done() and not wait([future], 0.001).done:
+    """Wait for a thread. The first waits block briefly, which gives it the GIL; later it probably waits itself."""
+    for _ in range(20):
+        if future.done() or wait([future], 0.001).done:
+            break
         yield 0.0001
+    while not future.done():
+        yield THREAD_WAIT
     return future.result()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from concurrent.futures import Future, wait
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -28,7 +28,6 @@ from streamweave_lab.connectors.files.read.record_file import (
     RecordFile,
     version_of,
 )
-from streamweave_lab.connectors.files.read.records import BadRecord
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.outcome import outcome_of
 
@@ -191,7 +190,7 @@ class RecordReader(Reader):
         known.split.has_ended = progress.version is not None
         return known
 
-    def _forget_gone(self, there: Any) -> None:
+    def _forget_gone(self, there: Collection[str]) -> None:
         gone = [
             name for name, known in self._known.items() if name not in there and not self._splits.is_due(known.split)
         ]
@@ -274,8 +273,7 @@ class RecordReader(Reader):
     def _put(self, known: _Known, piece: Piece) -> None:
         for batch in piece.batches:
             if items := batch.items:
-                if has_refused := BadRecord in map(type, items):
-                    items = [Refused(x.raw, ValueError(x.reason)) if type(x) is BadRecord else x for x in items]
+                has_refused = Refused in map(type, items)
                 known.split.put(items, (known.progress, batch.first, batch.checksums), has_refused=has_refused)
                 known.progress = Progress(batch.first + len(items), batch.checksums[len(items) - 1])
                 self._detected = dict(batch.detected)
@@ -284,9 +282,8 @@ class RecordReader(Reader):
 
     def _note_size(self, known: _Known, *, has_ended: bool) -> None:
         records = known.progress.taken if has_ended else known.open.content.records if known.open else None
-        if (
-            self._size is not None and records is not None and records >= known.progress.taken
-        ):  # a workbook may be wrong
+        # A workbook may be wrong about its size.
+        if self._size is not None and records is not None and records >= known.progress.taken:
             self._size.note(known.split.name, records)
 
     def _after_end(self, known: _Known, file: File, error: Exception | None) -> bool:

@@ -14,7 +14,7 @@ from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.files_source import FilesSource
 from streamweave_lab.connectors.files.read.reader import Reader
 from streamweave_lab.connectors.files.read.record_reader import RecordReader
-from streamweave_lab.connectors.files.read.records import BadRecord, Records, identify, with_types
+from streamweave_lab.connectors.files.read.records import Records
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.errors import GraphError
 
@@ -68,4 +68,4 @@ class RecordSource(FilesSource[Any]):
         raise NotImplementedError
 
 
-__all__ = ["BadRecord", "RecordSource", "Records", "identify", "with_types"]
+__all__ = ["RecordSource"]

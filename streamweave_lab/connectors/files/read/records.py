@@ -7,14 +7,13 @@ import zlib
 from collections.abc import Callable, Mapping
 from typing import IO, Any, NamedTuple
 
+from streamweave_lab.connectors.base.splits.split import Refused
 from streamweave_lab.connectors.files.compression import PIECE
 
 
-class BadRecord(NamedTuple):
-    """Stands among the items for a record that could not become one."""
-
-    raw: Any
-    reason: str
+def bad_record(raw: Any, reason: str) -> Refused:
+    """Return the stand-in for a record that could not become an item."""
+    return Refused(raw, ValueError(reason))
 
 
 class Records(NamedTuple):
@@ -46,7 +45,7 @@ def with_types(records: Records, convert: Callable[[Any], Any] | None, place: st
     if convert is not None:
         for index, item in enumerate(records.items):
             try:
-                records.items[index] = item if type(item) is BadRecord else convert(item)
+                records.items[index] = item if type(item) is Refused else convert(item)
             except ValueError as error:
-                records.items[index] = BadRecord(item, f"{place} {records.first + index + 1}: {error}")
+                records.items[index] = bad_record(item, f"{place} {records.first + index + 1}: {error}")
     return records

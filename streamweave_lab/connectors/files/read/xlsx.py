@@ -16,7 +16,8 @@ from typing import IO, Any, Literal
 from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.record_source import BadRecord, Records, RecordSource, identify
+from streamweave_lab.connectors.files.read.record_source import RecordSource
+from streamweave_lab.connectors.files.read.records import Records, bad_record, identify
 from streamweave_lab.connectors.formats.cell_values import Exact, is_continental
 from streamweave_lab.connectors.formats.column_types import RowTypes, Spelling
 from streamweave_lab.connectors.formats.headers import HeaderOptions, find_header
@@ -159,7 +160,7 @@ class XLSX(RecordSource):
                     return dict(zip_longest(names, inside), **added)
                 return typed.convert(_texts(inside, len(names)))
             except ValueError as error:
-                return BadRecord(row, f"{place}, row {number}: {error}")
+                return bad_record(row, f"{place}, row {number}: {error}")
 
         filled = [row for row, (_, values) in zip(texts, sample, strict=True) if values]
         return self._once_items(filled, len(data)), starmap(item, chain(data, rows))
