@@ -4,6 +4,7 @@ import gzip
 import os
 import shutil
 import tempfile
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -84,21 +85,26 @@ WRITER = st.sampled_from(
 READER = st.sampled_from(["pause", "pause", "down", "checkpoint", "crash", "read"]) | st.integers(1, 12)
 
 
-@settings(max_examples=examples(40), deadline=None)
+def number_in(item):
+    return int((item if isinstance(item, str) else item["text"]).split()[1])
+
+
+@settings(max_examples=examples(27), deadline=None)
 @given(
     actions=st.lists(WRITER, min_size=3, max_size=14),
     moves=st.lists(READER, min_size=1, max_size=20),
     dated=st.booleans(),
     piece=st.sampled_from([5, 1000]),
 )
-@pytest.mark.parametrize("pattern", ["app.log", "app.log*"])
+@pytest.mark.parametrize(("pattern", "time"), [("app.log", None), ("app.log*", None), ("app.log*", number_in)])
 @pytest.mark.parametrize("header", ["", "text\n"])
-def test_each_line_comes_once(pattern, header, actions, moves, dated, piece):
+def test_each_line_comes_once(pattern, time, header, actions, moves, dated, piece):
     with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
         patch.setattr(text_file, "PIECE", piece)
         patch.setattr(in_splits, "STEPS_IN_A_POLL", 1)
         log, path = Log(Path(folder), header, dated), Path(folder) / pattern
-        reader = Following(CSV("log", path, header=True, follow=True) if header else Lines("log", path, follow=True))
+        kind = partial(CSV, header=True) if header else Lines
+        reader = Following(kind("log", path, follow=True, time=time))
         turns = reader_turns(reader, moves)
         try:
             for action in actions:

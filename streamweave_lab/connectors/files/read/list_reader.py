@@ -76,14 +76,15 @@ class ListReader(TextReader):
             return self._saved
         if not self._are_several:
             return self._place_in(self._texts[0]) or {}
-        files = []
-        for each in self._texts:
-            split = each.split
-            is_done = split.has_ended and not split.items
-            # The last file keeps its place, so that a resumed run reads the lines that were appended to it.
-            has_place = each is self._texts[-1] if is_done else split.sent > 0
-            files.append([split.name, split.marks(), self._place_in(each) if has_place else None, is_done])
-        return {"splits": files}
+        # Flat lists, because a checkpoint copies them on the event loop.
+        splits = [each.split for each in self._texts]
+        done = [split.has_ended and not split.items for split in splits]
+        begun = [each for each, is_done in zip(self._texts, done, strict=True) if each.split.sent and not is_done]
+        # The last file keeps its place, so that a resumed run reads the lines that were appended to it.
+        begun += self._texts[-1:] if any(done[-1:]) else ()
+        places = {each.split.name: [each.split.marks(), self._place_in(each)] for each in begun}
+        names, sent = [split.name for split in splits], [split.sent for split in splits]
+        return {"names": names, "sent": sent, "done": done, "places": places}
 
     def _place_in(self, each: _Text) -> dict[str, Any] | None:
         return place_of(each.text, each.split) or each.place
@@ -131,10 +132,11 @@ class ListReader(TextReader):
 
     def _saved_files(self, state: dict[str, Any], names: list[str]) -> dict[str, _Saved]:
         """Return what a state of any version says of each file."""
-        if "splits" in state and self._are_several:
-            return {name: (marks, place, is_done) for name, marks, place, is_done in state["splits"]}
-        if "splits" in state:  # the folder has become one of its files
-            state = next((place for name, _, place, _ in state["splits"] if name == names[0] and place), {})
+        if "places" in state and self._are_several:
+            files = zip(state["names"], state["sent"], state["done"], strict=True)
+            return {name: (*state["places"].get(name, ([sent], None)), is_done) for name, sent, is_done in files}
+        if "places" in state:  # the path has become that of one of the files
+            state = state["places"].get(names[0], (None, None))[1] or {}
         place = state if "offset" in state else None
         if "files" not in state or not self._are_several:
             sent = state.get("position", 0) - state.get("skip", 0)

@@ -103,7 +103,9 @@ class RecordReader(Reader):
 
     def snapshot(self) -> dict[str, Any]:
         """Return how far each file was read."""
-        marks = {name: each for name, known in self._known.items() if (each := known.split.marks())[1:]}
+        timed = (known.split for known in self._known.values() if known.split.newest > -inf)
+        high = self._splits.high  # other shards need it after a resume
+        marks = {each.name: each.marks() for each in timed if each.items or not each.has_ended or each.newest == high}
         files = [[name, *known.sent()] for name, known in self._known.items()]
         return {"files": files} | ({"marks": marks} if marks else {})
 
