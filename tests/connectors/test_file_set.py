@@ -179,3 +179,25 @@ def test_a_file_that_is_replaced_while_it_is_shut_is_not_read_on(tmp_path, polle
     os.utime(paths[0], (1, 1))
     assert set(ids(drive.to_end())) == {1}
     assert [event for event, _, _ in drive.events] == ["source.file_removed"]
+
+
+def test_a_folder_or_pattern_without_files_is_named_also_in_a_list(tmp_path):
+    log = FORMATS["jsonl"].put(tmp_path, "host/a", row(1))
+    with pytest.raises(FileNotFoundError, match="to read its subfolders"):
+        Lines("in", tmp_path)
+    with pytest.raises(FileNotFoundError, match=r"no file matches .*\*\.txt"):
+        Lines("in", [log, tmp_path / "*.txt"])
+
+
+def test_a_name_that_is_not_utf_8_becomes_text_that_can_be_written(tmp_path):
+    (tmp_path / os.fsdecode(b"caf\xe9")).write_text("1\n")
+    assert read(Lines("in", tmp_path, file_column="file")) == [{"line": "1", "file": r"caf\xe9"}]
+
+
+@some_forms
+def test_a_resume_warns_of_a_file_that_was_read_and_has_been_rotated(tmp_path, polled, form):
+    path = form.put(tmp_path, "a", row(1))
+    (before := polled(form.source("in", tmp_path))).to_end()
+    path.rename(f"{path}.1")
+    (after := polled(form.source("in", tmp_path))).node.restore(before.node.snapshot())
+    assert (ids(after.to_end()), [event for event, _, _ in after.events]) == ([1], ["source.file_renamed"])

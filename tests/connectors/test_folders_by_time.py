@@ -289,6 +289,25 @@ def test_a_quiet_log_holds_windows_open_after_a_resume_too(tmp_path):
     assert run_virtual(main(resume=True)) == (30, [])
 
 
+@pytest.mark.parametrize(("old", "new"), [("busy.log", "busy.log"), ("busy-2026-01-01.log", "busy-2026-01-02.log")])
+def test_the_rotation_of_one_log_does_not_make_the_rows_of_a_quiet_one_late(tmp_path, old, new):
+    async def main():
+        (tmp_path / "calm.log").write_text(lines(0, 15))
+        (tmp_path / old).write_text(lines(0, 20))
+        run = windowed(JSONLines("in", tmp_path, time=time_of, follow=True)).start()
+        await asyncio.sleep(2)
+        if old == new:
+            (tmp_path / old).rename(tmp_path / "busy.log.1")
+        (tmp_path / new).write_text(lines(20, 50))
+        await asyncio.sleep(20)
+        append(tmp_path / "calm.log", lines(15, 45))
+        await asyncio.sleep(2)
+        assert (closed_until(run), run["late"].items) == (40, [])
+        await run.stop()
+
+    run_virtual(main())
+
+
 def test_a_log_that_ended_long_ago_holds_nothing_back(tmp_path):
     async def main():
         for host, end in (("dead", 15), ("alive", 100)):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import glob
 import os
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Event
@@ -13,7 +13,7 @@ from urllib.parse import unquote
 
 from streamweave_lab.connectors.base.checks import check_file, check_folder
 from streamweave_lab.connectors.base.splits.in_splits import InSplits, part_of
-from streamweave_lab.connectors.files.follow.rotated_names import log_of
+from streamweave_lab.connectors.files.follow.rotated_names import log_of, name_before_rotation, uncompressed_name
 from streamweave_lab.connectors.files.not_data import is_data, is_unfinished
 from streamweave_lab.connectors.files.places import is_pipe
 from streamweave_lab.connectors.files.urls import Url, warn_nobody
@@ -43,6 +43,8 @@ class Listing(NamedTuple):
     files: dict[str, File]
     """By name, in the order in which a source without event times reads them."""
     unfinished: list[str]
+    empty: list[Path | Url]
+    """The folders and patterns that have no file."""
 
 
 @dataclass(frozen=True)
@@ -100,9 +102,11 @@ class FileSet:
 
         Raises: OSError; ValueError for a Delta table; GraphError for too many files.
         """
-        listing = Listing({}, [])
+        listing = Listing({}, [], [])
         for place in self.places:
-            for file in self._files_of(place, listing.unfinished, stop, warn):
+            if not (files := [*self._files_of(place, listing.unfinished, stop, warn)]):
+                listing.empty.append(place)
+            for file in files:
                 listing.files.setdefault(file.name, file)  # two patterns of a list may mean the same file
         self.check_count(len(listing.files))
         return listing
@@ -124,21 +128,26 @@ class FileSet:
             raise GraphError(f"{self.node!r}: {self} means {number:,} files, and the limit is {MOST_FILES:,}; {remedy}")
 
     def check_found(self, listing: Listing) -> None:
-        """Raise FileNotFoundError if there is no file."""
-        if not listing.files:
-            is_folder = isinstance(first := self.places[0], Path) and (self.base / first).is_dir()
+        """Raise FileNotFoundError if a folder or pattern has no file."""
+        for place in listing.empty:
+            folder = self.base / place if isinstance(place, Path) and (self.base / place).is_dir() else None
             left_out = f", except unfinished copies such as {listing.unfinished[0]}" if listing.unfinished else ""
-            remedy = "; to wait for files, give follow=True" if self.is_local else ""
+            remedy = "; to wait for files, give follow=True" if isinstance(place, Path) else ""
+            if folder is not None and not self.is_deep and any(each.is_file() for each in folder.glob("[!._]*/*")):
+                remedy = f'; to read its subfolders, give "{place}/**/*"'
+            shown = place if isinstance(place, Url) else (self.base / place).absolute()
             raise FileNotFoundError(
-                f"{self.node!r}: no file {'is in' if is_folder else 'matches'} {self}{left_out}{remedy}"
+                f"{self.node!r}: no file {'is in' if folder else 'matches'} {shown}{left_out}{remedy}"
             )
 
     def columns_of(self, file: File) -> dict[str, Any]:
         """Return the columns that the rows of a file get: those of folders such as `year=2024`, and its name."""
         folders = "" if self.partitions is False else str(file.place) if self.partitions else file.folders
-        pairs = (folder.split("=", 1) for folder in folders.replace(os.sep, "/").split("/")[:-1] if "=" in folder)
+        pairs = (
+            folder.split("=", 1) for folder in _as_text(folders.replace(os.sep, "/")).split("/")[:-1] if "=" in folder
+        )
         columns = {unquote(key): None if text == "__HIVE_DEFAULT_PARTITION__" else unquote(text) for key, text in pairs}
-        return columns if self.file_column is None else columns | {self.file_column: file.name}
+        return columns if self.file_column is None else columns | {self.file_column: _as_text(file.name)}
 
     def tell_of_removed(self, names: Sequence[str]) -> None:
         """Report files that are gone although they were not read to their ends."""
@@ -146,6 +155,14 @@ class FileSet:
             more = f" and {len(names) - 1} more" if names[1:] else ""
             text = f"files were removed before they were read to their ends: {self._shown(names[0])}{more}"
             self.node.tell("source.file_removed", f"{text}; the run continues with the others", "warning")
+
+    def tell_of_renamed(self, begun: Collection[str], new: Iterable[str]) -> None:
+        """Warn if a file that is new after a resume has the name that a rotation gives to one that was begun."""
+        for name in new:
+            if (before := name_before_rotation(name)) in begun or (before := uncompressed_name(name)) in begun:
+                text = f"{self._shown(name)} is new and is read in full; if it was {before}, those rows come twice"
+                self.node.tell("source.file_renamed", f"{text}; move rotated files away before a resume", "warning")
+                return
 
     def tell_of_unfinished(self, listing: Listing) -> None:
         """Report the unfinished copies that a source without `follow` will never read."""
@@ -233,6 +250,11 @@ class FileSet:
             return name
         place = self.places[0]
         return f"{str(place).rpartition('/')[0] if isinstance(place, Url) else self._divided(place)[0]}/{name}"
+
+
+def _as_text(name: str) -> str:
+    """Escape the bytes of a name that are not UTF-8, because sinks cannot write them."""
+    return name.encode(errors="surrogateescape").decode(errors="backslashreplace")
 
 
 def _with_partitions(root: Path, folder: str) -> Iterator[str]:

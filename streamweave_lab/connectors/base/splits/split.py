@@ -49,6 +49,8 @@ class Split:
         self.put_aside: Callable[[], None] | None = None
         """Called when the first event time is known and lies ahead. It may free memory, and then calls `forget`."""
         self.has_ended = False
+        self.is_sequel = False
+        """Whether it continues a certain split, so that its beginning says nothing about the others."""
         self.idle_at = inf
         """From when on it does not hold event time back while it has nothing."""
         self.backlog: int | None = None

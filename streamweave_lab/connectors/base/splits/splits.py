@@ -71,9 +71,10 @@ class Splits:
 
     # --- For the reader ---
 
-    def add(self, name: str, rank: int = 0, marks: Any = None) -> Split:
+    def add(self, name: str, rank: int = 0, marks: Any = None, *, is_sequel: bool = False) -> Split:
         """Return a new split. `marks` are from a checkpoint."""
         split = Split(name, rank, self.timing)
+        split.is_sequel = is_sequel
         if marks:
             split.restore(marks)
             self._note(split)
@@ -114,9 +115,9 @@ class Splits:
             self.quiet = {split for split in resting if split.idle_at > now}
             self._quiet_at = min((split.newest for split in self.quiet), default=inf)
 
-    def is_succeeded(self, split: Split) -> bool:
-        """Return whether another split begins where this one ends, or later."""
-        latest = max(self._first, self.others.first)
+    def is_succeeded(self, split: Split, sequel_begins: float) -> bool:
+        """Return whether its own sequel, or a split that is nobody's, begins where this one ends, or later."""
+        latest = max(sequel_begins, self._first, self.others.first)
         return split.first is not None and latest >= split.newest and latest > split.first
 
     def merged(self) -> Steps[None]:
@@ -263,5 +264,5 @@ class Splits:
 
     def _note(self, split: Split) -> None:
         self.high = max(self.high, split.newest)
-        if split.first is not None:
+        if split.first is not None and not split.is_sequel:
             self._first = max(self._first, split.first)

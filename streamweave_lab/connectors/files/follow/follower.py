@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from contextlib import suppress
 from functools import partial
 from math import inf
@@ -150,12 +151,15 @@ class Follower(TextReader):
         for track in matching.new:
             track.text = self._text_of(track.entry.name)
         self._tracks = [track for track in self._tracks if track in matching.found] + matching.new + matching.left_out
+        files = Counter(track.entry.log for track in self._tracks if track.text)
         for track in self._tracks:
             if not track.is_checked:
                 age = 0.0 if self._has_listed else max(0.0, SYSTEM_CLOCK.wall() - track.entry.modified / 1e9)
                 track.is_checked, track.changed_at, track.written_at = True, now, now - age
                 if track.text is not None:
-                    track.split = self._splits.add(track.entry.name, marks=track.marks)
+                    track.split = self._splits.add(
+                        track.entry.name, marks=track.marks, is_sequel=files[track.entry.log] > 1
+                    )
                     track.split.put_aside = partial(self._put_aside, track)
                     self._has_arrivals |= age < SETTLE and self._are_several
         if must_sort or self._is_resuming:
@@ -230,11 +234,14 @@ class Follower(TextReader):
 
     def _wake_tracks(self) -> Steps[bool]:
         """Give steps to the splits that need some. Return whether a file has new bytes."""
-        has_news = False
+        has_news, begins = False, dict[str, float]()
+        for track in self._tracks:
+            if track.split is not None and track.split.first is not None:
+                begins[track.entry.log] = max(track.split.first, begins.get(track.entry.log, -inf))
         for rank, track in enumerate(self._tracks, 1):
             if (text := track.text) is not None and (split := track.split) is not None:
                 has_news |= not track.is_read
-                split.idle_at = track.written_at + self._patience(track, split)
+                split.idle_at = track.written_at + self._patience(track, split, begins.get(track.entry.log, -inf))
                 if not self._splits.is_due(split):
                     split.rank = rank
                 if split.steps is None and (not track.is_read or text.has_rest or track.problem or not track.is_listed):
@@ -244,10 +251,11 @@ class Follower(TextReader):
                 yield 0
         return has_news
 
-    def _patience(self, track: Track, split: Split) -> float:
+    def _patience(self, track: Track, split: Split, sequel_begins: float) -> float:
         """Return for how many seconds a file that nobody writes holds event time back."""
-        is_finished = track.is_rotated or not track.is_listed
-        if is_finished or (not track.has_grown and self._splits.is_succeeded(split)):
+        may_be_delivered = self._node.idle_after is None and not track.has_grown
+        is_delivered = may_be_delivered and self._splits.is_succeeded(split, sequel_begins)
+        if is_delivered or track.is_rotated or not track.is_listed:
             return min(self._node._quiet_seconds, _FINISHED_AFTER)
         return self._node._quiet_seconds
 

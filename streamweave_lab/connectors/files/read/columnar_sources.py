@@ -128,6 +128,8 @@ class Parquet(_ColumnarSource):
     column as text. `columns` chooses the columns to read; one that only other files have is None. `types` is a
     dataclass, TypedDict, Struct or pydantic model for the rows; a row that does not fit leaves by `error`. With
     `follow`, new files are read as they arrive.
+
+    Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`.
     """
 
     def _open(self, content: Content, stop: Event) -> AbstractContextManager[ColumnarFile]:

@@ -44,6 +44,8 @@ class JSONArray(RecordSource):
     `path` is a file, folder, pattern or URL. `key` says where the array is inside an object: "items", "data.items", or
     a list of keys if one has a dot. `types` is a dataclass, TypedDict, Struct or pydantic model for the elements. An
     element that is not JSON, or does not fit, leaves by `error`. With `follow`, new files are read as they arrive.
+
+    Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`.
     """
 
     def __init__(

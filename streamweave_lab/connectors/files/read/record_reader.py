@@ -173,7 +173,8 @@ class RecordReader(Reader):
         """Wake the files that have something new. Return whether some were not known."""
         files = {(name if self._are_several else ""): (listing.files[name], each) for name, each in versions.items()}
         self._forget_gone(files.keys())
-        has_arrivals = not files.keys() <= self._known.keys()
+        if has_arrivals := bool(new := files.keys() - self._known.keys()):
+            self._files.tell_of_renamed({name for name, known in self._known.items() if known.progress.taken}, new)
         for count, name in enumerate({**self._known, **files}, 1):
             if name in files:
                 self._wake(self._known.get(name) or self._add(name, Progress(), None), *files[name])

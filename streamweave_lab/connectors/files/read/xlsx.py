@@ -40,6 +40,8 @@ class XLSX(RecordSource):
     is read. The header and title rows are detected as for `CSV`, and `header`, `columns`, `skip_rows` and `types` mean
     the same. `decimal`, `date_format` and `missing` describe values that are stored as text. A formula gives its saved
     result. With `follow`, new files are read as they arrive.
+
+    Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`.
     """
 
     def __init__(
