@@ -9,7 +9,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from streamweave_lab.connectors.files.read.columnar_sources import Arrow, Parquet
+    from streamweave_lab.connectors.files.read.columnar.sources import Arrow, Parquet
     from streamweave_lab.connectors.files.read.json_array import JSONArray
     from streamweave_lab.connectors.files.read.log_sources import AccessLog, Logfmt, Syslog
     from streamweave_lab.connectors.files.read.text_sources import CSV, JSONLines, Lines
@@ -52,7 +52,7 @@ __all__ = [
 
 _FILES = {
     "files.write.spooled.columnar": ("ArrowFile", "ParquetFile"),
-    "files.read.columnar_sources": ("Arrow", "Parquet"),
+    "files.read.columnar.sources": ("Arrow", "Parquet"),
     "files.write.spooled.csv_file": ("CSVFile",),
     "files.read.json_array": ("JSONArray",),
     "files.read.log_sources": ("AccessLog", "Logfmt", "Syslog"),

@@ -18,7 +18,7 @@ from streamweave_lab.config.messages import ExternalProblem, TransientProblem, a
 from streamweave_lab.config.model import Config, overridden_in
 from streamweave_lab.config.sources import only_in_files
 from streamweave_lab.connectors.files.read.file_source import FileSource
-from streamweave_lab.connectors.files.read.record_source import RecordSource
+from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
 from streamweave_lab.errors import ConfigError, NotRunningError, StateError, user_failure

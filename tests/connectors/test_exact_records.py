@@ -17,7 +17,8 @@ import pytest
 from streamweave_lab.connectors import AccessLog, Arrow, JSONArray, JSONLines, Lines, Logfmt, Parquet, Syslog
 from streamweave_lab.connectors.files import places
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read import columnar_files, json_array
+from streamweave_lab.connectors.files.read import json_array
+from streamweave_lab.connectors.files.read.columnar import files as columnar_files
 from streamweave_lab.connectors.formats.findings import Findings
 
 columnar = pytest.mark.parametrize("kind", [Parquet, Arrow])

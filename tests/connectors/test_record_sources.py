@@ -22,7 +22,7 @@ import streamweave_lab as sw
 from streamweave_lab import connectors
 from streamweave_lab.connectors.files import places
 from streamweave_lab.connectors.files.read import json_array
-from streamweave_lab.connectors.files.read.columnar_sources import Arrow, Parquet
+from streamweave_lab.connectors.files.read.columnar.sources import Arrow, Parquet
 from streamweave_lab.connectors.files.read.json_array import JSONArray
 from streamweave_lab.connectors.files.read.xlsx import XLSX
 from streamweave_lab.engine.insight import insight_into

@@ -138,8 +138,9 @@ groups:
 
       - alert: StreamweaveFrontierStuck
         # In a quiet graph, and behind a window of an hour, it is normal that a frontier does not move. So this fires
-        # only for three kinds of nodes: one that keeps its senders waiting; one that waits for a silent source while
-        # other sources bring newer items; and one that has never had a frontier, although there are event times.
+        # only for four kinds of nodes: one that keeps its senders waiting; one that waits for a silent source while
+        # other sources bring newer items; a source whose splits wait for a quiet one; and one that has never had a
+        # frontier, although there are event times.
         expr: |
           (
               changes(streamweave_progress_frontier[10m]) == 0
@@ -155,6 +156,12 @@ groups:
               streamweave_progress_frontier
                 <= on (job, instance, graph_id) group_left
               graph:streamweave_silent_source_frontier:max
+          )
+            or
+          (
+              changes(streamweave_progress_frontier[10m]) == 0
+            and on (job, instance, graph_id, node_id)
+              streamweave_source_splits{state="ahead"} > 0
           )
             or
           (

@@ -200,6 +200,19 @@ tests:
           - {labels: '{graph_id="g", node_id="hung"}', value: 1}
           - {labels: '{graph_id="g", node_id="never"}', value: 1}
 
+  - name: a frontier is stuck at a source whose splits wait for a quiet one, but not if all are quiet
+    interval: 1m
+    input_series:
+      - {series: 'streamweave_progress_frontier{graph_id="g", node_id="topic"}', values: '3600x30'}
+      - {series: 'streamweave_source_splits{graph_id="g", node_id="topic", state="ahead"}', values: '3x30'}
+      - {series: 'streamweave_progress_frontier{graph_id="g", node_id="logs"}', values: '3600x30'}
+      - {series: 'streamweave_source_splits{graph_id="g", node_id="logs", state="ahead"}', values: '0x30'}
+      - {series: 'streamweave_source_splits{graph_id="g", node_id="logs", state="quiet"}', values: '4x30'}
+    promql_expr_test:
+      - expr: count by (node_id) (ALERTS{alertname="StreamweaveFrontierStuck", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{node_id="topic"}', value: 1}]
+
   - name: senders that wait most of the time for ten minutes are backpressure
     interval: 1m
     input_series:

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from streamweave_lab.connectors.files.follow.follower import Follower, place_without_follow
 from streamweave_lab.connectors.files.places import STDIN
-from streamweave_lab.connectors.files.read.files_source import FilesSource
 from streamweave_lab.connectors.files.read.list_reader import ListReader
 from streamweave_lab.connectors.files.read.pipe_reader import PipeReader
+from streamweave_lab.connectors.files.read.source_base import FileSourceBase
 from streamweave_lab.connectors.files.read.text_file import TextFile
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.formats.line_format import is_supported
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class FileSource(FilesSource[T], Generic[T]):
+class FileSource(FileSourceBase[T], Generic[T]):
     """The base of the sources that read text files. A subclass returns a TextParser from `_new_parser`."""
 
     error: Out[Failure[str | bytes]]

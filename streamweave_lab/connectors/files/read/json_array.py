@@ -17,8 +17,8 @@ from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.record_source import RecordSource
-from streamweave_lab.connectors.files.read.records import Records, bad_record
+from streamweave_lab.connectors.files.read.records.batches import Records, bad_record
+from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import has_defaults

@@ -16,8 +16,8 @@ from typing import IO, Any, Literal
 from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.record_source import RecordSource
-from streamweave_lab.connectors.files.read.records import Records, bad_record, identify
+from streamweave_lab.connectors.files.read.records.batches import Records, bad_record, identify
+from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.formats.cell_values import Exact, is_continental
 from streamweave_lab.connectors.formats.column_types import RowTypes, Spelling
 from streamweave_lab.connectors.formats.headers import HeaderOptions, find_header

@@ -12,7 +12,7 @@ from streamweave_lab.connectors.base.checks import check_folder, folder_for
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.connectors.base.output_paths import Mode, check_mode_and_limits, local_path
 from streamweave_lab.connectors.files.read.file_source import FileSource
-from streamweave_lab.connectors.files.read.record_source import RecordSource
+from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.write.file_names import check_no_lines, file_of_shard, files_by_shard, orphans
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement

@@ -1,4 +1,4 @@
-"""FilesSource: what all sources of files share. Each file is a split, and a subclass says how files are read."""
+"""FileSourceBase: what all sources of files share. Each file is a split, and a subclass says how files are read."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _STEPS_AT_START = 64
 """How many steps are taken at once to find the place to begin. Polls take the rest."""
 
 
-class FilesSource(InSplits[T]):
+class FileSourceBase(InSplits[T]):
     """The base of FileSource and RecordSource."""
 
     _reads_subfolders = False
@@ -152,7 +152,7 @@ class FilesSource(InSplits[T]):
         self._begin(state["position"], state.get("skip", 0), state)
 
     def _begin(self, position: int, skip: int, state: dict[str, Any] | None = None) -> None:
-        FilesSource.closed(self)
+        FileSourceBase.closed(self)
         files = self._files
         self.position, self._skip, self._sent_before = position, skip, position - skip
         self._has_several, self._findings = files.means_several, Findings(state and state.get("findings"))
@@ -189,7 +189,7 @@ class FilesSource(InSplits[T]):
         return None if items is None else max(self.position - self._skip, self._sent_before + round(items))
 
 
-def _listed(source: FilesSource[Any], paths: Any) -> list[Any]:
+def _listed(source: FileSourceBase[Any], paths: Any) -> list[Any]:
     listed = sorted(paths) if isinstance(paths, set | frozenset) else [*paths] if isinstance(paths, Iterable) else []
     if not listed or not all(isinstance(each, str | os.PathLike) for each in listed):
         raise GraphError(f"{source!r}: path must be a path or URL, or a list of one or more, not {show(paths)}")

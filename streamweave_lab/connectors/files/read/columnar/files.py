@@ -18,7 +18,7 @@ from pyarrow import ipc, parquet
 from streamweave_lab.connectors.files.compression import PIECE, CutOffError
 from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.places import Content, is_pipe, spooled
-from streamweave_lab.connectors.files.read.records import identify
+from streamweave_lab.connectors.files.read.records.batches import identify
 
 _PARQUET_ROWS = 1024
 _PARQUET_BYTES = 512 * 1024

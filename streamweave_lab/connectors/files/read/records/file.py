@@ -10,7 +10,7 @@ from threading import Event
 from typing import NamedTuple
 
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.records import Records
+from streamweave_lab.connectors.files.read.records.batches import Records
 from streamweave_lab.connectors.files.urls import Url
 
 ReadRecords = Callable[[Content, str, int, Event], Generator[Records, None, None]]

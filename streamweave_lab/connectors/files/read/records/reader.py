@@ -19,7 +19,7 @@ from streamweave_lab.connectors.files import file_set
 from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.input_size import InputSize
 from streamweave_lab.connectors.files.read.reader import JUDGED_TOGETHER, Reader, result_of
-from streamweave_lab.connectors.files.read.record_file import (
+from streamweave_lab.connectors.files.read.records.file import (
     Glance,
     OtherFileError,
     Piece,

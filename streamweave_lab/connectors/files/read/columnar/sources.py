@@ -10,16 +10,16 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.record_source import RecordSource
-from streamweave_lab.connectors.files.read.records import Records, with_types
+from streamweave_lab.connectors.files.read.records.batches import Records, with_types
+from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 
 if TYPE_CHECKING:
-    from streamweave_lab.connectors.files.read.columnar_files import ColumnarFile
-    from streamweave_lab.connectors.files.read.columnar_rows import ColumnarRows
+    from streamweave_lab.connectors.files.read.columnar.files import ColumnarFile
+    from streamweave_lab.connectors.files.read.columnar.rows import ColumnarRows
 
 _NAMES_SHOWN = 50
 
@@ -133,7 +133,7 @@ class Parquet(_ColumnarSource):
     """
 
     def _open(self, content: Content, stop: Event) -> AbstractContextManager[ColumnarFile]:
-        from streamweave_lab.connectors.files.read.columnar_files import open_parquet
+        from streamweave_lab.connectors.files.read.columnar.files import open_parquet
 
         return open_parquet(content, stop)
 
@@ -142,13 +142,13 @@ class Arrow(_ColumnarSource):
     """Reads the rows of Arrow IPC files (Feather 2) and streams as dicts. The arguments are those of `Parquet`."""
 
     def _open(self, content: Content, stop: Event) -> AbstractContextManager[ColumnarFile]:
-        from streamweave_lab.connectors.files.read.columnar_files import open_arrow
+        from streamweave_lab.connectors.files.read.columnar.files import open_arrow
 
         return open_arrow(content, stop)
 
 
 def _rows_of(file: ColumnarFile, content: Content) -> ColumnarRows:
-    from streamweave_lab.connectors.files.read.columnar_rows import ColumnarRows
+    from streamweave_lab.connectors.files.read.columnar.rows import ColumnarRows
 
     return ColumnarRows(file, content)
 

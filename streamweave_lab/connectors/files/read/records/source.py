@@ -11,15 +11,15 @@ from typing import Any
 from streamweave_lab.connectors.base.splits.splits import Splits
 from streamweave_lab.connectors.files.file_set import FileSet, Paths
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.files_source import FilesSource
 from streamweave_lab.connectors.files.read.reader import Reader
-from streamweave_lab.connectors.files.read.record_reader import RecordReader
-from streamweave_lab.connectors.files.read.records import Records
+from streamweave_lab.connectors.files.read.records.batches import Records
+from streamweave_lab.connectors.files.read.records.reader import RecordReader
+from streamweave_lab.connectors.files.read.source_base import FileSourceBase
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.errors import GraphError
 
 
-class RecordSource(FilesSource[Any]):
+class RecordSource(FileSourceBase[Any]):
     """The base of Parquet, Arrow, XLSX and JSONArray. A subclass reads one file in `_records`."""
 
     def __init__(

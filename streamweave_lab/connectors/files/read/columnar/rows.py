@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any
 
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.columnar_files import Batch, ColumnarFile
-from streamweave_lab.connectors.files.read.records import Records, bad_record
+from streamweave_lab.connectors.files.read.columnar.files import Batch, ColumnarFile
+from streamweave_lab.connectors.files.read.records.batches import Records, bad_record
 from streamweave_lab.connectors.formats.arrow.pandas_metadata import range_indexes
 from streamweave_lab.connectors.formats.arrow.values import Values, fields_in, int96_values, values_for
 from streamweave_lab.connectors.formats.headers import unique_names

@@ -1,0 +1,1 @@
+"""Parquet and Arrow: files that are stored by columns."""
