@@ -95,7 +95,7 @@ class FileSourceBase(InSplits[T]):
         files = self._files
         found = files.find().files.values() if files.is_local and not files.is_pipe else ()
         places = (file.place for file in found if files.is_mine(file.name))
-        return [place for place in places if isinstance(place, Path) and place.is_file()]
+        return [place for place in places if isinstance(place, Path)]
 
     def check_outside(self) -> Iterable[str]:
         """Say if a local folder or pattern has no files, or no folder in which they could arrive."""
