@@ -77,8 +77,8 @@ if TYPE_CHECKING:
     from streamweave_lab.actor import acting
     from streamweave_lab.connectors.base.destination import Destination, Pending, Written
     from streamweave_lab.connectors.base.destination_sink import DestinationSink
-    from streamweave_lab.connectors.base.splits.split_reader import Chunk, SplitReader
-    from streamweave_lab.connectors.base.splits.split_source import SplitSource
+    from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
+    from streamweave_lab.connectors.base.splits.source import SplitSource
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.engine.queue import Queue
     from streamweave_lab.engine.registry import runs
@@ -187,9 +187,9 @@ __all__ = [
 
 
 _LATER = {
-    "Chunk": "streamweave_lab.connectors.base.splits.split_reader",
-    "SplitReader": "streamweave_lab.connectors.base.splits.split_reader",
-    "SplitSource": "streamweave_lab.connectors.base.splits.split_source",
+    "Chunk": "streamweave_lab.connectors.base.splits.reader",
+    "SplitReader": "streamweave_lab.connectors.base.splits.reader",
+    "SplitSource": "streamweave_lab.connectors.base.splits.source",
     "Committing": "streamweave_lab.state.committing",
     "Destination": "streamweave_lab.connectors.base.destination",
     "DestinationSink": "streamweave_lab.connectors.base.destination_sink",

@@ -10,7 +10,7 @@ from types import coroutine
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.splits.split_source import SplitSource
+from streamweave_lab.connectors.base.splits.source import SplitSource
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.operators.copies import copy_state

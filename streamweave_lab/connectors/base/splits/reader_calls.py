@@ -9,13 +9,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.connectors.base.own_thread import OwnThread
-from streamweave_lab.connectors.base.splits.split_reader import Chunk, SplitReader
+from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
 from streamweave_lab.errors import user_failure
 from streamweave_lab.showing import show
 from streamweave_lab.state.outcome import outcome_of
 
 if TYPE_CHECKING:
-    from streamweave_lab.connectors.base.splits.split_source import SplitSource
+    from streamweave_lab.connectors.base.splits.source import SplitSource
 
 T = TypeVar("T")
 

@@ -13,9 +13,9 @@ from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connectors.base.checks import check_seconds
 from streamweave_lab.connectors.base.splits.in_splits import InSplits, part_of
 from streamweave_lab.connectors.base.splits.reach import Reach
+from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.base.splits.reader_calls import MOST_SPLITS, ReaderCalls
 from streamweave_lab.connectors.base.splits.split import Split, Steps
-from streamweave_lab.connectors.base.splits.split_reader import Chunk, SplitReader
 from streamweave_lab.connectors.base.splits.splits import LEAD, Splits
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.state.committing import Committing
