@@ -16,7 +16,7 @@ _NOT_DATA, _IS_UNFINISHED = re.compile(f"{_BOOKKEEPING}|{_UNFINISHED}"), re.comp
 
 
 def is_data(name: str, pattern: str = "") -> bool:
-    """Return whether to read the file with this path inside a folder. What `pattern` spells out is no objection."""
+    """Return whether to read the file with this path inside a folder. A name that `pattern` spells out is read."""
     if _NOT_DATA.search(name) is None:
         return True
     return set(_NOT_DATA.findall(name)) <= set(_NOT_DATA.findall(pattern))

@@ -22,7 +22,7 @@ class CleanUps:
     def __init__(self, error_shown: Callable[[BaseException], str]) -> None:
         self._error_shown = error_shown
         self.report: Callable[..., object] = lambda *_, **__: None
-        """Adds an event. This is no fact of the core, because the run may have ended by then."""
+        """Adds an event. It bypasses the core, because the run may have ended by then."""
         self._of: dict[str, _CleanUp] = {}
 
     def begin_task(self, node: str) -> None:

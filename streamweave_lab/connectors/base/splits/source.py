@@ -77,7 +77,7 @@ class SplitSource(InSplits[T], Committing):
         lag: float | None = None,
         idle_after: float | None = None,
     ) -> None:
-        """What is not given stays as the class has it. `idle_after` counts for each split by itself."""
+        """Options that are left out keep the values of the class. `idle_after` counts for each split by itself."""
         super().__init__(name)
         for option, value in (("time", time), ("lag", lag), ("idle_after", idle_after)):
             if value is not None:

@@ -144,7 +144,7 @@ class Client:
 
 
 def seconds_of(date: str | None) -> float | None:
-    """Return an HTTP date in seconds since 1970; None if it is none."""
+    """Return an HTTP date in seconds since 1970; None if the text is not a date."""
     with suppress(ValueError, OverflowError):
         moment = parsedate_to_datetime(date or "")
         return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()

@@ -22,7 +22,7 @@ _CODINGS = {"gzip": "gzip", "x-gzip": "gzip", "deflate": "deflate", "zstd": "zst
 
 
 class _Version(NamedTuple):
-    """What the headers of an answer say about which file it has."""
+    """The headers of an answer that identify its file."""
 
     etag: str | None
     modified: str | None

@@ -35,7 +35,7 @@ class Piece(NamedTuple):
     batches: list[Records]
     has_ended: bool
     error: Exception | None = None
-    """What went wrong after these batches."""
+    """The error that came after these batches."""
 
 
 class Glance(NamedTuple):

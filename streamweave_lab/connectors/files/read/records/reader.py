@@ -259,7 +259,7 @@ class RecordReader(Reader):
         if known.is_glanced and known.coming:
             return
         known.is_glanced, records = False, 1 if self._is_pipe or portion < _SMALL_PORTION else _RECORDS
-        room = known.split.room // 2  # their libraries hold more beside the records than parsers of text do
+        room = known.split.room // 2  # their libraries need more memory than parsers of text
         while known.open is not None and len(known.coming) < pieces:
             read = partial(known.open.read, records, room)
             known.coming.append(outcome_of(read) if is_quick else self._call(read))
