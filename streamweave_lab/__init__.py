@@ -24,6 +24,7 @@ from streamweave_lab import connectors, errors
 from streamweave_lab.config.model import Config, live
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.names.expressions import col
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.port import In, Out
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
@@ -168,6 +169,7 @@ __all__ = [
     "Zip",
     "acting",
     "attach",
+    "col",
     "connectors",
     "console",
     "count",

@@ -134,6 +134,10 @@ class NoEventTimeError(StreamweaveError):
         )
 
 
+class NoSuchFieldError(StreamweaveError, LookupError):
+    """An item lacks a field that was given by name. The message has the nearest names."""
+
+
 class HoldFullError(StreamweaveError):
     """Another item came to a node that already holds `hold` items, which is its limit."""
 

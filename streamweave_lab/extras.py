@@ -21,7 +21,7 @@ MODULES: dict[str, tuple[str, ...]] = {
     "postgres": ("psycopg",),
     "remote": ("httpx",),
     "sketches": ("datasketches",),
-    "tables": ("defusedxml", "openpyxl", "pyarrow"),
+    "tables": ("defusedxml", "numpy", "openpyxl", "pyarrow"),
     "workers": ("cloudpickle",),
 }
 """The modules that each extra installs."""

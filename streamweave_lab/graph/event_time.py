@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import date, datetime
 from math import isfinite
 from numbers import Real
@@ -15,24 +16,25 @@ from streamweave_lab.showing import show
 UNITS = {"milliseconds": 1_000, "microseconds": 1_000_000, "nanoseconds": 1_000_000_000}
 """The units that are mistaken for seconds, and how many of each make a second."""
 
+_ADD_ZONE = 'give the source the zone in which it was recorded, such as zone="UTC"'
+
 _EARLIEST_LIKELY = 1e8
 """A day in 1973. Another unit is only suspected if it gives a later date."""
 
 
 def to_seconds(time: Any) -> float:
-    """Return a number as it is, and a datetime with a zone as seconds since 1970-01-01 UTC.
+    """Return a number as it is, and a datetime or ISO text with a zone as seconds since 1970-01-01 UTC.
 
     Raises: TypeError or ValueError, with the remedy, for anything else.
     """
+    if isinstance(time, str):
+        time = from_iso(time)
     if isinstance(time, datetime):
         if time.tzinfo is not None:
             return time.timestamp()
         if time != time:
             raise ValueError("the event time is missing (NaT); connect the port error of the source to keep such items")
-        add = '.tz_localize("UTC")' if hasattr(time, "tz_localize") else '.replace(tzinfo=ZoneInfo("UTC"))'
-        raise TypeError(
-            f"the event time {time} has no time zone; in time=, add {add} with the zone in which it was recorded"
-        )
+        raise TypeError(f"the event time {time} has no time zone; {_ADD_ZONE}")
     is_number = isinstance(time, Real)  # NumPy's numbers too
     if not is_number:
         raise TypeError(f"an event time must be a number of seconds, not {show(time)}{_remedy(time)}")
@@ -40,6 +42,16 @@ def to_seconds(time: Any) -> float:
         raise ValueError(f"an event time must be a finite number of seconds, not {time}")
     seconds: float = time
     return seconds
+
+
+def from_iso(text: str) -> datetime:
+    """Return the time that ISO 8601 text stands for. Raises: ValueError, with the remedy."""
+    is_number = len(text) != len("YYYYMMDD") and text.replace(".", "", 1).isdigit()
+    if not is_number:  # Python would take some numbers for a date and an hour
+        with suppress(ValueError):
+            return datetime.fromisoformat(text.strip())
+    remedy = "return float(…) of it" if is_number else "parse it in a function, as with datetime.strptime"
+    raise ValueError(f'the event time {show(text, 80)} is not ISO text such as "2024-03-01T12:00:00"; {remedy}')
 
 
 def event_times(
@@ -90,8 +102,6 @@ def too_far_ahead(time: float, now: float, ahead: float) -> ValueError:
 
 
 def _remedy(time: object) -> str:
-    if isinstance(time, date):
-        return '; return datetime(day.year, day.month, day.day, tzinfo=ZoneInfo("UTC")) with the zone of the date'
-    if type(time).__name__ == "datetime64":
-        return '; return pandas.Timestamp(…, tz="UTC") with the zone in which it was recorded'
+    if isinstance(time, date) or type(time).__name__ == "datetime64":
+        return f"; {_ADD_ZONE}"
     return "; return float(…) of it" if isinstance(time, SupportsFloat) else ""

@@ -34,11 +34,11 @@ def test_dates_with_a_zone_are_event_times_also_in_a_repeated_hour() -> None:
 @pytest.mark.parametrize(
     ("wrong", "hint"),
     [
-        (datetime.fromisoformat("2024-01-01"), ".replace(tzinfo="),
-        (pd.Timestamp("2024-01-01"), ".tz_localize("),
-        (pd.Timestamp("2024-01-01").to_datetime64(), "pandas.Timestamp("),
+        (datetime.fromisoformat("2024-01-01"), "zone="),
+        (pd.Timestamp("2024-01-01"), "zone="),
+        (pd.Timestamp("2024-01-01").to_datetime64(), "zone="),
         (pd.NaT, "missing"),
-        (date(2024, 1, 1), "day.year"),
+        (date(2024, 1, 1), "zone="),
         (THEN * 10**3, "milliseconds"),
         (THEN * 10**6, "microseconds"),
         (THEN * 10**9, "nanoseconds"),

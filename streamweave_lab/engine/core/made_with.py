@@ -16,6 +16,7 @@ from types import CodeType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.showing import show
 from streamweave_lab.state.class_names import with_first_names
@@ -126,6 +127,8 @@ def _described(value: object) -> _Described:
 
 def _function(f: Any) -> tuple[str, str | None]:
     """Return the name of a function, and its code if that can be seen."""
+    if (expression := expression_of(f)) is not None:
+        return repr(expression), None
     if isinstance(f, partial):
         given = [_function(value)[0] if callable(value) else _shown(value) for value in (*f.args, *f.keywords.values())]
         return f"{_function(f.func)[0]}({', '.join(given)})", None

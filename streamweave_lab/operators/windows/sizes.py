@@ -70,7 +70,7 @@ class Tumbling(_KeywordsOnly):
         _check_length(self.seconds)
         _check_offset(self.offset)
         if self.zone is not None:
-            from streamweave_lab.operators.windows.local_time import zone_name  # only these windows need zoneinfo
+            from streamweave_lab.graph.zones import zone_name  # only these windows need zoneinfo
 
             object.__setattr__(self, "zone", zone_name(self.zone))
             if self.seconds % 1 or self.offset % 1:

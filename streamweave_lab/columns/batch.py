@@ -1,0 +1,87 @@
+"""Columns: some rows of a table, which become Python objects only if somebody asks for them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, overload
+
+import numpy as np
+
+from streamweave_lab.columns.vector import Array, Vector, vector_of
+from streamweave_lab.graph.on_columns import NeedsRows
+
+BLOCK_ROWS = 8192
+"""A good number of rows for a Block: fixed costs are small then, and a column is converted within a millisecond."""
+
+
+class Block:
+    """Consecutive rows that a source has read as a table. None of them is one that the source would refuse.
+
+    `column(name)` returns an Arrow array of the values that the rows have in that field; None, or NeedsRows, if it
+    cannot. `rows(indexes)` returns these rows exactly as the source would have given them without columns. The indexes
+    are a range or a list. Both are called on the run's loop, also after the source has gone on or was closed.
+    """
+
+    def __init__(
+        self, length: int, column: Callable[[str], Any | None], rows: Callable[[Sequence[int]], list[Any]]
+    ) -> None:
+        self.length, self.rows, self._column = length, rows, column
+        self._vectors: dict[str, Vector] = {}
+
+    def vector(self, name: str) -> Vector:
+        """Return a whole column. Raises: NeedsRows."""
+        if (vector := self._vectors.get(name)) is None:
+            if (column := self._column(name)) is None:
+                raise NeedsRows(f"the table has no column {name!r}")
+            vector = self._vectors[name] = vector_of(name, column)
+        return vector
+
+
+class Columns(Sequence[Any]):
+    """Rows of a Block in the place of a list of items. Slices cost nothing; indexing and iterating make rows."""
+
+    __slots__ = ("_at", "block")
+
+    def __init__(self, block: Block, at: range | Array | None = None) -> None:
+        self.block = block
+        self._at = range(block.length) if at is None else at
+
+    def __len__(self) -> int:
+        return len(self._at)
+
+    @overload
+    def __getitem__(self, index: int) -> Any: ...
+    @overload
+    def __getitem__(self, index: slice) -> Columns: ...
+    def __getitem__(self, index: int | slice) -> Any:
+        if isinstance(index, slice):
+            return Columns(self.block, self._at[index])
+        return self.block.rows([int(self._at[index])])[0]
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self.tolist())
+
+    def __repr__(self) -> str:
+        return f"<{len(self)} rows as columns>"
+
+    def tolist(self) -> list[Any]:
+        """Return the rows."""
+        at = self._at
+        return (
+            self.block.rows(at if isinstance(at, range) and at.step == 1 else np.asarray(at).tolist())
+            if len(at)
+            else []
+        )
+
+    def at(self, indexes: Array) -> Columns:
+        """Return the rows with these indexes."""
+        at = self._at
+        return Columns(self.block, indexes * at.step + at.start if isinstance(at, range) else at[indexes])
+
+    def vector(self, name: str) -> Vector:
+        """Return a field of these rows. Raises: NeedsRows."""
+        at = self._at
+        is_slice = isinstance(at, range) and at.step == 1
+        return self.block.vector(name).at(
+            slice(at[0], at[0] + len(at)) if is_slice and len(at) else np.asarray(at, int)
+        )

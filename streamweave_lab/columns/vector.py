@@ -1,0 +1,122 @@
+"""Vector: the values of one column, in a form that NumPy calculates with as Python would."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from typing import Any, Literal, NamedTuple
+
+import numpy as np
+import pyarrow as pa
+from numpy.typing import NDArray
+
+from streamweave_lab.graph.on_columns import NeedsRows
+
+Array = NDArray[Any]
+Kind = Literal["bool", "int", "float", "label", "instant", "local time"]
+
+EXACT = 2**53
+"""Up to here, a float holds every whole number."""
+
+_EPOCH = datetime(1970, 1, 1)
+_MICROSECOND = timedelta(microseconds=1)
+_MICROSECONDS_IN = {"s": 1_000_000, "ms": 1_000, "us": 1}
+_YEARS = range((datetime(2, 1, 1) - _EPOCH) // _MICROSECOND, (datetime(9999, 1, 1) - _EPOCH) // _MICROSECOND)
+
+
+class Vector(NamedTuple):
+    """Values of one kind. The value of a missing row is arbitrary, but valid.
+
+    A "label" is an index into `labels`, which has texts, dates and the like. An "instant" counts microseconds since
+    1970 in UTC, and a "local time" does so on a clock without a zone.
+    """
+
+    kind: Kind
+    values: Array
+    missing: Array | None = None
+    """True for the rows without a value; None if all have one."""
+    labels: list[Any] | None = None
+    is_cut: bool = False
+    """Whether times have nanoseconds, which `values` lacks."""
+
+    def at(self, rows: slice | Array) -> Vector:
+        """Return some of the rows."""
+        missing = None if self.missing is None else self.missing[rows]
+        return Vector(self.kind, self.values[rows], missing, self.labels, self.is_cut)
+
+
+def vector_of(name: str, column: Any) -> Vector:
+    """Return an Arrow array as a Vector, in which NaN is missing. Raises: NeedsRows for a type that has no Vector."""
+    if isinstance(column, pa.ChunkedArray):
+        column = column.combine_chunks()
+    kind, types = column.type, pa.types
+    missing = _numbers(column.is_null().cast(pa.uint8()), np.uint8).view(bool) if column.null_count else None
+    if types.is_floating(kind) and not types.is_float16(kind):
+        values = _numbers(column.cast(pa.float64()), np.float64)
+        is_nan = np.isnan(values)
+        missing = (is_nan if missing is None else is_nan | missing) if is_nan.any() else missing
+        return Vector("float", _zero_where(missing, values), missing)
+    if types.is_integer(kind):
+        try:
+            return Vector("int", _zero_where(missing, _numbers(column.cast(pa.int64()), np.int64)), missing)
+        except pa.ArrowInvalid:
+            raise NeedsRows(f"{name!r} has numbers of more than 63 bits") from None
+    if types.is_boolean(kind):
+        return Vector("bool", _numbers(column.cast(pa.uint8()), np.uint8) != 0, missing)
+    if types.is_null(kind):
+        return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
+    if types.is_timestamp(kind):
+        return _times(name, column, missing)
+    return _labels(name, column, missing)
+
+
+def microseconds_of(moment: datetime) -> int:
+    """Return the value that a datetime has in a Vector."""
+    since: Any = datetime.__sub__(moment, _EPOCH if moment.tzinfo is None else _EPOCH.replace(tzinfo=UTC))
+    microseconds: int = since // _MICROSECOND
+    return microseconds
+
+
+def _times(name: str, column: Any, missing: Array | None) -> Vector:
+    ticks, unit = _zero_where(missing, _numbers(column, np.int64)), column.type.unit
+    kind: Kind = "local time" if column.type.tz is None else "instant"
+    if unit == "ns":
+        values = ticks // 1000
+        return Vector(kind, values, missing, is_cut=bool((values * 1000 != ticks).any()))
+    factor = _MICROSECONDS_IN[unit]
+    if len(ticks) and not (int(ticks.min()) * factor in _YEARS and int(ticks.max()) * factor in _YEARS):
+        raise NeedsRows(f"{name!r} has times outside the years 2 to 9998")
+    return Vector(kind, ticks if factor == 1 else ticks * factor, missing)
+
+
+def _labels(name: str, column: Any, missing: Array | None) -> Vector:
+    types = pa.types
+    inner = column.type.value_type if types.is_dictionary(column.type) else column.type
+    if not (
+        types.is_string(inner) or types.is_large_string(inner) or types.is_string_view(inner) or types.is_date32(inner)
+    ):
+        if types.is_dictionary(column.type):
+            return vector_of(name, column.dictionary_decode())
+        raise NeedsRows(f"{name!r} has the type {column.type}")
+    if types.is_dictionary(column.type) and (len(column.dictionary) > len(column) or column.dictionary.null_count):
+        return vector_of(name, column.dictionary_decode())
+    coded = column if types.is_dictionary(column.type) else column.dictionary_encode()
+    try:
+        labels = coded.dictionary.to_pylist()
+    except (ValueError, OverflowError):
+        raise NeedsRows(f"{name!r} has a value that Python cannot hold") from None
+    if coded is column and len(set(labels)) < len(labels):
+        return vector_of(name, column.dictionary_decode())
+    if not labels:
+        return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
+    return Vector("label", _zero_where(missing, _numbers(coded.indices.cast(pa.int64()), np.int64)), missing, labels)
+
+
+def _numbers(column: Any, dtype: type) -> Array:
+    """Return the buffer of an array without a copy. Arrow's own `to_numpy` imports pandas, and refuses nulls."""
+    if not len(column):
+        return np.empty(0, dtype)
+    return np.frombuffer(column.buffers()[1], dtype, len(column), column.offset * np.dtype(dtype).itemsize)
+
+
+def _zero_where(missing: Array | None, values: Array) -> Array:
+    return values if missing is None else np.where(missing, 0, values)

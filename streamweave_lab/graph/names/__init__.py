@@ -1,0 +1,1 @@
+"""Field names in the place of functions: `key="sensor"` and `sw.col("temp") > 0`."""

@@ -1,0 +1,82 @@
+"""Read a field of an item by its name. Every kind of missing value is read as None."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from datetime import date, datetime
+from difflib import get_close_matches
+from itertools import islice
+from types import BuiltinMethodType, MethodType
+from typing import Any
+
+from streamweave_lab.errors import NoSuchFieldError
+from streamweave_lab.showing import show
+
+_NEVER_MISSING = frozenset((str, int, bool, datetime, date, bytes, type(None)))
+_MOST_SEARCHED, _MOST_LISTED = 1000, 12
+
+
+def field_reader(name: str) -> Callable[[Any], Any]:
+    """Return a function that reads a key of a mapping, or an attribute of any other item.
+
+    It returns None for NaN, NaT and pandas' NA, and raises NoSuchFieldError if the item has no such field.
+    """
+
+    def read(item: Any) -> Any:
+        try:
+            value = item[name] if type(item) is dict else _field(item, name)
+        except KeyError:
+            raise _no_field(item, name) from None
+        kind = type(value)
+        if kind is float:
+            return value if value == value else None
+        return value if kind in _NEVER_MISSING or not is_missing(value) else None
+
+    return read
+
+
+def is_missing(value: Any) -> bool:
+    """Return whether a value is None, NaN, NaT or pandas' NA."""
+    if value is None or type(value).__name__ == "NAType":
+        return True
+    if isinstance(value, list | tuple | dict) or getattr(value, "ndim", None):
+        return False
+    try:
+        return bool(value != value)
+    except (ArithmeticError, TypeError, ValueError):
+        return False
+
+
+def nearest_names(name: str, known: list[str]) -> str:
+    """Return the end of an error message about `name`: the names in `known` that are like it, or else the first."""
+    lower = {each.lower(): each for each in known}
+    if close := get_close_matches(name.lower(), lower, 3):
+        return f"did you mean {' or '.join(show(lower[each], 80) for each in close)}?"
+    if not known:
+        return "it has no named fields, so give a function instead of the name"
+    more = ", …" if len(known) > _MOST_LISTED else ""
+    return f"it has {', '.join(show(each, 40) for each in known[:_MOST_LISTED])}{more}"
+
+
+def _field(item: Any, name: str) -> Any:
+    if not isinstance(item, tuple) and isinstance(item, Mapping):
+        return item[name]
+    try:
+        value = getattr(item, name)
+    except AttributeError as error:
+        if error.name not in (name, None):  # a property has failed
+            raise
+        raise KeyError(name) from None
+    if type(value) is BuiltinMethodType or type(value) is MethodType:  # such as "count" of a tuple
+        raise KeyError(name)
+    return value
+
+
+def _no_field(item: Any, name: str) -> NoSuchFieldError:
+    if isinstance(item, Mapping):
+        known = [each for each in islice(item, _MOST_SEARCHED) if isinstance(each, str)]
+    else:
+        kind = type(item)
+        public = (each for each in dir(item) if not each.startswith("_"))
+        known = [] if kind.__module__ == "builtins" else [n for n in public if not callable(getattr(kind, n, None))]
+    return NoSuchFieldError(f"the {type(item).__name__} has no field {show(name, 80)}; {nearest_names(name, known)}")

@@ -1,0 +1,57 @@
+"""Turn an argument that picks something from an item into a function: a name, a list of names, or `sw.col`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any, overload
+
+from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.expressions import Expression, col
+from streamweave_lab.showing import show
+
+Names = str | Sequence[str]
+"""The name of a field, or a list of names for a tuple of their values."""
+
+
+@overload
+def picker(owner: object, argument: str, pick: Callable[..., Any] | Names) -> Callable[[Any], Any]: ...
+@overload
+def picker(
+    owner: object, argument: str, pick: Callable[..., Any] | Names | None, *, needed: bool = False
+) -> Callable[[Any], Any] | None: ...
+def picker(owner: object, argument: str, pick: Any, *, needed: bool = False) -> Callable[[Any], Any] | None:
+    """Return the function for an argument such as `key=`. A function, or None unless `needed`, is returned as it is.
+
+    Raises: GraphError that names the owner, the argument and the remedy.
+    """
+    if isinstance(pick, str):
+        return col(pick).function
+    if isinstance(pick, Expression):
+        return pick.function
+    if isinstance(pick, list | tuple) and pick and all(isinstance(each, str) for each in pick):
+        return Expression("tuple", *map(col, pick)).function
+    if not callable(pick) and (needed or pick is not None):
+        raise GraphError(f"{owner}: {argument}= needs a function, a field name or a list of names, not {show(pick)}")
+    check_function(owner, argument, pick)
+    function: Callable[[Any], Any] | None = pick
+    return function
+
+
+def expression_of(f: object) -> Expression | None:
+    """Return the expression that a function was made from; None if it is the user's own."""
+    if isinstance(f, Expression):
+        return f
+    found = getattr(f, "__dict__", {}).get("expression")
+    # A decorator that uses functools.wraps copies the attribute to another function.
+    return found if isinstance(found, Expression) and not hasattr(f, "__wrapped__") else None
+
+
+def names_of(f: object) -> tuple[str, ...] | None:
+    """Return the names if `f` only picks one field or a list of fields; otherwise None."""
+    expression = expression_of(f)
+    if expression is None or expression.symbol not in ("field", "tuple"):
+        return None
+    return (
+        (expression.operands[0],) if expression.symbol == "field" else tuple(e.operands[0] for e in expression.operands)
+    )
