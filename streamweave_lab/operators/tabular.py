@@ -1,14 +1,19 @@
-"""Let a node show what it holds as a table. The table itself is in the package `jupyter`."""
+"""Let a node show what it holds as a table or a chart. These are made in the package `jupyter`."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypeVar
 from weakref import ref
 
+from streamweave_lab.extras import needing
+
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from streamweave_lab.config.secrets import Secrets
     from streamweave_lab.graph.redaction import Redact
+    from streamweave_lab.jupyter.charts.chart import Chart
     from streamweave_lab.jupyter.tables.table import Table
 
 N = TypeVar("N")
@@ -26,6 +31,8 @@ class Origin:
     secrets: Secrets
     copied: bool
     """Whether the node is a copy, so that newer items are only in the next `run["name"]`."""
+    resent: bool = False
+    """Whether a window before the node sends early results, or sends results again for late items."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Become None in a pickled node, which belongs to no run."""
@@ -59,6 +66,33 @@ class Tabular:
 
         return table_of(self, sort=sort, descending=descending, bars=bars, rows=rows)
 
+    def plot(
+        self,
+        x: str | None = None,
+        y: str | Sequence[str] | None = None,
+        *,
+        by: str | Sequence[str] | None = None,
+        kind: Literal["line", "points", "scatter", "bar", "hist"] | None = None,
+        bins: int = 40,
+        **options: Any,
+    ) -> Chart:
+        """Return what this node holds as a Bokeh chart for a notebook. It follows the run while you look at it.
+
+            run["out"].plot(x="start", y="mean", by="sensor", title="Temperature", height=400)
+
+        `x`, `y` and `by` name columns of the node's table. Each `y` and each value of `by` is a series; `by=[]` gives
+        just one. What you leave out is chosen from the first rows. A histogram has at most `bins` bars. `options` go to
+        `bokeh.plotting.figure`, and `chart.figure` is that figure. The chart shows only what the graph's `redact`
+        allows.
+
+        Raises: NotRunningError on a drawing; ValueError for an argument that does not fit the items;
+        MissingExtraError without the extra `console`.
+        """
+        with needing("a chart", "console"):
+            from streamweave_lab.jupyter.charts.chart import chart_of
+
+        return chart_of(self, x=x, y=y, by=by, kind=kind, bins=bins, options=options)
+
     def _repr_mimebundle_(self, **_: Any) -> Any:
         if self._table_origin is None or hasattr(self, "_repr_html_"):  # a drawing, or a subclass with its own look
             return None
@@ -68,6 +102,15 @@ class Tabular:
 
 def from_run(node: N, run: Any, secrets: Secrets, *, copied: bool = False) -> N:
     """Return `node`, which now knows the run that its table must follow."""
-    if isinstance(node, Tabular):
-        node._table_origin = Origin(ref(run), run.graph.redact, secrets, copied)
+    if isinstance(node, Tabular) and (copied or node._table_origin is None or node._table_origin.run() is not run):
+        node._table_origin = Origin(ref(run), run.graph.redact, secrets, copied, _follows_resending(node, run.graph))
     return node
+
+
+def _follows_resending(node: Any, graph: Any) -> bool:
+    before, found = {node.name}, 0
+    while found < len(before):
+        found = len(before)
+        before |= {edge.source.node.name for edge in graph.edges if edge.target.node.name in before}
+    options = (getattr(graph[name], "_options", None) for name in before)  # the module of Window imports this one
+    return any(getattr(each, "resends", False) for each in options)

@@ -12,6 +12,7 @@ from weakref import ref
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.jupyter.tables import live
 from streamweave_lab.jupyter.tables import widget as sink_widget
 from streamweave_lab.jupyter.tables.rows import Query
 
@@ -20,7 +21,7 @@ class Page:
     """The page's side of a widget."""
 
     def __init__(self, node: Any) -> None:
-        self.widget: Any = sink_widget.widget_for(node, node._table_origin, Query(), None)
+        self.widget: Any = sink_widget.widget_for(node, node._table_origin, Query())
         self.got: list[Any] = []
         self.widget.send = self.got.append
 
@@ -67,7 +68,7 @@ async def test_a_table_follows_its_run_only_while_somebody_looks(host: str) -> N
 
 @on_a_loop
 async def test_a_page_that_says_nothing_more_is_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sink_widget, "LEASE_SECONDS", 0.1)
+    monkeypatch.setattr(live, "LEASE_SECONDS", 0.1)
     run = endless()
     page = Page(run["t"])
     page.see({"sort": 3})

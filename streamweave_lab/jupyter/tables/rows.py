@@ -70,17 +70,17 @@ class Page(TypedDict):
     note: str
 
 
-_Entry = tuple[Any, Any, Any, int | None]
+Entry = tuple[Any, Any, Any, int | None]
 """What identifies a row, its key, its item and its rank. A named tuple would take longer to make than to sort."""
 
 
 def read_page(node: Any, origin: Origin, query: Query) -> Page:
     """Return the rows that `query` asks for. Only sorting looks at all items, and it keeps only the best of them."""
-    values, hide, end = _reader(node, origin), origin.secrets.hide, query.start + query.rows
+    values, hide, end = reader_of(node, origin), origin.secrets.hide, query.start + query.rows
     if query.sort is None:
-        total, entries = _entries(node, query.descending, end)
+        total, entries = entries_of(node, query.descending, end)
     else:
-        total, entries = _entries(node, False, None)
+        total, entries = entries_of(node, False, None)
         sort, missing = query.sort, (-1 if query.descending else 2, 0)  # rows without a value always come last
         best = nlargest if query.descending else nsmallest
         if origin.redact is show_item and sort not in ("key", "rank"):
@@ -113,8 +113,8 @@ def misfit(node: Any, origin: Origin, query: Query) -> str:
     """Return why `sort` or `bars` fits none of the first and last 500 items, or "" if they fit."""
     if query.sort is None and query.bars is None:
         return ""
-    sample = [entry for backwards in (False, True) for entry in islice(_entries(node, backwards, 500)[1], 500)]
-    return origin.secrets.hide(_misfit(list(map(_reader(node, origin), sample)), query))
+    sample = [entry for backwards in (False, True) for entry in islice(entries_of(node, backwards, 500)[1], 500)]
+    return origin.secrets.hide(_misfit(list(map(reader_of(node, origin), sample)), query))
 
 
 def _misfit(records: list[Values], query: Query) -> str:
@@ -128,7 +128,7 @@ def _misfit(records: list[Values], query: Query) -> str:
     return ""
 
 
-def _entries(node: Any, backwards: bool, most: int | None) -> tuple[int, Iterable[_Entry]]:
+def entries_of(node: Any, backwards: bool, most: int | None) -> tuple[int, Iterable[Entry]]:
     """Return how many rows a node has, and at least the first `most` of them. A node that is still opening has none.
 
     The keys of a dictionary are copied in one step, because the run may add a key at any time.
@@ -156,18 +156,18 @@ def _keys(held: dict[Any, Any], way: Callable[[Any], Iterator[Any]], most: int |
         return list(islice(way(list(held)), most))
 
 
-def _ranked(key: Any, scores: tuple[Any, ...], items: tuple[Any, ...]) -> list[_Entry]:
+def _ranked(key: Any, scores: tuple[Any, ...], items: tuple[Any, ...]) -> list[Entry]:
     pairs = enumerate(zip(scores[::-1], items[::-1], strict=True), 1)
     return [((key, score), key, item, None if key is None else rank) for rank, (score, item) in pairs]
 
 
-def _reader(node: Any, origin: Origin) -> Callable[[_Entry], Values]:
+def reader_of(node: Any, origin: Origin) -> Callable[[Entry], Values]:
     """Return the function that gives the values of a row, as far as the graph's `redact` allows."""
     if isinstance(node, Count):
         return lambda entry: {"count": entry[2]}
     redact, port = origin.redact, f"{node.name}.in"
 
-    def read(entry: _Entry) -> Values:
+    def read(entry: Entry) -> Values:
         _, key, item, rank = entry
         if redact is show_item:
             values = values_of(item)
@@ -223,7 +223,7 @@ def _bars(column: list[Any]) -> list[tuple[float, float] | None]:
     ]
 
 
-def _ids(entries: list[_Entry]) -> Iterator[str]:
+def _ids(entries: list[Entry]) -> Iterator[str]:
     seen: Counter[int] = Counter()
     for identity, *_ in entries:
         number = hash(_SALT + show(identity)) & 0xFFFFFFFF

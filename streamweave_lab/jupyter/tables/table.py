@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from html import escape
 from typing import Any
 
-from streamweave_lab.engine.loop import in_kernel
 from streamweave_lab.errors import MissingExtraError, NotRunningError
 from streamweave_lab.extras import needing
-from streamweave_lab.jupyter.display import keep_picture
-from streamweave_lab.jupyter.static_view import WIDGET
 from streamweave_lab.jupyter.tables.rows import Page, Query, Row, misfit, read_page
 from streamweave_lab.operators.sinks import Collect
 from streamweave_lab.operators.tabular import Origin
@@ -19,14 +15,23 @@ from streamweave_lab.showing import how_many, show
 MOST_ROWS = 200
 
 # Inline styles, because a page that does not trust a notebook removes all others.
-_BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"
+BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"
 _TABLE = "border-collapse:collapse;margin:8px 0;color:inherit"
 _BAR = "height:12px;background-color:#8a94a0"
 
 
 class Table:
-    """What a node holds, for a notebook to show. `run["name"].table()` returns it."""
+    """What a node holds, for a notebook to show. `run["name"].table()` returns it.
 
+    It is a widget, so it can go into an `HBox`. Without the extra `console` it is plain HTML.
+    """
+
+    def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return text that never changes, HTML that has rows once the run has ended, and in a kernel the widget."""
+        raise NotImplementedError
+
+
+class _PlainTable(Table):
     def __init__(self, node: Any, origin: Origin, query: Query) -> None:
         self._node, self._origin, self._query = node, origin, query
 
@@ -34,21 +39,16 @@ class Table:
         return f"<table of {self._node!r}>"
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
-        """Return text that never changes, HTML that has rows once the run has ended, and in a kernel the widget."""
-        node, origin, query = self._node, self._origin, self._query
-        last = None
-        if origin.ended:
-            run = origin.run() if origin.copied else None
-            last = read_page(node if run is None else run[node.name], origin, query)
-        data: dict[str, Any] = {"text/plain": repr(self), "text/html": static_table(node.name, last, query)}
-        if in_kernel():
-            with suppress(MissingExtraError):  # without widgets the kernel shows the HTML
-                with needing("the live table", "console"):
-                    from streamweave_lab.jupyter.tables.widget import widget_for
-                widget = widget_for(node, origin, query, last)
-                data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": widget.model_id}
-                return data, keep_picture(widget, type(widget).picture)
-        return data, {}
+        html = static_table(self._node.name, last_page(self._node, self._origin, self._query), self._query)
+        return {"text/plain": repr(self), "text/html": html}, {}
+
+
+def last_page(node: Any, origin: Origin, query: Query) -> Page | None:
+    """Return the rows of a node whose run has ended, and None while it works."""
+    if not origin.ended:
+        return None
+    run = origin.run() if origin.copied else None
+    return read_page(node if run is None else run[node.name], origin, query)
 
 
 def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None, rows: int) -> Table:
@@ -65,7 +65,12 @@ def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None,
     query = Query(sort, bool(descending) or newest_first, bars, rows)
     if problem := misfit(node, origin, query):
         raise ValueError(f"the table of {node!r}: {problem}")
-    return Table(node, origin, query)
+    try:
+        with needing("the live table", "console"):
+            from streamweave_lab.jupyter.tables.widget import widget_for
+    except MissingExtraError:
+        return _PlainTable(node, origin, query)
+    return widget_for(node, origin, query)
 
 
 def static_table(name: str, page: Page | None, query: Query) -> str:
@@ -80,7 +85,7 @@ def static_table(name: str, page: Page | None, query: Query) -> str:
             head = _line("th", Row(id="", place=0, cells=names, exact=[], bar=None), page, query)
             body = "".join(_line("td", row, page, query) for row in page["rows"])
             table = f'<table style="{_TABLE}"><thead>{head}</thead><tbody>{body}</tbody></table>'
-    return f'<div style="{_BOX}"><strong>{escape(name)}</strong> {escape(said)}{table}</div>'
+    return f'<div style="{BOX}"><strong>{escape(name)}</strong> {escape(said)}{table}</div>'
 
 
 def _line(tag: str, row: Row, page: Page, query: Query) -> str:

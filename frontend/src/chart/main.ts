@@ -1,0 +1,38 @@
+// The live chart of a node.
+
+import "../shared/theme.css";
+import "../sink/frame.css";
+import "./chart.css";
+import { Lease, type Model } from "../sink/lease.js";
+import { library } from "./bokeh.js";
+import { type About, type Answer, View } from "./view.js";
+
+interface ChartModel extends Model<Answer> {
+  get(name: "_about"): About;
+}
+
+function render({ model, el }: { model: ChartModel; el: HTMLElement }): () => void {
+  const about = model.get("_about");
+  const view = new View(
+    about,
+    () => library(model, about.bokeh),
+    () => lease.ask(),
+  );
+  const lease: Lease<Answer> = new Lease(model, {
+    element: view.element,
+    query: () => view.query,
+    show: (answer, buffers) => view.show(answer, buffers),
+    lost: () => view.complain("The kernel is gone, so this chart no longer changes. Run the cell again."),
+  });
+  const restyled = (answer: Answer) => answer.stale && lease.ask();
+  model.on("msg:custom", restyled);
+  el.classList.add("sw-sink-widget");
+  el.append(view.element);
+  return () => {
+    model.off("msg:custom", restyled);
+    lease.close();
+    view.close();
+  };
+}
+
+export default { render };

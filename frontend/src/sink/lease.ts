@@ -1,0 +1,81 @@
+// A table or a chart tells the kernel what it wants to see, for as long as it is on the screen.
+
+const RENEW = 20_000;
+
+type Listener<Answer> = (answer: Answer, buffers: DataView[]) => void;
+
+export interface Model<Answer> {
+  on(event: string, listener: Listener<Answer>): void;
+  off(event: string, listener: Listener<Answer>): void;
+  send(message: object): void;
+}
+
+export interface Viewer<Answer> {
+  element: HTMLElement;
+  query(): object;
+  show: Listener<Answer>;
+  /** Called when the kernel is gone. */
+  lost(): void;
+}
+
+export class Lease<Answer extends { view?: string; ended?: boolean }> {
+  /** After the end of its run a view has all that it needs, and asks only if it wants something else. */
+  ended = false;
+  private readonly id = Math.random().toString(36).slice(2);
+  private onScreen = false;
+  private watching = false;
+  private readonly listeners: [string, Listener<Answer>][];
+  private readonly observer: IntersectionObserver;
+  private readonly renewal: ReturnType<typeof setInterval>;
+
+  constructor(
+    private readonly model: Model<Answer>,
+    private readonly viewer: Viewer<Answer>,
+  ) {
+    this.listeners = [
+      ["msg:custom", (answer, buffers) => answer.view === this.id && this.show(answer, buffers)],
+      ["comm:close", () => viewer.lost()],
+      ["comm_live_update", () => viewer.lost()],
+    ];
+    for (const [event, listener] of this.listeners) model.on(event, listener);
+    this.observer = new IntersectionObserver((entries) => {
+      this.onScreen = entries.at(-1)?.isIntersecting ?? false;
+      this.report();
+    });
+    this.observer.observe(viewer.element);
+    document.addEventListener("visibilitychange", this.report);
+    this.renewal = setInterval(this.report, RENEW);
+  }
+
+  /** Send the query now, or as soon as the view can be seen. */
+  ask(): void {
+    this.ended = false;
+    this.report();
+  }
+
+  close(): void {
+    clearInterval(this.renewal);
+    this.observer.disconnect();
+    document.removeEventListener("visibilitychange", this.report);
+    for (const [event, listener] of this.listeners) this.model.off(event, listener);
+    this.onScreen = false;
+    this.report();
+  }
+
+  private show(answer: Answer, buffers: DataView[]): void {
+    this.ended ||= Boolean(answer.ended);
+    this.viewer.show(answer, buffers);
+  }
+
+  private readonly report = (): void => {
+    const visible = this.onScreen && !document.hidden;
+    if (!this.ended && (visible || this.watching)) {
+      try {
+        this.model.send({ do: "see", view: this.id, query: visible ? this.viewer.query() : null });
+      } catch {
+        this.viewer.lost();
+      }
+    }
+    this.watching = visible;
+  };
+}

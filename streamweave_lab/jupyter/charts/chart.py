@@ -1,0 +1,216 @@
+"""Chart: what a node holds, as a live Bokeh figure in a widget."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from importlib.resources import files
+from math import inf, isfinite
+from threading import RLock, current_thread
+from typing import Any
+from weakref import finalize
+
+import bokeh
+import numpy as np
+import traitlets
+from numpy.typing import NDArray
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.errors import NotRunningError
+from streamweave_lab.jupyter import assets
+from streamweave_lab.jupyter.charts.drawing import Drawing, changes
+from streamweave_lab.jupyter.charts.figure import Figure
+from streamweave_lab.jupyter.charts.picture import picture, sentence
+from streamweave_lab.jupyter.charts.plan import Asked, MisfitError, checked
+from streamweave_lab.jupyter.charts.reading import Reader, plan_for
+from streamweave_lab.jupyter.charts.thinning import Zoom
+from streamweave_lab.jupyter.tables.live import LONG_REST, REST_PER_SECOND, SinkWidget, View
+from streamweave_lab.jupyter.tables.rows import entries_of
+from streamweave_lab.operators.sinks import Count
+from streamweave_lab.operators.tabular import Origin
+
+_SHORTEST_REST = 0.25
+_READ_SECONDS = 0.4
+"""How long new items are read before the views get what there is so far."""
+_MOST_READ_AT_ONCE = 50_000
+"""The most rows that a cell waits for, to leave a picture in its output."""
+
+
+@dataclass(frozen=True)
+class _Query:
+    zoom: Zoom | None
+    asked: int
+    """A view counts this up when it wants everything again."""
+
+
+@dataclass
+class _Sent:
+    """What a view has."""
+
+    asked: int
+    number: int = 0
+    figure: int = -1
+    ids: NDArray[np.uint64] = field(default_factory=lambda: np.empty(0, np.uint64))
+    facts: dict[str, Any] = field(default_factory=dict)
+
+
+class Chart(SinkWidget):
+    """What a node holds, as a chart that follows the run. `run["name"].plot()` returns it.
+
+    It is a widget, so it can go into an `HBox`.
+    """
+
+    _esm = assets.module("chart")
+    _css = assets.style("chart")
+
+    _about = traitlets.Dict().tag(sync=True)
+
+    def __init__(self, node: Any, origin: Origin, asked: Asked, options: dict[str, Any]) -> None:
+        self._text = f"<chart of {node!r}>"
+        self._figure = Figure(options, self._restyled)
+        self._reading: Reader | None = Reader(node, origin, asked)
+        self._drawing = Drawing()
+        """The newest drawing of all rows."""
+        self._is_final = self._awaits_views = False
+        self._busy = RLock()
+        """Held while the points or the figure are used: a picture is drawn in another thread."""
+        if (run := origin.run()) is not None:
+            finalize(run if origin.copied else node, setattr, self, "_reading", None).atexit = False
+        about = {"name": node.name, "kind": node.kind, "bokeh": bokeh.__version__, "height": self.figure.height}
+        super().__init__(node, origin, finished=False, _about=about)
+
+    @property
+    def figure(self) -> Any:
+        """The Bokeh figure. Changes show at once, such as `chart.figure.title.text = "Temperature"`."""
+        return self._figure.plot
+
+    def __repr__(self) -> str:
+        return self._text
+
+    def picture(self) -> str:
+        """Return what the chart shows now as HTML without scripts. Can be called from any thread."""
+        with self._busy:
+            self._read(1.0)
+            return self._picture()
+
+    def _picture(self) -> str:
+        drawing, title = self._drawing, getattr(self.figure.title, "text", "")
+        if self._reading is not None and drawing.rows < (total := self._reading.total) and not drawing.problem:
+            drawing = replace(drawing, note=f"The other {total - drawing.rows:,} were not read yet. {drawing.note}")
+        return picture(self._name, str(getattr(title, "text", title)), drawing, self._figure.colours())
+
+    def _html(self) -> str:
+        live = "Run the notebook to see its live chart."
+        if not self._origin.ended:
+            return sentence(self._name, f"was still receiving items when this was shown. {live}")
+        node = None if self._is_final else self._present_node()
+        if (rows := self._drawing.rows if node is None else entries_of(node, False, 0)[0]) > _MOST_READ_AT_ONCE:
+            return sentence(self._name, f"has {rows:,} rows. {live}")
+        with self._busy:
+            self._read(inf)
+            return self._picture()
+
+    # --- Messages from pages ---
+
+    def _on_message(self, widget: Any, message: dict[str, Any], buffers: Any) -> None:
+        if message.get("do") == "library":
+            library = files("bokeh").joinpath("server", "static", "js", "bokeh.min.js").read_bytes()
+            self.send({"library": bokeh.__version__}, [library])
+        else:
+            super()._on_message(widget, message, buffers)
+
+    def _query_of(self, asked: Any) -> _Query | None:
+        match asked:
+            case {"zoom": None, "asked": int(number)}:
+                return _Query(None, number)
+            case {"zoom": [int() | float() as low, int() | float() as high], "asked": int(number)}:
+                return _Query((low, high) if isfinite(low) and isfinite(high) else None, number)
+        return None
+
+    def _restyled(self) -> None:
+        """Tell the views of an ended run that the figure has changed, because they no longer ask."""
+        if self._awaits_views and current_thread() is not self._reader:
+            self._awaits_views = False
+            self.send({"stale": True})
+
+    # --- Reading and answering ---
+
+    def _answer(self, views: dict[str, View], ended: bool) -> float:
+        began = SYSTEM_CLOCK.now()
+        with self._busy:
+            is_all, reading = self._read(_READ_SECONDS), self._reading
+            rest = _SHORTEST_REST if is_all else 0.0
+            if reading is not None and not reading.only_grows:
+                rest = max(rest, REST_PER_SECOND * (SYSTEM_CLOCK.now() - began))
+            if ended and is_all:
+                self._held, self._awaits_views = None, True
+            elif ended:
+                with self._guard:  # these views need another answer
+                    self._views = views | self._views
+            if reading is not None and reading.drawer is not None:
+                reading.drawer.forget_zooms_except({view.query.zoom for view in views.values()})
+            state = {
+                "ended": ended and is_all,
+                "of": None if is_all or reading is None else reading.total,
+                "rest": round(rest) if rest > LONG_REST else None,
+            }
+            for name, view in views.items():
+                try:
+                    self._update(name, view, state)
+                except Exception as error:  # such as a figure that cannot be sent; the thread must go on
+                    view.sent = None
+                    self.send({"view": name, "problem": f"The chart cannot be drawn: {self._shown(error)}"})
+        return rest
+
+    def _read(self, seconds: float) -> bool:
+        """Bring the drawing and the figure up to date, and return whether that is done."""
+        reading, ended, is_all = self._reading, self._origin.ended, True
+        if self._is_final or reading is None:
+            return True
+        try:
+            is_all = reading.read(self._present_node(), seconds)
+            if reading.drawer is not None:
+                self._drawing = reading.drawer.draw(None)
+                self._figure.follow(self._drawing)
+        except MisfitError as error:
+            self._drawing = replace(self._drawing, rows=reading.total, problem=self._origin.secrets.hide(str(error)))
+        except Exception as error:  # such as the store of a cluster; the next attempt may succeed
+            self._drawing = replace(self._drawing, problem=f"The rows cannot be read: {self._shown(error)}")
+        self._is_final = ended and is_all
+        return is_all
+
+    def _update(self, name: str, view: View, state: dict[str, Any]) -> None:
+        """Send a view what it lacks, if anything."""
+        query, drawing, reading = view.query, self._drawing, self._reading
+        drawer = reading.drawer if reading is not None and drawing.thinned and not drawing.problem else None
+        if drawer is not None and query.zoom is not None:
+            drawing = drawer.draw(query.zoom)
+        if view.sent is None or view.sent.asked != query.asked:
+            view.sent = _Sent(query.asked)
+        sent = view.sent
+        facts = state | {
+            "rows": drawing.rows, "labels": drawing.labels, "note": drawing.note, "problem": drawing.problem,
+            "detail": drawer is not None,
+        }  # fmt: skip
+        sent.ids, removed, added = changes(drawing.marks, sent.ids)
+        version, figure = self._figure.described()
+        if facts != sent.facts or version != sent.figure or len(removed) or len(added):
+            message = {"view": name, "number": sent.number, **facts}
+            if version != sent.figure:
+                message["figure"] = {"version": version, **figure}
+            sent.number, sent.figure, sent.facts = sent.number + 1, version, facts
+            self.send(message, [removed.tobytes(), added.tobytes()])
+
+
+def chart_of(node: Any, *, x: Any, y: Any, by: Any, kind: Any, bins: Any, options: dict[str, Any]) -> Chart:
+    """Return the chart of a node. Raises: NotRunningError on a drawing; ValueError for an unfit argument."""
+    origin: Origin | None = node._table_origin
+    if origin is None:
+        raise NotRunningError(node.name, "plot")
+    try:
+        if isinstance(node, Count):
+            raise MisfitError("a Count keeps no items to draw; use a Collect, a Latest or a TopK")
+        asked = checked(x, y, by, kind, bins)
+        plan_for(node, origin, asked)
+        return Chart(node, origin, asked, options)
+    except MisfitError as error:
+        raise ValueError(f"the chart of {node!r}: {origin.secrets.hide(str(error))}") from None

@@ -1,0 +1,149 @@
+"""Make the drawing of a chart from its points, and find what one drawing has that another lacks."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+from streamweave_lab.jupyter.charts.bars import MOST_LABELS, Histogram, LabelBars, side_by_side
+from streamweave_lab.jupyter.charts.plan import Plan
+from streamweave_lab.jupyter.charts.points import Part, Points
+from streamweave_lab.jupyter.charts.thinning import Thinner, Zoom
+from streamweave_lab.jupyter.charts.values import Floats, is_missing
+from streamweave_lab.jupyter.tables.cells import text_of
+from streamweave_lab.showing import how_many
+
+_LONGEST_NAME = 40
+_MIXER = np.uint64(0x9E3779B97F4A7C15)
+"""An odd number whose bits have no pattern."""
+
+
+@dataclass(frozen=True, eq=False)
+class Drawing:
+    """All that a chart shows at one time. Every text is ready to be shown."""
+
+    plan: Plan | None = None
+    marks: Floats = field(default_factory=lambda: np.empty((4, 0)))
+    """Four rows: the series, x, y and width of each point or bar."""
+    series: tuple[str, ...] = ()
+    labels: tuple[str, ...] = ()
+    """What stands under the bars at x = 0, 1, and so on."""
+    x_label: str = ""
+    y_label: str = ""
+    by_label: str = ""
+    rows: int = 0
+    thinned: bool = False
+    note: str = ""
+    """What is left out."""
+    problem: str = ""
+
+
+class Drawer:
+    """Makes drawings of points that grow."""
+
+    def __init__(self, points: Points, hide: Callable[[str], str], *, bins: int, ranked: bool) -> None:
+        self.points, self._hide = points, hide
+        plan = points.plan
+        self._whole: Histogram | LabelBars | Thinner
+        if plan.kind == "hist":
+            self._whole = Histogram(points, bins)
+        else:
+            self._whole = LabelBars(points, ranked=ranked) if plan.scale == "label" else Thinner(points)
+        self._zoomed: dict[Zoom, Thinner] = {}
+
+    def forget_zooms_except(self, zooms: Collection[Zoom | None]) -> None:
+        """Stop following the ranges that nobody looks at."""
+        self._zoomed = {zoom: thinner for zoom, thinner in self._zoomed.items() if zoom in zooms}
+
+    def draw(self, zoom: Zoom | None) -> Drawing:
+        """Return the drawing of all points, with more of them within `zoom`."""
+        points, whole, plan = self.points, self._whole, self.points.plan
+        part = whole.part()
+        thinned = isinstance(whole, Thinner) and whole.thinned
+        notes = self._left_out()
+        if thinned and zoom is not None:
+            part = self._with_detail(part, zoom)
+        if thinned and (zoom is None or self._zoomed[zoom].thinned):
+            kept = "Points that overlap are left out" if plan.kind == "points" else "Only highs and lows are drawn"
+            notes.append(f"{kept}.")
+        widths = np.full(len(part.x), whole.width if isinstance(whole, Histogram) else 0.0)
+        if plan.kind == "bar":
+            part, widths = side_by_side(part, 1.0 if plan.scale == "label" else None)
+        return Drawing(
+            plan,
+            np.array([*part, widths], dtype=np.float64),
+            self._series_names(),
+            tuple(map(self._name, whole.labels)) if isinstance(whole, LabelBars) else (),
+            text_of(plan.x_label, self._hide),
+            text_of(plan.y_label, self._hide),
+            text_of(", ".join(plan.by), self._hide),
+            points.rows,
+            thinned,
+            self._hide(" ".join(notes)),
+        )
+
+    def _with_detail(self, part: Part, zoom: Zoom) -> Part:
+        if zoom not in self._zoomed:
+            self._zoomed[zoom] = Thinner(self.points, zoom)
+        outside = part.take((part.x < zoom[0]) | (zoom[1] < part.x))
+        series, x, y = map(np.concatenate, zip(outside, self._zoomed[zoom].part(), strict=True))
+        return Part(series, x, y)
+
+    def _left_out(self) -> list[str]:
+        points, plan, notes = self.points, self.points.plan, []
+        if rows := points.left_out["series"]:
+            first = f"the first {len(points.groups.values)} values of {', '.join(plan.by)}"
+            notes.append(f"Only {first} are drawn, which leaves out {how_many(rows, 'row')}.")
+        if rows := points.left_out["x"]:
+            notes.append(f"Left out: {how_many(rows, 'row')} without a {plan.scale} in {plan.x}.")
+        if values := points.left_out["y"]:
+            notes.append(f"Left out: {how_many(values, 'value')} of {', '.join(plan.y)} that cannot be drawn.")
+        if len(points.labels.values) > MOST_LABELS:
+            notes.append(f"Only the {MOST_LABELS} largest of {len(points.labels.values):,} are drawn.")
+        if isinstance(self._whole, LabelBars) and self._whole.hides_rows:
+            notes.append(f"Each bar shows the newest row of its {plan.x}.")
+        return notes
+
+    def _series_names(self) -> tuple[str, ...]:
+        plan, names = self.points.plan, []
+        seen: Counter[str] = Counter()
+        for group in self.points.groups.values:
+            values = (group,) if len(plan.by) == 1 else group
+            for y in plan.y or ("rows",):
+                name = ", ".join(map(self._name, (*values, y) if len(plan.y) > 1 or not values else values))
+                seen[name] += 1
+                names.append(name if seen[name] == 1 else f"{name} ({seen[name]})")
+        return tuple(names)
+
+    def _name(self, value: Any) -> str:
+        text = "(missing)" if is_missing(value) else text_of(value, self._hide) or "(empty)"
+        return text if len(text) <= _LONGEST_NAME else f"{text[: _LONGEST_NAME - 1]}…"
+
+
+def changes(marks: Floats, had: NDArray[np.uint64]) -> tuple[NDArray[np.uint64], Floats, Floats]:
+    """Compare marks with the sorted ids of those that a view has.
+
+    Return the sorted ids of the marks, the ids to remove, and for each new mark its id, series, x, y and width. An id
+    is a hash of the mark, so it does not matter where in the node its item is.
+    """
+    ids = np.zeros(marks.shape[1], dtype=np.uint64)
+    for row in marks.view(np.uint64):
+        ids = (ids ^ row ^ (row >> np.uint64(32))) * _MIXER
+        ids ^= ids >> np.uint64(29)
+    ids = (ids * _MIXER) >> np.uint64(11)  # JavaScript's numbers have 53 bits
+    order = np.argsort(ids)
+    now = ids[order]
+    new = np.sort(order[~_among(now, had)])
+    return now, had[~_among(had, now)].astype(np.float64), np.vstack([ids[new], marks[:, new]]).T
+
+
+def _among(ids: NDArray[np.uint64], others: NDArray[np.uint64]) -> NDArray[np.bool_]:
+    if not len(others):
+        return np.zeros(len(ids), dtype=bool)
+    found: NDArray[np.bool_] = others[np.minimum(np.searchsorted(others, ids), len(others) - 1)] == ids
+    return found

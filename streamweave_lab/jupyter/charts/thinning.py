@@ -1,0 +1,120 @@
+"""Choose a bounded number of points that look like all of them.
+
+The plane is cut into cells, and each series keeps its lowest and its highest point in each cell, so no spike is lost.
+A cell of a line is a strip from top to bottom. When there are too many points, cells become twice as large. Two small
+cells then make up one large cell exactly, so the points that were dropped are never needed again.
+"""
+
+from __future__ import annotations
+
+from math import ceil, log2
+
+import numpy as np
+
+from streamweave_lab.jupyter.charts.points import REPLACED, Indexes, Part, Points
+from streamweave_lab.jupyter.charts.values import Floats
+
+MOST_POINTS = 8000
+MOST_IN_A_LINE = 2000
+
+Zoom = tuple[float, float]
+
+_STEP = 16_384
+"""Points that are looked at in one go."""
+_FINEST = 4096
+"""Cells from one side to the other, at first."""
+
+
+class Thinner:
+    """The places of the points to draw, of all points or of those within `zoom`."""
+
+    def __init__(self, points: Points, zoom: Zoom | None = None) -> None:
+        self._points, self._zoom = points, zoom
+        self._is_cloud = points.plan.kind == "points"
+        self._kept: Indexes = np.empty(0, np.intp)
+        self._seen = self._replaced = 0
+        self._width = self._height = 0.0
+        """The size of a cell; 0 as long as all points are kept."""
+
+    @property
+    def thinned(self) -> bool:
+        """Whether points are left out."""
+        return self._width > 0
+
+    def part(self) -> Part:
+        """Take in what has arrived since the last call, and return the points to draw."""
+        points = self._points
+        gone = np.array([place for place, _ in points.replaced[self._replaced :]], dtype=np.intp)
+        self._replaced = len(points.replaced)
+        if len(gone := gone[np.isin(gone, self._kept)]):
+            self._kept = self._kept[~np.isin(self._kept, gone)]
+            if self.thinned:  # a point that was dropped may now be the highest of its cell
+                left = np.floor(points.at(gone).x.min() / self._width) * self._width
+                self._seen = min(self._seen, points.first_from(left))
+        while self._seen < len(points):
+            begin, self._seen = self._seen, min(self._seen + _STEP, len(points))
+            before, after = self._kept[self._kept < begin], self._kept[self._kept >= self._seen]
+            self._kept = self._bounded(np.concatenate([before, self._wanted(begin, self._seen), after]))
+        return points.at(self._kept)
+
+    def _wanted(self, begin: int, end: int) -> Indexes:
+        places = np.arange(begin, end)
+        new = self._points.at(places)
+        wanted = new.series != REPLACED
+        if self._zoom is not None:
+            wanted &= (self._zoom[0] <= new.x) & (new.x <= self._zoom[1])
+        if self._is_cloud:
+            wanted &= ~np.isnan(new.y)
+        return places[wanted]
+
+    def _bounded(self, places: Indexes) -> Indexes:
+        most = MOST_POINTS if self._is_cloud else min(MOST_POINTS, MOST_IN_A_LINE * self._points.series)
+        if not len(places) or (not self.thinned and len(places) <= most):
+            return places
+        part = self._points.at(places)
+        self._width = max(self._width, _finest(part.x, _FINEST // 8 if self._is_cloud else _FINEST))
+        self._height = max(self._height, _finest(part.y, _FINEST // 16)) if self._is_cloud else 0.0
+        while True:
+            chosen = _extremes(self._cells(part), part.y)
+            places, part = places[chosen], part.take(chosen)
+            if len(places) <= most:
+                return places
+            if self._is_cloud and np.ptp(part.y) / self._height > np.ptp(part.x) / self._width / 2:
+                self._height *= 2
+            else:
+                self._width *= 2
+
+    def _cells(self, part: Part) -> Indexes:
+        cells = _steps(part.x, self._width) * self._points.series + part.series
+        if not self._is_cloud:
+            return cells
+        dense: Indexes = np.unique(cells * _FINEST + _steps(part.y, self._height), return_inverse=True)[1]
+        return dense
+
+
+def _finest(values: Floats, cells: int) -> float:
+    """Return the smallest power of two of which `cells` cover the values."""
+    span = max(float(np.ptp(values)), abs(float(values[0])) * 1e-12, 1e-300)
+    return float(2.0 ** ceil(log2(span / cells)))
+
+
+def _steps(values: Floats, size: float) -> Indexes:
+    steps = np.floor(values / size)
+    counted: Indexes = (steps - steps.min()).astype(np.intp)
+    return counted
+
+
+def _extremes(cells: Indexes, y: Floats) -> Indexes:
+    """Return the places of the first lowest and the first highest point of each cell, in order.
+
+    A cell without any value keeps one missing value, which is a gap in its line.
+    """
+    count, missing = int(cells.max()) + 1, np.isnan(y)
+    chosen = np.zeros(len(y) + 1, dtype=bool)
+    for signed in (y, -y):
+        values, least = np.where(missing, np.inf, signed), np.full(count, np.inf)
+        np.minimum.at(least, cells, values)
+        best, first = np.flatnonzero(values == least[cells]), np.full(count, len(y))
+        np.minimum.at(first, cells[best], best)
+        chosen[first] = True
+    return np.flatnonzero(chosen[:-1])
