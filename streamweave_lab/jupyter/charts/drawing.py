@@ -91,8 +91,7 @@ class Drawer:
         if zoom not in self._zoomed:
             self._zoomed[zoom] = Thinner(self.points, zoom)
         outside = part.take((part.x < zoom[0]) | (zoom[1] < part.x))
-        series, x, y = map(np.concatenate, zip(outside, self._zoomed[zoom].part(), strict=True))
-        return Part(series, x, y)
+        return Part._make(map(np.concatenate, zip(outside, self._zoomed[zoom].part(), strict=True)))
 
     def _left_out(self) -> list[str]:
         points, plan, notes = self.points, self.points.plan, []

@@ -18,10 +18,9 @@ from bokeh.models import (
     DatetimeTickFormatter,
     FixedTicker,
     HoverTool,
-    Legend,
-    LegendItem,
     PlainText,
 )
+from bokeh.models.annotations.legends import Legend, LegendItem
 from bokeh.plotting import figure
 
 from streamweave_lab.jupyter.charts.drawing import Drawing
@@ -121,12 +120,12 @@ class Figure:
     def _set_axes(self, plan: Plan, drawing: Drawing) -> None:
         plot = self.plot
         for axis in plot.xaxis[:1]:
-            self._choose(axis, axis_label=PlainText(drawing.x_label))  # else Bokeh reads $$ as mathematics
+            self._choose(axis, axis_label=PlainText(text=drawing.x_label))  # else Bokeh reads $$ as mathematics
             if "Log" not in type(axis).__name__:
                 ticker, formatter = _ticks(plan)
                 self._choose(axis, ticker=ticker, formatter=formatter)
         for axis in plot.yaxis[:1]:
-            self._choose(axis, axis_label=PlainText(drawing.y_label))
+            self._choose(axis, axis_label=PlainText(text=drawing.y_label))
         self._choose(self._legend, title=drawing.by_label or None)
         for grid in plot.xgrid[:1]:
             self._choose(grid, visible=plan.kind in ("line", "points"))

@@ -58,14 +58,13 @@ class Thinner:
         return points.at(self._kept)
 
     def _wanted(self, begin: int, end: int) -> Indexes:
-        places = np.arange(begin, end)
-        new = self._points.at(places)
+        new = self._points.at(np.arange(begin, end))
         wanted = new.series != REPLACED
         if self._zoom is not None:
             wanted &= (self._zoom[0] <= new.x) & (new.x <= self._zoom[1])
         if self._is_cloud:
             wanted &= ~np.isnan(new.y)
-        return places[wanted]
+        return begin + np.flatnonzero(wanted)
 
     def _bounded(self, places: Indexes) -> Indexes:
         most = MOST_POINTS if self._is_cloud else min(MOST_POINTS, MOST_IN_A_LINE * self._points.series)

@@ -89,7 +89,8 @@ def milliseconds(column: Sequence[Any], offset: timedelta) -> Floats:
                 return 1000 * (np.array([(each - epoch).total_seconds() for each in column]) + ahead)
     if kinds <= {float, EventTime}:
         seconds = np.array(column, dtype=np.float64)
-        return 1000 * np.where(np.abs(seconds) < DATES_END, seconds + shift, nan)
+        seconds[np.abs(seconds) > DATES_END] = nan
+        return 1000 * (seconds + shift)
     return 1000 * np.array([_seconds(time_of(each), shift) for each in column], dtype=np.float64)
 
 
