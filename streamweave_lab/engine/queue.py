@@ -10,12 +10,15 @@ from datetime import datetime
 from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.inbox import Inbox, Lane
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Barrier
-from streamweave_lab.graph.source import END, Poll, Source, Wait
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone, time_function
+from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_after
 from streamweave_lab.showing import show
 
 T = TypeVar("T")
@@ -29,7 +32,7 @@ class Queue(Source[T]):
 
         orders = sw.Queue("orders", size=100)
 
-    At most `size` items wait in it. `time`, `lag`, `idle_after` and `ahead` are as for `Replay`.
+    At most `size` items wait in it. `time`, `zone`, `lag`, `idle_after` and `ahead` are as for `Replay`.
 
     Items may be put before the first start. After that they go to the newest run of the graph, and are refused once
     that run is ending. A drain processes the items that wait, a checkpoint or suspend saves them, and a stop or failure
@@ -47,19 +50,17 @@ class Queue(Source[T]):
         name: str,
         *,
         size: int = 1000,
-        time: Callable[[T], float | datetime | None] | None = None,
-        lag: float = 0.0,
-        idle_after: float | None = None,
-        ahead: float | None = None,
+        time: Callable[[T], float | datetime | None] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration = 0.0,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
     ) -> None:
         super().__init__(name)
         if isinstance(size, bool) or not isinstance(size, int) or size < 1:
             raise GraphError(f"{self!r}: size= needs a whole number of items above 0, not {show(size)}")
-        if lag < 0 or (idle_after is not None and idle_after < 0):
-            raise GraphError(f"{self!r}: lag and idle_after are seconds and cannot be negative")
-        if time is not None and not callable(time):
-            raise GraphError(f"{self!r}: time= needs a function, not {show(time)}")
-        self.time, self.lag, self.idle_after, self.ahead = time, lag, idle_after, ahead
+        self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
+        self.time, self.ahead = time_function(self, time, zone), seconds_if_duration(self, "ahead", ahead)
         self._inbox = Inbox(repr(self), size)  # one for the copies of all runs
         self._lane = Lane()
         self._wake: Callable[[], None] | None = None

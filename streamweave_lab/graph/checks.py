@@ -9,8 +9,9 @@ from itertools import pairwise
 from typing import Any
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.functions import Kind, function_name, kind_of
+from streamweave_lab.graph.functions import Kind, kind_of
 from streamweave_lab.graph.later_names import FORMER_HOOKS
+from streamweave_lab.graph.names.times import not_plain_error
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.own_names import declares, keep_attributes_apart
 from streamweave_lab.graph.port import ClosedPath, Edge
@@ -123,10 +124,7 @@ def _unusable_times(nodes: list[Node]) -> Iterator[str]:
     """Check the `time` of all sources. It is a plain attribute, so sources cannot check it when it is set."""
     for source in nodes:
         if isinstance(source, Source) and kind_of(source.time) is not None:
-            yield (
-                f"{source!r}: time= needs a plain function that returns seconds, and {function_name(source.time)!r} is "
-                f"async or has yield in it; read the time from the item itself"
-            )
+            yield str(not_plain_error(source, source.time))
 
 
 def _topological_order(nodes: list[Node], edges: tuple[Edge, ...]) -> tuple[list[Node], dict[Node, set[Node]]]:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from math import inf
 from numbers import Real
 from typing import Any, Self
 
+from streamweave_lab.durations import Duration, seconds_above_zero, seconds_from_zero
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.node import Node
@@ -96,19 +96,17 @@ class Source(Node, Outlet[O_co]):
         """
         raise NotImplementedError(f"{type(self).__name__} must define poll")
 
-    def advance_when_silent(self, *, after: float) -> Self:
+    def advance_when_silent(self, *, after: Duration) -> Self:
         """Make event time move on with the clock once this source has had no item for `after` seconds. Return it.
 
         All windows downstream then close without waiting for another item, and items that come for them afterwards are
         late. A pause, backpressure and downtime do not count as silence. Nothing moves before the first item.
 
-        Raises: GraphError if the source has no `time`, or `after` is not a number above 0.
+        Raises: GraphError if the source has no `time`, or `after` is not a duration above 0.
         """
         if self.time is None:
             raise GraphError(f"{self!r}: advance_when_silent needs event times; add time=")
-        if not _is_number(after) or not 0 < after < inf:
-            raise GraphError(f"{self!r}: after= must be a number of seconds above 0, not {show(after, 80)}")
-        self._advances_after = float(after)
+        self._advances_after = float(seconds_above_zero(self, "after=", after))
         return self
 
     def parts(self, number: int) -> Sequence[Source[O_co]]:
@@ -159,6 +157,12 @@ class AsyncSource(Source[O_co]):
         node.close_failed reports a clean-up that raises an exception or is cut off.
         """
         raise NotImplementedError(f"{type(self).__name__} must define stream")
+
+
+def lag_and_idle_after(source: Source[Any], lag: Duration, idle_after: Duration | None) -> tuple[float, float | None]:
+    """Return these arguments of a source in seconds. Raises: GraphError if one is no duration, or is negative."""
+    lag = seconds_from_zero(source, "lag", lag)
+    return lag, None if idle_after is None else seconds_from_zero(source, "idle_after", idle_after)
 
 
 def ahead_of(source: Source[Any]) -> float | None:

@@ -13,6 +13,7 @@ from inspect import isabstract
 from types import GenericAlias
 from typing import TYPE_CHECKING, Any, Literal, NewType, TypeVar, get_args, get_origin
 
+from streamweave_lab.graph.names.picking import is_named
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.typehints import annotations_of, evaluated, signature_of
 
@@ -214,7 +215,7 @@ def _agrees(wanted: Any, value: Any, bound: Bound) -> bool:
         return value is None
     for kind in (wanted, *get_args(wanted)):
         if get_origin(kind) is abc.Callable:
-            return callable(value) and _unify_function(kind, value, bound)
+            return is_named(value) or (callable(value) and _unify_function(kind, value, bound))
     origin = get_origin(wanted)
     return not isinstance(origin, type) or origin in (type, types.UnionType) or isinstance(value, origin)
 

@@ -13,10 +13,13 @@ from numbers import Real
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError, UsedUpError, user_failure
 from streamweave_lab.graph.event_time import to_seconds
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone, time_function
 from streamweave_lab.graph.port import O_co
-from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait, ahead_of
+from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait, ahead_of, lag_and_idle_after
 from streamweave_lab.operators.holding import warn_of_no_effect
 from streamweave_lab.operators.pace import NextItem
 from streamweave_lab.showing import how_many, show
@@ -29,9 +32,11 @@ class Replay(Source[O_co]):
         sw.Replay("readings", [(0.5, "cold"), (2.0, "warm")], time=lambda reading: reading[0])
         sw.Replay("words", ["to", "be"], every=0.5)
 
-    `time(item)` is the event time of an item in seconds; without it items have none. The watermark stays `lag` seconds
-    of event time behind the newest item. After `idle_after` seconds without an item, this source holds no frontier
-    back. An item more than `ahead` seconds in the future leaves by the port `error`.
+    `time` is the name of the field with the event time, or a function that returns it; without it items have none. An
+    event time is a number of seconds, a datetime or ISO text, and `zone` is the time zone of those that have none. The
+    watermark stays `lag` seconds of event time behind the newest item. After `idle_after` seconds without an item, this
+    source holds no frontier back. An item more than `ahead` seconds in the future leaves by the port `error`. Seconds
+    may also be text such as "2min", or a timedelta.
 
     A pandas DataFrame gives each row as a dict. Its index is included if it has a name.
 
@@ -71,30 +76,25 @@ class Replay(Source[O_co]):
         name: str,
         items: Iterable[O_co] | AsyncIterable[O_co],
         *,
-        time: Callable[[O_co], float | datetime | None] | None = None,
-        lag: float = 0.0,
-        idle_after: float | None = None,
-        ahead: float | None = None,
+        time: Callable[[O_co], float | datetime | None] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration = 0.0,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
         speed: float | None = None,
-        every: float | None = None,
+        every: Duration | None = None,
     ) -> None:
         super().__init__(name)
         if not hasattr(items, "__iter__") and not hasattr(items, "__aiter__"):
             raise GraphError(f"{self!r} needs an iterable or an async iterable, not {show(items)}")
-        if lag < 0 or (idle_after is not None and idle_after < 0):
-            raise GraphError(f"{self!r}: lag and idle_after are seconds and cannot be negative")
-        if time is not None and not callable(time):
-            raise GraphError(f"{self!r}: time= needs a function, not {show(time)}")
+        self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
+        self.time, self.ahead = time_function(self, time, zone), seconds_if_duration(self, "ahead", ahead)
         self._items: Any = _Rows(repr(self), items) if _is_data_frame(items) else items
         self._used: list[bool] = []  # one list for the copies of all runs
         if time is None and type(self) is Replay:  # a subclass may set `time` later
-            warn_of_no_effect(self, "add time=", lag=lag != 0, ahead=ahead is not None)
-        self.time = time
-        self.lag = lag
-        self.ahead = ahead
-        self.idle_after = idle_after
+            warn_of_no_effect(self, "add time=", lag=self.lag != 0, ahead=ahead is not None)
         self.total = _length(items)
-        self._paced_by = self._checked_pace(speed, every)
+        self._paced_by = self._checked_pace(speed, seconds_if_duration(self, "every", every))
         if self._paced_by is not None:
             self.pauses = True
 

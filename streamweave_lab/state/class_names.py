@@ -162,7 +162,7 @@ FIRST_NAMES: Final = {
     "ops.logs.settings:LogSettings": "streamweave_lab.ops.log_settings:LogSettings",
     "ops.metrics.telemetry:Export": "streamweave_lab.ops.otel:Export",
     "ops.server:Server": "streamweave_lab.http.server:Server",
-    "progress.seconds:NotSecondsError": "streamweave_lab.operators.windows.seconds:NotSecondsError",
+    "progress.seconds:NotSecondsError": "streamweave_lab.durations:NotSecondsError",
     "progress.window:Counting": "streamweave_lab.operators.windows.sizes:Counting",
     "progress.window:ProcessingTime": "streamweave_lab.operators.windows.sizes:ProcessingTime",
     "progress.window:Session": "streamweave_lab.operators.windows.sizes:Session",

@@ -79,6 +79,6 @@ def test_dates_that_were_typed_into_a_workbook_as_text_are_read_by_their_format(
     assert read(XLSX("rows", path, types=Booking, date_format="%d/%m/%Y"))[0][0].day == date(2026, 2, 1)
 
 
-def test_the_name_of_a_column_is_refused_as_time():
+def test_the_number_of_a_column_is_refused_as_time():
     with pytest.raises(GraphError, match="time= needs a function"):
-        read(CSV("rows", __file__, time="at"))
+        read(CSV("rows", __file__, time=0))

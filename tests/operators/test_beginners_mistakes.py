@@ -16,9 +16,9 @@ async def fetch(item: int) -> int:
 
 
 MISTAKES: dict[str, tuple[Callable[[], object], str]] = {
-    "the name of a field as time": (
-        lambda: sw.Replay("n", [{"t": 1}], time="t"),  # type: ignore[arg-type]
-        r"Replay\('n'\): time= needs a function, not 't'",
+    "the number of a column as time": (
+        lambda: sw.Replay("n", [{"t": 1}], time=0),  # type: ignore[arg-type]
+        r"Replay\('n'\): time= needs a function, a field name or a list of names, not 0",
     ),
     "Python's own sum": (
         lambda: sw.Window("w", sum, sw.Tumbling(seconds=5)),

@@ -1,6 +1,4 @@
 import math
-from datetime import timedelta
-from decimal import Decimal
 from fractions import Fraction
 
 import numpy as np
@@ -124,11 +122,11 @@ def test_sizes_that_cut_nothing_are_refused(make, message):
 @pytest.mark.parametrize(
     ("make", "message"),
     [
-        (lambda: Tumbling(10), r"^Tumbling takes keywords: Tumbling\(seconds=10\)$"),
-        (lambda: Sliding(3600, 60), r"^Sliding takes keywords: Sliding\(seconds=3600, every=60\)$"),
-        (lambda: Sliding(60, every=20), r"^Sliding takes keywords: Sliding\(seconds=60, every=20\)$"),
-        (lambda: Sliding(60), r"^Sliding takes keywords: Sliding\(seconds=60, every=…\)$"),
-        (lambda: Session(5), r"^Session takes keywords: Session\(gap=5\)$"),
+        (lambda: Tumbling(10), r"^Tumbling takes keywords: Tumbling\(seconds=10\), or text"),
+        (lambda: Sliding(3600, 60), r"^Sliding takes keywords: Sliding\(seconds=3600, every=60\), or text"),
+        (lambda: Sliding(60, every=20), r"^Sliding takes keywords: Sliding\(seconds=60, every=20\), or text"),
+        (lambda: Sliding(60), r"^Sliding takes keywords: Sliding\(seconds=60, every=…\), or text"),
+        (lambda: Session(5), r"^Session takes keywords: Session\(gap=5\), or text"),
     ],
 )
 def test_an_unnamed_number_is_refused_and_the_error_names_it(make, message):
@@ -141,13 +139,7 @@ def test_an_unnamed_number_is_refused_and_the_error_names_it(make, message):
     [
         (lambda: Tumbling(seconds="5"), wording("Tumbling of a text")),
         (lambda: Tumbling(seconds=None), wording("Tumbling of None")),
-        (lambda: Tumbling(seconds=timedelta(minutes=1)), wording("a timedelta in the place of seconds")),
-        (
-            lambda: Sliding(seconds=Decimal("1.5"), every=1),
-            wording("Sliding of a Decimal"),
-        ),
         (lambda: Sliding(seconds=60, every="often"), wording("Sliding every often")),
-        (lambda: Session(gap=np.timedelta64(2, "m")), wording("a session gap as a text")),
         (lambda: ProcessingTime("5"), wording("ProcessingTime of a text")),
         (lambda: ProcessingTime(True), wording("ProcessingTime of True")),
         (lambda: Counting("3"), wording("a number of items as a text")),

@@ -1,5 +1,4 @@
 import math
-from datetime import timedelta
 from typing import NamedTuple
 
 import pytest
@@ -190,7 +189,7 @@ def test_exact_watermarks_are_needed_where_windows_end_and_where_they_close():
             {"allowed_lateness": "9"},
             wording("allowed_lateness as a text"),
         ),
-        ((len, MINUTE), {"early": timedelta(seconds=5)}, wording("early as a text")),
+        ((len, MINUTE), {"early": "5"}, wording("early as a text")),
     ],
 )
 def test_wrong_arguments_of_a_window_are_refused_when_it_is_drawn(args, kwargs, message):

@@ -51,14 +51,6 @@ def folder_for(path: Path) -> Path:
     return Path() if path.is_absolute() else Path.cwd()
 
 
-def check_seconds(node: Node, *, lag: float, idle_after: float | None) -> None:
-    """Raise GraphError if one of them is negative or NaN. Infinity is allowed."""
-    if lag != lag or idle_after != idle_after:
-        raise GraphError(f"{node!r}: lag and idle_after are seconds and cannot be NaN")
-    if lag < 0 or (idle_after is not None and idle_after < 0):
-        raise GraphError(f"{node!r}: lag and idle_after are seconds and cannot be negative")
-
-
 def check_table(node: Node, columns: Mapping[str, str] | None, key: Sequence[str], mode: str) -> None:
     """Raise GraphError if `mode` is unknown, there are no columns, or the key is not one of them."""
     if mode not in ("new", "append", "replace"):

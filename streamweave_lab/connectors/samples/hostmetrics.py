@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from streamweave_lab.connectors.base.checks import check_limit
+from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.source import END, Poll, Source, Wait
@@ -43,8 +44,9 @@ class HostMetrics(Source[HostReading]):
     Raises: MissingExtraError if psutil is not installed; GraphError unless `every` is more than 0.
     """
 
-    def __init__(self, name: str, *, every: float = 1.0, limit: int | None = None) -> None:
+    def __init__(self, name: str, *, every: Duration = 1.0, limit: int | None = None) -> None:
         super().__init__(name)
+        every = as_seconds(self, "every", every)
         if not every > 0:
             raise GraphError(f"{self!r}: every must be more than 0 seconds, not {every!r}")
         check_limit(self, limit)

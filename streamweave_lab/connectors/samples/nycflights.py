@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from streamweave_lab.connectors.samples.recorded import Recorded, Speed
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, MissingExtraError
 
 if TYPE_CHECKING:
@@ -95,11 +96,11 @@ class NYCFlights(Recorded[FlightRow]):
         name: str,
         *,
         speed: Speed | Callable[[Any], Speed] = None,
-        lag: float = 0.0,
+        lag: Duration = 0.0,
         time: Literal["scheduled", "actual"] = "scheduled",
         limit: int | None = None,
         start: str | None = None,
-        idle_after: float | None = None,
+        idle_after: Duration | None = None,
     ) -> None:
         super().__init__(name, speed=speed, lag=lag, limit=limit, start=start, idle_after=idle_after)
         if time not in ("scheduled", "actual"):

@@ -7,11 +7,12 @@ from copy import copy
 from datetime import date
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from streamweave_lab.connectors.base.checks import check_limit, check_seconds
+from streamweave_lab.connectors.base.checks import check_limit
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.functions import check_callback
 from streamweave_lab.graph.port import O_co
-from streamweave_lab.graph.source import END, Poll, Source, Wait
+from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_after
 from streamweave_lab.operators.pace import Pace
 
 if TYPE_CHECKING:
@@ -45,17 +46,17 @@ class Recorded(Source[O_co]):
         name: str,
         *,
         speed: Speed | Callable[[Any], Speed] = None,
-        lag: float = 0.0,
+        lag: Duration = 0.0,
         limit: int | None = None,
         start: str | None = None,
-        idle_after: float | None = None,
+        idle_after: Duration | None = None,
     ) -> None:
         super().__init__(name)
-        check_seconds(self, lag=lag, idle_after=idle_after)
+        self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
         check_limit(self, limit)
         check_callback(self, "speed", speed)
         self.speed = speed if callable(speed) else self._checked(speed)
-        self.lag, self.idle_after, self.limit = lag, idle_after, limit
+        self.limit = limit
         self.start = None if start is None else self._day(start)
         self.total = self.rows_there if start is None else None
         if limit is not None:

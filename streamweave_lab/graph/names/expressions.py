@@ -77,6 +77,8 @@ class Expression:
     __hash__ = object.__hash__
 
     def __eq__(self, other: object) -> Expression:  # type: ignore[override]  # it builds an expression
+        if isinstance(other, type):  # inspect.signature asks `f in (type, object)`
+            return NotImplemented
         return _binary("==")(self, other)
 
     def __ne__(self, other: object) -> Expression:  # type: ignore[override]  # it builds an expression

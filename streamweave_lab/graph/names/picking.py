@@ -29,13 +29,20 @@ def picker(owner: object, argument: str, pick: Any, *, needed: bool = False) -> 
         return col(pick).function
     if isinstance(pick, Expression):
         return pick.function
-    if isinstance(pick, list | tuple) and pick and all(isinstance(each, str) for each in pick):
+    if is_named(pick):
         return Expression("tuple", *map(col, pick)).function
     if not callable(pick) and (needed or pick is not None):
         raise GraphError(f"{owner}: {argument}= needs a function, a field name or a list of names, not {show(pick)}")
     check_function(owner, argument, pick)
     function: Callable[[Any], Any] | None = pick
     return function
+
+
+def is_named(pick: object) -> bool:
+    """Return whether this is a name, a list of names or an expression."""
+    if isinstance(pick, list | tuple):
+        return bool(pick) and all(isinstance(each, str) for each in pick)
+    return isinstance(pick, str | Expression)
 
 
 def expression_of(f: object) -> Expression | None:

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.event_time import from_iso, to_seconds
+from streamweave_lab.graph.functions import function_name, kind_of
 from streamweave_lab.graph.names.expressions import Expression
 from streamweave_lab.graph.names.picking import Names, expression_of, picker
 from streamweave_lab.showing import show
@@ -36,6 +37,8 @@ def time_function(
 
     Raises: GraphError if `pick` is no function or name, if `zone` is unknown, or if it is given without `pick`.
     """
+    if kind_of(pick) is not None:
+        raise not_plain_error(owner, pick)
     read = picker(owner, "time", pick)
     if read is None:
         if zone is not None:
@@ -49,6 +52,14 @@ def time_function(
     if expression is not None:
         vars(function)["named_time"] = NamedTime(expression, known)
     return function
+
+
+def not_plain_error(owner: object, f: object) -> GraphError:
+    """Return the error for a `time` that is a coroutine function or a generator function."""
+    return GraphError(
+        f"{owner}: time= needs a plain function that returns seconds, and {function_name(f)!r} is async or has yield "
+        f"in it; read the time from the item itself"
+    )
 
 
 def named_time_of(f: object) -> NamedTime | None:

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
-from dataclasses import MISSING, dataclass, fields
+from dataclasses import KW_ONLY, MISSING, dataclass, fields
 from fractions import Fraction
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Self
+from numbers import Real
+from typing import TYPE_CHECKING, Any, Self, overload
 
+from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.operators.exact_time import Grid, common, exact
-from streamweave_lab.operators.windows.seconds import as_seconds
 from streamweave_lab.operators.windows.shifted_grid import ShiftedGrid
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
-    from datetime import tzinfo
+    from datetime import timedelta, tzinfo
 
     from streamweave_lab.operators.windows.local_time import LocalWindows
 
@@ -23,30 +24,30 @@ _ZONE_GRAIN = 900
 """Today's zones differ from UTC by whole quarters of an hour, and change their clocks at such instants."""
 
 
-class _KeywordsOnly:
-    """A size whose numbers must be named, because `Tumbling(10)` would not say 10 of what."""
+class _WithUnits:
+    """A size whose numbers must be named, because `Tumbling(10)` would not say 10 of what. `"10s"` does."""
 
-    if not TYPE_CHECKING:  # type checkers refuse unnamed numbers already, because of `kw_only`
+    if not TYPE_CHECKING:  # type checkers refuse unnamed numbers already
 
         def __new__(cls, *unnamed: Any, **named: Any) -> Self:
-            if unnamed:
+            if any(isinstance(each, Real) and type(each).__name__ != "timedelta64" for each in unnamed):
                 names = [field.name for field in fields(cls) if field.default is MISSING]
                 given = dict(zip(names, map(repr, unnamed), strict=False))
                 given |= {name: repr(value) for name, value in named.items()}
                 meant = ", ".join(f"{name}={given.get(name, '…')}" for name in dict.fromkeys([*names, *named]))
-                raise TypeError(f"{cls.__name__} takes keywords: {cls.__name__}({meant})")
+                raise TypeError(f'{cls.__name__} takes keywords: {cls.__name__}({meant}), or text such as "5min"')
             return super().__new__(cls)
 
     def _check(self, argument: str) -> None:
-        """Make this argument an int or a float. Raises: NotSecondsError if it is not a number."""
+        """Make this argument an int or a float. Raises: NotSecondsError if it is not a duration."""
         object.__setattr__(self, argument, as_seconds(type(self).__name__, argument, getattr(self, argument)))
 
 
-@dataclass(frozen=True, kw_only=True, repr=False)
-class Tumbling(_KeywordsOnly):
+@dataclass(frozen=True, repr=False)
+class Tumbling(_WithUnits):
     """Windows of event time that follow each other without gap or overlap, each `seconds` long.
 
-        sw.Window("hourly", sw.count(), sw.Tumbling(seconds=3600))
+        sw.Window("hourly", sw.count(), sw.Tumbling("1h"))  # or seconds=3600, or a timedelta
 
     They begin at the multiples of `seconds`, counted from event time 0. An instant belongs to the window with
     `start <= instant < end`. Starts are exact decimals: windows of 0.1 seconds start at 0.1, 0.2 and 0.3.
@@ -61,8 +62,19 @@ class Tumbling(_KeywordsOnly):
     """
 
     seconds: float
+    _: KW_ONLY
     offset: float = 0
     zone: str | tzinfo | None = None
+
+    if TYPE_CHECKING:
+
+        @overload
+        def __init__(self, *, seconds: Duration, offset: Duration = 0, zone: str | tzinfo | None = None) -> None: ...
+        @overload
+        def __init__(
+            self, seconds: str | timedelta, *, offset: Duration = 0, zone: str | tzinfo | None = None
+        ) -> None: ...
+        def __init__(self, *unnamed: Any, **named: Any) -> None: ...
 
     def __post_init__(self) -> None:
         self._check("seconds")
@@ -112,11 +124,11 @@ class Tumbling(_KeywordsOnly):
         return LocalWindows(str(self.zone), int(self.seconds), int(self.offset))
 
 
-@dataclass(frozen=True, kw_only=True, repr=False)
-class Sliding(_KeywordsOnly):
+@dataclass(frozen=True, repr=False)
+class Sliding(_WithUnits):
     """Windows of event time that overlap: a window of `seconds` begins `every` so many seconds.
 
-        sw.Window("last_hour", sw.count(), sw.Sliding(seconds=3600, every=60))
+        sw.Window("last_hour", sw.count(), sw.Sliding("1h", every="1min"))
 
     They begin at the multiples of `every`, counted from event time 0. An instant belongs to each window with
     `start <= instant < end`, which are `seconds / every` windows. Lengths are exact: calculated ones such as `0.1 * 3`
@@ -127,7 +139,16 @@ class Sliding(_KeywordsOnly):
 
     seconds: float
     every: float
+    _: KW_ONLY
     offset: float = 0
+
+    if TYPE_CHECKING:
+
+        @overload
+        def __init__(self, *, seconds: Duration, every: Duration, offset: Duration = 0) -> None: ...
+        @overload
+        def __init__(self, seconds: str | timedelta, every: Duration, *, offset: Duration = 0) -> None: ...
+        def __init__(self, *unnamed: Any, **named: Any) -> None: ...
 
     def __post_init__(self) -> None:
         self._check("seconds")
@@ -214,11 +235,11 @@ class Sliding(_KeywordsOnly):
         return self._grid.passed(instant)
 
 
-@dataclass(frozen=True, kw_only=True)
-class Session(_KeywordsOnly):
+@dataclass(frozen=True)
+class Session(_WithUnits):
     """Windows that end when a key pauses for `gap` seconds of event time or longer.
 
-        sw.Window("visits", sw.count(), sw.Session(gap=1800), key=lambda click: click.user)
+        sw.Window("visits", sw.count(), sw.Session("30min"), key="user")
 
     A session begins with its earliest item and ends `gap` seconds after its latest. An item between two sessions of its
     key, less than `gap` from both, joins them into one. Times and gap are exact decimals, down to microseconds: from
@@ -232,6 +253,14 @@ class Session(_KeywordsOnly):
     """
 
     gap: float
+
+    if TYPE_CHECKING:
+
+        @overload
+        def __init__(self, *, gap: Duration) -> None: ...
+        @overload
+        def __init__(self, gap: str | timedelta) -> None: ...
+        def __init__(self, *unnamed: Any, **named: Any) -> None: ...
 
     def __post_init__(self) -> None:
         self._check("gap")
@@ -275,6 +304,10 @@ class ProcessingTime:
     """
 
     seconds: float
+
+    if TYPE_CHECKING:
+
+        def __init__(self, seconds: Duration) -> None: ...
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "seconds", as_seconds("ProcessingTime", "seconds", self.seconds))

@@ -11,6 +11,7 @@ from typing import Any, overload
 
 from typing_extensions import TypeVar
 
+from streamweave_lab.durations import as_seconds
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import check_function
@@ -23,7 +24,6 @@ from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds import FOLDS, Fold, WindowResult
 from streamweave_lab.operators.windows.processing_time import ProcessingTimeState
 from streamweave_lab.operators.windows.quantiles import quantiles
-from streamweave_lab.operators.windows.seconds import as_seconds
 from streamweave_lab.operators.windows.session import SessionState
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Size, Sliding, Tumbling
 from streamweave_lab.operators.windows.sliding import MANY, SlidingState

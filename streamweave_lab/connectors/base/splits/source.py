@@ -10,14 +10,16 @@ from math import inf
 from typing import Any, TypeVar
 
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.connectors.base.checks import check_seconds
 from streamweave_lab.connectors.base.splits.in_splits import InSplits, part_of
 from streamweave_lab.connectors.base.splits.reach import Reach
 from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.base.splits.reader_calls import MOST_SPLITS, ReaderCalls
 from streamweave_lab.connectors.base.splits.split import Split, Steps
 from streamweave_lab.connectors.base.splits.splits import LEAD, Splits
-from streamweave_lab.graph.functions import check_function
+from streamweave_lab.durations import Duration
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone, time_function
+from streamweave_lab.graph.source import lag_and_idle_after
 from streamweave_lab.state.committing import Committing
 
 T = TypeVar("T")
@@ -73,17 +75,21 @@ class SplitSource(InSplits[T], Committing):
         self,
         name: str,
         *,
-        time: Callable[[T], float | datetime] | None = None,
-        lag: float | None = None,
-        idle_after: float | None = None,
+        time: Callable[[T], float | datetime] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration | None = None,
+        idle_after: Duration | None = None,
     ) -> None:
         """Options that are left out keep the values of the class. `idle_after` counts for each split by itself."""
         super().__init__(name)
         for option, value in (("time", time), ("lag", lag), ("idle_after", idle_after)):
             if value is not None:
                 setattr(self, option, value)
-        check_function(self, "time", self.time)
-        check_seconds(self, lag=self.lag, idle_after=self.idle_after)
+        if (function := time_function(self, own := self.time, zone)) is not own:  # it may be a method or a property
+            self.time = function
+        waits = lag_and_idle_after(self, self.lag, self.idle_after)
+        if waits != (self.lag, self.idle_after):
+            self.lag, self.idle_after = waits
 
     def splits(self) -> Iterable[str]:
         """Return the names of all splits there are now. A name must always mean the same split, in every process.

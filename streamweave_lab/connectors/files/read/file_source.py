@@ -14,8 +14,11 @@ from streamweave_lab.connectors.files.read.text_file import TextFile
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.formats.line_format import is_supported
 from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone
 from streamweave_lab.graph.port import Out
 
 if TYPE_CHECKING:
@@ -43,10 +46,11 @@ class FileSource(FileSourceBase[T], Generic[T]):
         *,
         encoding: str | None = None,
         follow: bool = False,
-        time: Callable[[T], float | datetime] | None = None,
-        lag: float = 0.0,
-        idle_after: float | None = None,
-        ahead: float | None = None,
+        time: Callable[[T], float | datetime] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration = 0.0,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
         file_column: str | None = None,
         partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
@@ -56,6 +60,7 @@ class FileSource(FileSourceBase[T], Generic[T]):
             path,
             follow=follow,
             time=time,
+            zone=zone,
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,

@@ -22,7 +22,10 @@ from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone
 
 LONGEST_ELEMENT = 16 * 2**20
 """How many characters of one element are kept while its end has not come."""
@@ -57,10 +60,11 @@ class JSONArray(RecordSource):
         types: type | None = None,
         encoding: str | None = None,
         follow: bool = False,
-        time: Callable[[Any], float | datetime] | None = None,
-        lag: float = 0.0,
-        idle_after: float | None = None,
-        ahead: float | None = None,
+        time: Callable[[Any], float | datetime] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration = 0.0,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
         file_column: str | None = None,
         partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
@@ -70,6 +74,7 @@ class JSONArray(RecordSource):
             path,
             follow=follow,
             time=time,
+            zone=zone,
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,

@@ -18,7 +18,9 @@ from streamweave_lab.connectors.files.read.syslog_years import LogYears
 from streamweave_lab.connectors.formats.encodings import GuessingParser
 from streamweave_lab.connectors.formats.record_types import with_added
 from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.names.picking import Names
 
 Entry = dict[str, Any]
 
@@ -140,10 +142,10 @@ class Syslog(FileSource[Entry]):
         zone: str | tzinfo = UTC,
         encoding: str | None = None,
         follow: bool = False,
-        time: Callable[[Entry], float | datetime] | None = None,
-        lag: float = 0.0,
-        idle_after: float | None = None,
-        ahead: float | None = None,
+        time: Callable[[Entry], float | datetime] | Names | None = None,
+        lag: Duration = 0.0,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
         file_column: str | None = None,
         partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,

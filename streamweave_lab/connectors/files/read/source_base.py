@@ -10,7 +10,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
-from streamweave_lab.connectors.base.checks import check_seconds, folder_for
+from streamweave_lab.connectors.base.checks import folder_for
 from streamweave_lab.connectors.base.splits.in_splits import InSplits
 from streamweave_lab.connectors.base.splits.split import Steps
 from streamweave_lab.connectors.base.splits.splits import Splits
@@ -19,8 +19,11 @@ from streamweave_lab.connectors.files.places import STDIN, is_pipe, locate
 from streamweave_lab.connectors.files.read.reader import Reader
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.formats.findings import Findings
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone, time_function
+from streamweave_lab.graph.source import lag_and_idle_after
 from streamweave_lab.showing import show
 
 T = TypeVar("T")
@@ -47,10 +50,11 @@ class FileSourceBase(InSplits[T]):
         path: Paths,
         *,
         follow: bool,
-        time: Callable[[T], float | datetime] | None,
-        lag: float,
-        idle_after: float | None,
-        ahead: float | None,
+        time: Callable[[T], float | datetime] | Names | None,
+        zone: Zone | None = None,
+        lag: Duration,
+        idle_after: Duration | None,
+        ahead: Duration | None,
         file_column: str | None,
         partitions: bool | None,
         storage_options: Mapping[str, Any] | None,
@@ -61,16 +65,15 @@ class FileSourceBase(InSplits[T]):
         self._places = tuple(locate(each, storage_options) for each in paths)
         shown = [str(place) if isinstance(place, Url) else place for place in self._places]
         self.path: Any = shown if self._is_list else shown[0]
-        check_seconds(self, lag=lag, idle_after=idle_after)
-        check_function(self, "time", time)
+        self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
+        self.time, self.ahead = time_function(self, time, zone), seconds_if_duration(self, "ahead", ahead)
         if file_column is not None and not (isinstance(file_column, str) and file_column):
             raise GraphError(f'{self!r}: file_column is the name of a column, such as "file", not {show(file_column)}')
         if type(partitions) not in (bool, type(None)):
             raise GraphError(f"{self!r}: partitions must be True or False, not {show(partitions)}")
         if self._is_list and (pipes := [place for place in self._places if is_pipe(place)]):
             raise GraphError(f"{self!r}: {pipes[0]} is a pipe, which cannot be in a list; give it a source of its own")
-        self.follow, self.time, self.lag, self.idle_after, self.ahead = follow, time, lag, idle_after, ahead
-        self.file_column, self.partitions = file_column, partitions
+        self.follow, self.file_column, self.partitions = follow, file_column, partitions
         relative = (place for place in self._places if isinstance(place, Path) and not place.is_absolute())
         self._drawn_in = next((folder_for(place) for place in relative if place != STDIN), Path())
         self._base = Path()

@@ -15,7 +15,10 @@ from streamweave_lab.connectors.formats.headers import HeaderOptions
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
 from streamweave_lab.connectors.formats.record_types import check_types, field_names, with_added
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone, named_time_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
@@ -40,7 +43,7 @@ class Lines(FileSource[str]):
     - Without `encoding`, the source detects UTF-8, UTF-16, UTF-32 and cp1252.
     - With `follow` the source never ends: it also reads what is written to the file later, and continues if the file is
       truncated or rotated.
-    - `time` returns the event time of a line in seconds.
+    - `time`, `zone`, `lag`, `idle_after` and `ahead` are as for `Replay`.
 
     A line that cannot be decoded leaves by the port `error`, as bytes.
 
@@ -75,10 +78,11 @@ class JSONLines(FileSource[Value]):
         types: type[Value] | Literal["guess"] | None = None,
         encoding: str | None = None,
         follow: bool = False,
-        time: Callable[[Value], float | datetime] | None = None,
-        lag: float = 0.0,
-        idle_after: float | None = None,
-        ahead: float | None = None,
+        time: Callable[[Value], float | datetime] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration = 0.0,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
         file_column: str | None = None,
         partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
@@ -89,6 +93,7 @@ class JSONLines(FileSource[Value]):
             encoding=encoding,
             follow=follow,
             time=time,
+            zone=zone,
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,
@@ -107,7 +112,7 @@ class JSONLines(FileSource[Value]):
 
 
 class CSV(FileSource[Row]):
-    """Reads the rows of a CSV file. Without `types`, each item is a dict of texts by column name.
+    """Reads the rows of a CSV file. Each item is a dict by column name, unless `types` is a class.
 
     The source detects each of these options that is None, and reports its findings in the Status:
 
@@ -118,7 +123,8 @@ class CSV(FileSource[Row]):
 
     With `pad_rows`, a row that has too few fields gets empty ones.
 
-    `types` is a dataclass, TypedDict, msgspec Struct or pydantic model, or "guess" for dicts with numbers and dates.
+    `types` is a dataclass, TypedDict, msgspec Struct or pydantic model, "guess" for dicts with numbers and dates, or
+    "text" for dicts of texts. The default is "guess" if `time` is given by name, and otherwise "text".
     `decimal` ("." or ","), `date_format` (as for strptime) and `missing` (texts such as "NA") describe the values.
 
     Empty rows are skipped. A row that is not valid CSV or does not fit the columns leaves by the port `error`, as text.
@@ -130,7 +136,7 @@ class CSV(FileSource[Row]):
         name: str,
         path: Paths,
         *,
-        types: type[Row] | Literal["guess"] | None = None,
+        types: type[Row] | Literal["guess", "text"] | None = None,
         columns: Sequence[str] | None = None,
         header: bool | None = None,
         skip_rows: int | None = None,
@@ -144,10 +150,11 @@ class CSV(FileSource[Row]):
         missing: Collection[str] | None = None,
         encoding: str | None = None,
         follow: bool = False,
-        time: Callable[[Row], float | datetime] | None = None,
-        lag: float = 0.0,
-        idle_after: float | None = None,
-        ahead: float | None = None,
+        time: Callable[[Row], float | datetime] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration = 0.0,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
         file_column: str | None = None,
         partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
@@ -158,6 +165,7 @@ class CSV(FileSource[Row]):
             encoding=encoding,
             follow=follow,
             time=time,
+            zone=zone,
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,
@@ -165,6 +173,10 @@ class CSV(FileSource[Row]):
             partitions=partitions,
             storage_options=storage_options,
         )
+        if types == "text":
+            types = None
+        elif types is None and named_time_of(self.time) is not None:
+            types = "guess"
         check_types(self, types)
         table = HeaderOptions(header, columns, skip_rows, field_names(types), pad_rows)
         dialect = {"delimiter": delimiter, "quote": quote, "escape": escape, "skip_spaces": skip_spaces}

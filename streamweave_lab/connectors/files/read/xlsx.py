@@ -23,8 +23,11 @@ from streamweave_lab.connectors.formats.column_types import RowTypes, Spelling
 from streamweave_lab.connectors.formats.headers import HeaderOptions, find_header
 from streamweave_lab.connectors.formats.record_types import check_types, field_names
 from streamweave_lab.connectors.formats.table_findings import TableFindings
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone
 
 _SAMPLE = 200
 """How many rows are used to find the header and to guess types."""
@@ -58,10 +61,11 @@ class XLSX(RecordSource):
         missing: Collection[str] | None = None,
         types: type | Literal["guess"] | None = None,
         follow: bool = False,
-        time: Callable[[Any], float | datetime] | None = None,
-        lag: float = 0.0,
-        idle_after: float | None = None,
-        ahead: float | None = None,
+        time: Callable[[Any], float | datetime] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration = 0.0,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
         file_column: str | None = None,
         partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
@@ -71,6 +75,7 @@ class XLSX(RecordSource):
             path,
             follow=follow,
             time=time,
+            zone=zone,
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,

@@ -14,8 +14,11 @@ from streamweave_lab.connectors.files.read.records.batches import Records, with_
 from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.files.read.columnar.files import ColumnarFile
@@ -35,10 +38,11 @@ class _ColumnarSource(RecordSource):
         columns: Sequence[str] | None = None,
         types: type | None = None,
         follow: bool = False,
-        time: Callable[[Any], float | datetime] | None = None,
-        lag: float = 0.0,
-        idle_after: float | None = None,
-        ahead: float | None = None,
+        time: Callable[[Any], float | datetime] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration = 0.0,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
         file_column: str | None = None,
         partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None = None,
@@ -48,6 +52,7 @@ class _ColumnarSource(RecordSource):
             path,
             follow=follow,
             time=time,
+            zone=zone,
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,

@@ -16,7 +16,10 @@ from streamweave_lab.connectors.files.read.records.batches import Records
 from streamweave_lab.connectors.files.read.records.reader import RecordReader
 from streamweave_lab.connectors.files.read.source_base import FileSourceBase
 from streamweave_lab.connectors.files.urls import Url
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone
 
 
 class RecordSource(FileSourceBase[Any]):
@@ -28,10 +31,11 @@ class RecordSource(FileSourceBase[Any]):
         path: Paths,
         *,
         follow: bool,
-        time: Callable[[Any], float | datetime] | None,
-        lag: float,
-        idle_after: float | None,
-        ahead: float | None,
+        time: Callable[[Any], float | datetime] | Names | None,
+        zone: Zone | None = None,
+        lag: Duration,
+        idle_after: Duration | None,
+        ahead: Duration | None,
         file_column: str | None = None,
         partitions: bool | None = None,
         storage_options: Mapping[str, Any] | None,
@@ -41,6 +45,7 @@ class RecordSource(FileSourceBase[Any]):
             path,
             follow=follow,
             time=time,
+            zone=zone,
             lag=lag,
             idle_after=idle_after,
             ahead=ahead,
