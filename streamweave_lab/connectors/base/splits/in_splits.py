@@ -7,13 +7,17 @@ from copy import copy
 from functools import partial
 from hashlib import sha256
 from math import inf
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from streamweave_lab.connectors.base.splits.reach import UNKNOWN, Reach
 from streamweave_lab.connectors.base.splits.split import Refused, Steps
 from streamweave_lab.connectors.base.splits.splits import LEAD, Splits
 from streamweave_lab.graph.event_time import event_times
+from streamweave_lab.graph.on_columns import GivesColumns
 from streamweave_lab.graph.source import END, Poll, Source, Wait, ahead_of
+
+if TYPE_CHECKING:
+    from streamweave_lab.connectors.base.splits.on_columns import ColumnWork
 
 T = TypeVar("T")
 
@@ -71,7 +75,7 @@ class InSplits(Source[T]):
         """Take steps until there are items. Return how many seconds to wait; None at the end."""
         for _ in range(STEPS_IN_A_POLL):
             seconds = 0 if splits.merge.left else next(steps, None)
-            if self._skip:
+            while self._skip and splits.merge.left:
                 self._skip -= len(splits.take(self._skip))
             if splits.merge.left or seconds != 0:
                 return seconds
@@ -84,7 +88,7 @@ class InSplits(Source[T]):
         """Return the next items, and reject what could not become one."""
         taken = splits.take(limit)
         self.position += len(taken)
-        if splits.merge.is_clean:
+        if splits.merge.is_clean or not isinstance(taken, list):
             return taken
         for each in taken:
             if type(each) is Refused:
@@ -94,8 +98,15 @@ class InSplits(Source[T]):
     def _new_splits(self, lead: float = LEAD) -> Splits:
         is_merged = self.time is not None and self._has_several
         timing = partial(event_times, self.time, ahead_of(self)) if is_merged else None
-        self._splits = Splits(timing, inf if self.lag == inf else lead, self._other_shards)
+        self._splits = Splits(timing, inf if self.lag == inf else lead, self._other_shards, self._column_work())
         return self._splits
+
+    def _column_work(self) -> ColumnWork | None:
+        if not isinstance(self, GivesColumns) or self._columns_wanted is None:
+            return None
+        from streamweave_lab.connectors.base.splits.on_columns import ColumnWork
+
+        return ColumnWork(self, self.time, ahead_of(self))
 
     def _stop_steps(self) -> None:
         steps, self._steps = self._steps, None

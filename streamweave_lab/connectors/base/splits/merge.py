@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from streamweave_lab.connectors.base.splits.pieces import Pieces
     from streamweave_lab.connectors.base.splits.split import Split
 
 
@@ -25,14 +26,24 @@ class Merge:
         self.left = self._ends[-1]
         self._taken = 0
         self._pick: Any = None
-        self._items = _joined([(split.items, count) for split, count in parts])
+        self._items = self._items_of(parts)
         self._keys: list[float] = _joined([(split.keys, count) for split, count in parts])
         self._times = self._keys
         if any(split.times is not None for split in self.splits):
             self._times = _joined([(split.times or split.keys, count) for split, count in parts])
         self._order: Sequence[int] = range(self.left)
         if any(self._keys[end - 1] > self._keys[end] for end in self._ends if 0 < end < len(self._keys)):
-            self._order = sorted(self._order, key=self._keys.__getitem__)
+            self._order = self._sorted()
+
+    def _items_of(self, parts: Sequence[tuple[Split, int]]) -> list[Any]:
+        return _joined([(split.items, count) for split, count in parts])
+
+    def _sorted(self) -> Sequence[int]:
+        return sorted(self._order, key=self._keys.__getitem__)
+
+    def _taken_in_order(self) -> Sequence[int]:
+        taken = self._order[: self._taken]
+        return taken if isinstance(taken, range) else sorted(taken)
 
     @property
     def key(self) -> float:
@@ -70,12 +81,12 @@ class Merge:
         """Return how many items of each split were taken. From any thread."""
         ends = self._ends
         if self.left:
-            taken = sorted(self._order[: self._taken])
+            taken = self._taken_in_order()
             ends = [bisect_left(taken, end) for end in ends]
         return {split: end - start for split, (start, end) in zip(self.splits, pairwise(ends), strict=True)}
 
 
-def _joined(parts: list[tuple[list[Any], int]]) -> list[Any]:
+def _joined(parts: Sequence[tuple[list[Any] | Pieces, int]]) -> list[Any]:
     if len(parts) == 1:
         return parts[0][0][: parts[0][1]]
     joined: list[Any] = []

@@ -8,7 +8,12 @@ from gc import get_referents
 from itertools import accumulate
 from math import inf
 from sys import getsizeof
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from streamweave_lab.connectors.base.splits.pieces import Pieces
+
+if TYPE_CHECKING:
+    from streamweave_lab.connectors.base.splits.on_columns import ColumnWork
 
 T = TypeVar("T")
 
@@ -38,7 +43,7 @@ class Split:
     so an item is behind the source's watermark exactly if it would be with its split alone.
     """
 
-    def __init__(self, name: str, rank: int, timing: Timing | None) -> None:
+    def __init__(self, name: str, rank: int, timing: Timing | None, columns: ColumnWork | None = None) -> None:
         self.name = name
         self.rank = rank
         """Of two items with the same key, that of the lower rank is sent first."""
@@ -59,13 +64,13 @@ class Split:
         self.first: float | None = None
         self.newest = -inf
         """The key of the last item that was sent."""
-        self.items: list[Any] = []
+        self.items: list[Any] | Pieces = []
         self.keys: list[float] = []
         self.times: list[float] | None = None
         """None while they are the same as the keys."""
         self.is_clean = True
         """Whether all `items` are items, and have event times if the source needs them."""
-        self._timing = timing
+        self._timing, self._columns = timing, columns
         self._chunks: deque[tuple[Any, int]] = deque()
         self._sent_of_first = 0
         self._forgotten = -inf
@@ -81,18 +86,36 @@ class Split:
         """How many items the next step should read, so that those of all splits fit in memory."""
         return max(_FEWEST, int(self.portion * _IN_TURNS_BYTES / self.item_bytes))
 
-    def put(self, items: list[Any], start: Any, *, has_refused: bool = False) -> None:
-        """Add the next items. `start` is the reader's position before them."""
+    def put(self, items: Sequence[Any], start: Any, *, has_refused: bool = False) -> None:
+        """Add the next items, as a list or a Columns. `start` is the reader's position before them.
+
+        If splits are merged by time, columns whose event times only rows can tell become rows at once.
+        """
         if not items:
             return
         if not self.items:
-            self.times, self.is_clean = None, True
+            self.items, self.times, self.is_clean = [], None, True
         self.is_clean &= not has_refused
-        if self._timing is not None:
-            self.item_bytes = _bytes_of(items[-1]) if self.first is None or not self.keys else self.item_bytes
-            self._add_times(self._timing, items, has_refused=has_refused)
+        if isinstance(items, list) or not self._admit_columns(items):
+            items = items if isinstance(items, list) else list(items)
+            if self._timing is not None:
+                self.item_bytes = _bytes_of(items[-1]) if self.first is None or not self.keys else self.item_bytes
+                self._add_times(self._timing, items, has_refused=has_refused)
         self._chunks.append((start, len(items)))
-        self.items += items
+        self.items.extend(items)
+
+    def _admit_columns(self, columns: Sequence[Any]) -> bool:
+        """Prepare `items` for columns, and add their keys. Return False if they must become rows."""
+        if self._columns is None:
+            return False
+        if self._timing is not None:
+            if (found := self._columns.keys_and_times(columns, self.keys[-1] if self.keys else self.newest)) is None:
+                return False
+            self.item_bytes = _bytes_of(columns[-1]) if self.first is None else self.item_bytes
+            self._add_keys(*found)
+        if isinstance(self.items, list):
+            self.items = Pieces(self.items)
+        return True
 
     def _add_times(self, timing: Timing, items: list[Any], *, has_refused: bool) -> None:
         times, errors = timing([item for item in items if type(item) is not Refused] if has_refused else items)
@@ -106,6 +129,10 @@ class Split:
             before = next((time for time in times if time > -inf), -inf)
         if times[0] < before or sorted(times) != times:
             keys = list(accumulate(times, max, initial=before))[1:]
+        self._add_keys(keys, times)
+
+    def _add_keys(self, keys: list[float], times: list[float]) -> None:
+        if keys is not times:
             self.times = self.keys[:] if self.times is None else self.times
         if self.first is None and keys[-1] > -inf:
             self.first = next(key for key in keys if key > -inf)

@@ -8,11 +8,14 @@ from heapq import heappop, heappush
 from itertools import count
 from math import inf
 from operator import attrgetter
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connectors.base.splits.merge import Merge
 from streamweave_lab.connectors.base.splits.reach import Lead, Reach
 from streamweave_lab.connectors.base.splits.split import Split, Steps, Timing
+
+if TYPE_CHECKING:
+    from streamweave_lab.connectors.base.splits.on_columns import ColumnWork
 
 MOST_AHEAD = 10_000
 """How many items may be sent ahead of a quiet split, whatever their event times."""
@@ -42,8 +45,16 @@ class Splits:
     `timing`, the due splits are sent one after the other, by their ranks.
     """
 
-    def __init__(self, timing: Timing | None, lead: float = LEAD, others: Callable[[], Reach] | None = None) -> None:
-        self.timing, self._lead, self._ask_others = timing, lead, others
+    def __init__(
+        self,
+        timing: Timing | None,
+        lead: float = LEAD,
+        others: Callable[[], Reach] | None = None,
+        columns: ColumnWork | None = None,
+    ) -> None:
+        """`columns` is needed if readers put columns in."""
+        self.timing, self._lead, self._ask_others, self._columns = timing, lead, others, columns
+        self._merged = _MERGED if columns is None else columns.merged
         self.all: dict[Split, None] = {}
         self.merge = _NOTHING
         self.quiet: set[Split] = set()
@@ -73,7 +84,7 @@ class Splits:
 
     def add(self, name: str, rank: int = 0, marks: Any = None, *, is_sequel: bool = False) -> Split:
         """Return a new split. `marks` are from a checkpoint."""
-        split = Split(name, rank, self.timing)
+        split = Split(name, rank, self.timing, self._columns)
         split.is_sequel = is_sequel
         if marks:
             split.restore(marks)
@@ -146,7 +157,7 @@ class Splits:
     # --- For the source ---
 
     def take(self, limit: int) -> list[Any]:
-        """Return at most `limit` items of `merge`."""
+        """Return at most `limit` items of `merge`. They may be a Columns."""
         items = self.merge.take(limit)
         if self.timing is not None and items:
             key = self.merge.last_key
@@ -199,7 +210,7 @@ class Splits:
             split = heappop(self._due)[-1]
             yield from self._fill(split, 1)
             if split.items:
-                self.merge = Merge([(split, len(split.items))])
+                self.merge = yield from self._merge_of([(split, len(split.items))])
                 return
             self._put_back(split)
 
@@ -222,17 +233,20 @@ class Splits:
             fewest = min(_OF_EACH, split.room // 2)
             if len(split.items) < fewest and key > -inf:
                 yield from self._fill(split, len(split.items) + 1)
-            count = min(max(fewest, _MERGED // self._crowd), len(split.keys))
+            count = min(max(fewest, self._merged // self._crowd), len(split.keys))
             items, is_whole = items + count, split.has_ended and count == len(split.keys)
             crowd += not is_whole
-            if not is_whole or items >= _MERGED:  # small files that follow each other go into one merge
+            if not is_whole or items >= self._merged:  # small files that follow each other go into one merge
                 horizon = min(horizon, (split.keys[count - 1], rank))
         self._crowd, self.is_waiting = crowd or 1, bool(due) and not chosen
         chosen.sort(key=attrgetter("rank"))
         last, tie = horizon
         parts = [(each, (bisect_right if each.rank <= tie else bisect_left)(each.keys, last)) for each in chosen]
-        self.merge = Merge(parts) if parts else _NOTHING
+        self.merge = (yield from self._merge_of(parts)) if parts else _NOTHING
         self._floor = inf
+
+    def _merge_of(self, parts: list[tuple[Split, int]]) -> Steps[Merge]:
+        return Merge(parts) if self._columns is None else (yield from self._columns.merge(parts))
 
     def _portion_of(self, split: Split, crowd: int) -> float:
         """When a split begins, all that are due may be about to begin with it."""
