@@ -91,7 +91,7 @@ def _text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
     if value is None or isinstance(value, int | float | range | date | timedelta | Enum):
         return secrets.hide(show(value))
     if isinstance(value, Fold):
-        return f"sw.{value.name or 'Fold'}"
+        return _text(name, value.parts, secrets, depth) if value.parts else f"sw.{value.name or 'Fold'}"
     if callable(value):
         return str(getattr(value.func if isinstance(value, partial) else value, "__name__", kind)).strip("<>")
     if is_dataclass(value) and (depth or type(value).__module__.startswith("streamweave_lab.")):

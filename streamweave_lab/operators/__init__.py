@@ -16,7 +16,22 @@ from streamweave_lab.operators.sinks import Collect, Count, ForEach, Latest
 from streamweave_lab.operators.take import Deduplicate, Sample, Take
 from streamweave_lab.operators.throttle import Debounce, Throttle
 from streamweave_lab.operators.waiting import Delay
-from streamweave_lab.operators.windows.folds import Fold, WindowResult, count, fold, max, mean, min, sum  # noqa: A004
+from streamweave_lab.operators.windows.folds import (
+    Fold,
+    WindowResult,
+    count,
+    count_distinct,
+    first,
+    fold,
+    last,
+    max,  # noqa: A004 - read as sw.max
+    max_by,
+    mean,
+    min,  # noqa: A004 - read as sw.min
+    min_by,
+    std,
+    sum,  # noqa: A004 - read as sw.sum
+)
 from streamweave_lab.operators.windows.quantiles import quantiles
 from streamweave_lab.operators.windows.window import Window
 from streamweave_lab.operators.windows.window_state import Pane
@@ -58,10 +73,16 @@ __all__ = [
     "WindowResult",
     "Zip",
     "count",
+    "count_distinct",
+    "first",
     "fold",
+    "last",
     "max",
+    "max_by",
     "mean",
     "min",
+    "min_by",
     "quantiles",
+    "std",
     "sum",
 ]

@@ -6,38 +6,21 @@ import json
 from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import fields, is_dataclass
+from dataclasses import is_dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from msgspec import UNSET, Struct
+from msgspec import Struct
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
 from streamweave_lab.connectors.base.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
 from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.item_fields import MAPPINGS, fields_of
 from streamweave_lab.showing import show
 
 _DEEPEST = 50
 _LONGEST_REPR = 100_000
-_MAPPINGS = (dict, Mapping)  # dict first, because checking for the abstract class is slow
-
-
-def fields_of(item: Any) -> dict[str, Any]:
-    """Return the fields of a mapping, NamedTuple, dataclass, Struct or pydantic model. Raises: TypeError for others."""
-    if isinstance(item, tuple) and hasattr(item, "_fields"):
-        return dict(zip(item._fields, item, strict=True))
-    if isinstance(item, _MAPPINGS):
-        return dict(item)
-    if is_dataclass(item) and not isinstance(item, type):
-        return {field.name: getattr(item, field.name) for field in fields(item)}
-    if isinstance(item, BaseModel):
-        return {name: getattr(item, name) for name in type(item).model_fields}
-    if isinstance(item, Struct):
-        return {name: None if (value := getattr(item, name)) is UNSET else value for name in item.__struct_fields__}
-    raise TypeError(
-        f"{type(item).__name__} has no named fields; send a dict, such as {{'value': item}}, or a dataclass"
-    )
 
 
 def with_types(columns: Sequence[str] | Mapping[str, str]) -> dict[str, str]:
@@ -99,7 +82,7 @@ def _single_value(value: Any) -> Any:
 
 
 def _has_fields(value: Any) -> bool:
-    return isinstance(value, _MAPPINGS) or hasattr(value, "_fields") or is_dataclass(value) or isinstance(value, Struct)
+    return isinstance(value, MAPPINGS) or hasattr(value, "_fields") or is_dataclass(value) or isinstance(value, Struct)
 
 
 def _described(value: Any, inside: tuple[int, ...], cycles: set[int]) -> Any:

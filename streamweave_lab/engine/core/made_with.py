@@ -61,7 +61,15 @@ def marks_of(node: Node) -> dict[str, Any]:
     arguments = made_with() if callable(made_with) else {}
     if not arguments or not isinstance(arguments, Mapping):  # a method of this name may be for something else
         return {}
+    arguments = {**arguments, **dict(_parts_of(arguments))}
     return {MARK: {"python": _PYTHON, **{name: list(_described(value)) for name, value in arguments.items()}}}
+
+
+def _parts_of(arguments: Mapping[str, object]) -> Iterator[tuple[str, object]]:
+    """Yield each of several aggregates as an argument of its own, so that their functions are compared one by one."""
+    for argument, value in arguments.items():
+        if isinstance(value, Fold) and value.parts:
+            yield from ((f"{argument}[{name!r}]", part) for name, part in value.parts.items())
 
 
 def changes(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> Iterator[Change]:
@@ -115,6 +123,9 @@ class _Described(NamedTuple):
 
 def _described(value: object) -> _Described:
     if isinstance(value, Fold):
+        if value.parts:
+            kinds = (f"{name!r}: {_described(part).kind}" for name, part in value.parts.items())
+            return _Described(f"{{{', '.join(kinds)}}}")
         if value.name:
             return _Described(f"sw.{value.name}", *(_function(value.of) if value.of else ()))
         return _Described("sw.Fold", *_function(value.step))

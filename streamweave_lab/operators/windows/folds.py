@@ -1,20 +1,27 @@
 """Folds: results of a window that are updated with each item, so that the items need not be kept.
 
+A fold of a field name or of `sw.col` skips missing values, as pandas does. A fold of a function refuses them.
+
 `sum`, `min` and `max` hide Python's own functions in this file.
 """
 
 from __future__ import annotations
 
 import builtins
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import reduce
 from operator import add
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar, overload
 
 from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.fields import is_missing
+from streamweave_lab.graph.names.picking import Names, expression_of, names_of, picker
+from streamweave_lab.operators.windows import arithmetic
+from streamweave_lab.operators.windows.arithmetic import Arithmetic
 from streamweave_lab.operators.windows.ordering import NotANumberError, check_order, check_orders, is_nan
+from streamweave_lab.showing import show
 
 I = TypeVar("I", contravariant=True, bound=Any)  # noqa: E741 - the item, as in Step[I, O]
 V = TypeVar("V", bound=Any)
@@ -64,6 +71,12 @@ class Fold(Generic[I, V]):
     """The name of a fold of this package, such as "sum". Checkpoints save it, to know what the accumulators mean."""
     of: Callable[[Any], Any] | Callable[[Any, Any], Any] | None = None
     """The user's function in such a fold."""
+    parts: Mapping[str, Fold[Any, Any]] | None = None
+    """The folds by name, if this one stands for several. Its accumulator is a tuple of theirs, in this order."""
+    check: Callable[[list[Any]], object] | None = None
+    """Raises if `at_once.take` would for these values. A fold that changes in place is asked first among several."""
+    columns: tuple[str, ...] | None = None
+    """Among several aggregates: what follows the name for each member of the result; () for the fields of an item."""
 
 
 def fold(initial: V, f: Callable[[V, S], V], *, merge: Callable[[V, V], V] | None = None) -> Fold[S, V]:
@@ -83,15 +96,23 @@ def fold(initial: V, f: Callable[[V, S], V], *, merge: Callable[[V, V], V] | Non
     return Fold(initial, f, merge=merge, name="fold", of=f)
 
 
-def count() -> Fold[Any, int]:
-    """Count the items of a pane."""
+def count(f: Callable[[Any], Any] | str | None = None) -> Fold[Any, int]:
+    """Count the items of a pane. `sw.count("temp")` counts those in which that field is not missing."""
+    if f is not None:
+        return _skipping("count", picker("sw.count()", "f", f), arithmetic.COUNT)
     at_once = AtOnce(type, lambda n, kinds: n + len(kinds))
     return Fold(0, lambda n, _item: n + 1, merge=add, plain=True, at_once=at_once, name="count")
 
 
-def sum(f: Callable[[S], float]) -> Fold[S, float]:  # noqa: A001 - read as sw.sum
-    """Add up `f(item)`. An item for which that is NaN or None leaves by `error`."""
-    check_function("sw.sum()", "f", f, needed=True)
+def sum(f: Callable[[S], float] | str) -> Fold[S, float]:  # noqa: A001 - read as sw.sum
+    """Add up a field, or `f(item)`.
+
+    Missing values of a field are skipped, and the sum of none is 0. An item for which a function gives NaN or None
+    leaves by `error`.
+    """
+    f = picker("sw.sum()", "f", f, needed=True)
+    if expression_of(f) is not None:
+        return _skipping("sum", f, arithmetic.summing(written("sum", f)))
     return Fold(
         0,
         lambda total, item: _plus(total, f(item)),
@@ -103,14 +124,24 @@ def sum(f: Callable[[S], float]) -> Fold[S, float]:  # noqa: A001 - read as sw.s
     )
 
 
-def mean(f: Callable[[S], float]) -> Fold[S, float]:
-    """Calculate the arithmetic mean of `f(item)`. An item for which that is NaN or None leaves by `error`."""
-    check_function("sw.mean()", "f", f, needed=True)
+@overload
+def mean(f: Callable[[S], float]) -> Fold[S, float]: ...
+@overload
+def mean(f: str) -> Fold[Any, float | None]: ...
+def mean(f: Any) -> Fold[Any, Any]:
+    """Calculate the arithmetic mean of a field, or of `f(item)`.
+
+    Missing values of a field are skipped, and the mean of none is None. An item for which a function gives NaN or None
+    leaves by `error`.
+    """
+    f = picker("sw.mean()", "f", f, needed=True)
+    if expression_of(f) is not None:
+        return _skipping("mean", f, arithmetic.averaging(written("mean", f)))
 
     def merge(one: tuple[int, float], other: tuple[int, float]) -> tuple[int, float]:
         return one[0] + other[0], one[1] + other[1]
 
-    def step(seen: tuple[int, float], item: S) -> tuple[int, float]:
+    def step(seen: tuple[int, float], item: Any) -> tuple[int, float]:
         value: Any = f(item)
         return seen[0] + 1, _plus(seen[1], float(value) if type(value) is Decimal else value)
 
@@ -126,13 +157,16 @@ def mean(f: Callable[[S], float]) -> Fold[S, float]:
     )
 
 
-def min(f: Callable[[S], V]) -> Fold[S, V]:  # noqa: A001 - read as sw.min
-    """Find the smallest `f(item)`.
+def min(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.min
+    """Find the smallest value of a field, or the smallest `f(item)`.
 
-    An item leaves by `error` if its value cannot be ordered: None, NaN, or a value that cannot be compared with those
-    before it. So the result does not depend on the order of the items.
+    Missing values of a field are skipped, and the smallest of none is None. An item leaves by `error` if its value
+    cannot be ordered: None or NaN from a function, or a value that cannot be compared with those before it. So the
+    result does not depend on the order of the items.
     """
-    check_function("sw.min()", "f", f, needed=True)
+    f = picker("sw.min()", "f", f, needed=True)
+    if expression_of(f) is not None:
+        return _skipping("min", f, arithmetic.extreme(greatest=False))
 
     def step(smallest: Any, item: S) -> Any:
         value: Any = check_order(f(item))
@@ -148,9 +182,11 @@ def min(f: Callable[[S], V]) -> Fold[S, V]:  # noqa: A001 - read as sw.min
     return Fold(_NOTHING, step, merge=merge, plain=True, at_once=AtOnce(f, take), name="min", of=f)
 
 
-def max(f: Callable[[S], V]) -> Fold[S, V]:  # noqa: A001 - read as sw.max
-    """Find the greatest `f(item)`. An item whose value cannot be ordered leaves by `error`, as for `sw.min`."""
-    check_function("sw.max()", "f", f, needed=True)
+def max(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.max
+    """Find the greatest value of a field, or the greatest `f(item)`. The rules are those of `sw.min`."""
+    f = picker("sw.max()", "f", f, needed=True)
+    if expression_of(f) is not None:
+        return _skipping("max", f, arithmetic.extreme(greatest=True))
 
     def step(greatest: Any, item: S) -> Any:
         value: Any = check_order(f(item))
@@ -164,6 +200,117 @@ def max(f: Callable[[S], V]) -> Fold[S, V]:  # noqa: A001 - read as sw.max
         return other if other > one else one
 
     return Fold(_NOTHING, step, merge=merge, plain=True, at_once=AtOnce(f, take), name="max", of=f)
+
+
+def std(f: Callable[[S], float] | str) -> Fold[S, float | None]:
+    """Calculate the standard deviation of a sample, as pandas does: None for fewer than two values.
+
+    Missing values of a field are skipped. An item for which a function gives NaN or None leaves by `error`.
+    """
+    f = picker("sw.std()", "f", f, needed=True)
+    return _skipping("std", f, arithmetic.deviating(written("std", f)))
+
+
+def first(f: Callable[[S], V] | Names) -> Fold[S, V]:
+    """Keep the value of a field, or `f(item)`, that arrived first.
+
+    Missing values of a field are skipped, and the first of none is None. An item for which a function gives NaN or None
+    leaves by `error`. Sessions keep their items for this fold, to know the order when two of them become one.
+    """
+    return _skipping("first", picker("sw.first()", "f", f, needed=True), arithmetic.FIRST)
+
+
+def last(f: Callable[[S], V] | Names) -> Fold[S, V]:
+    """Keep the value of a field, or `f(item)`, that arrived last. The rules are those of `sw.first`."""
+    return _skipping("last", picker("sw.last()", "f", f, needed=True), arithmetic.LAST)
+
+
+def count_distinct(f: Callable[[S], Any] | Names) -> Fold[S, int]:
+    """Count the different values of a field, or of `f(item)`. The count is exact, so each of them is kept.
+
+    Missing values of a field are skipped. An item leaves by `error` if a function gives NaN or None for it, or if its
+    value cannot be hashed.
+    """
+    return _skipping("count_distinct", picker("sw.count_distinct()", "f", f, needed=True), arithmetic.DISTINCT)
+
+
+@overload
+def max_by(by: Callable[[S], Any] | Names) -> Fold[S, S]: ...
+@overload
+def max_by(by: Callable[[S], Any] | Names, pick: Callable[[S], V] | Names) -> Fold[S, V]: ...
+def max_by(by: Any, pick: Any = None) -> Fold[Any, Any]:
+    """Find the item with the greatest value of a field, or of `by(item)`; of equal ones, the one that arrived first.
+
+        sw.max_by("temp")            # the item
+        sw.max_by("temp", "sensor")  # its field "sensor"
+
+    Among several aggregates, a whole item or a list of fields gives a column for each field, such as `hottest_sensor`.
+    Missing and unordered values are treated as by `sw.max`. Sessions keep their items for this fold.
+    """
+    return _item_with("max_by", by, pick)
+
+
+@overload
+def min_by(by: Callable[[S], Any] | Names) -> Fold[S, S]: ...
+@overload
+def min_by(by: Callable[[S], Any] | Names, pick: Callable[[S], V] | Names) -> Fold[S, V]: ...
+def min_by(by: Any, pick: Any = None) -> Fold[Any, Any]:
+    """Find the item with the least value of a field, or of `by(item)`. The rules are those of `sw.max_by`."""
+    return _item_with("min_by", by, pick)
+
+
+def written(name: str, f: Callable[[Any], Any]) -> str:
+    """Return a fold as a program writes it, for messages."""
+    expression = expression_of(f)
+    if expression is None:
+        return f"sw.{name}()"
+    return f"sw.{name}({show(expression.operands[0], 80) if expression.symbol == 'field' else expression})"
+
+
+def _skipping(
+    name: str, f: Callable[[Any], Any], how: Arithmetic, read: Callable[[Any], Any] | None = None
+) -> Fold[Any, Any]:
+    """Return a fold that calculates with `read(item)` unless that is None. By default it is the value of `f`."""
+    value_of, plus, take_all = read or _reader(name, f), how.add, how.take
+
+    def step(seen: Any, item: Any) -> Any:
+        return seen if (value := value_of(item)) is None else plus(seen, value)
+
+    def take(seen: Any, values: list[Any]) -> Any:
+        present = [value for value in values if value is not None]
+        return take_all(seen, present) if present else seen
+
+    at_once, plain = AtOnce(value_of, take), how.check is None
+    return Fold(
+        how.initial, step, how.result, how.merge, plain=plain, at_once=at_once, name=name, of=f, check=how.check
+    )
+
+
+def _reader(name: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """Return `f` if it was made from a name, and else a function that refuses the missing values of `f`."""
+    if expression_of(f) is not None:
+        return f
+
+    def read(item: Any) -> Any:
+        value = f(item)
+        if value != value if type(value) is float else is_missing(value):
+            raise ValueError(
+                f"sw.{name}() got the missing value {show(value, 80)} from its function; give the name of a field "
+                f"instead to skip such values, or connect the port error"
+            )
+        return value
+
+    return read
+
+
+def _item_with(name: str, by: Any, pick: Any) -> Fold[Any, Any]:
+    f = picker(f"sw.{name}()", "by", by, needed=True)
+    value_of, picked = _reader(name, f), picker(f"sw.{name}()", "pick", pick)
+    how = arithmetic.item_with(picked, greatest=name == "max_by")
+    made = _skipping(name, f, how, lambda item: None if (value := value_of(item)) is None else (value, item))
+    if pick is None:
+        return replace(made, columns=())
+    return replace(made, columns=names_of(picked)) if isinstance(pick, list | tuple) else made
 
 
 def _plus(total: Any, value: Any) -> Any:
@@ -190,5 +337,18 @@ class _Nothing:
 
 _NOTHING = _Nothing()
 
-FOLDS: tuple[Callable[..., Any], ...] = (fold, count, sum, mean, min, max)
+FOLDS: tuple[Callable[..., Any], ...] = (
+    fold,
+    count,
+    sum,
+    mean,
+    min,
+    max,
+    std,
+    first,
+    last,
+    count_distinct,
+    max_by,
+    min_by,
+)
 """The functions that make folds, to recognise one that was given as `how` without calling it."""

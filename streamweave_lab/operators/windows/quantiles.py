@@ -6,12 +6,14 @@ import math
 import sys
 from array import array
 from collections.abc import Callable
-from typing import Any, TypeVar
+from dataclasses import replace
+from typing import Any, TypeVar, overload
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.functions import check_function
-from streamweave_lab.operators.windows.folds import AtOnce, Fold
+from streamweave_lab.graph.names.picking import expression_of, picker
+from streamweave_lab.operators.windows.arithmetic import not_a_number
+from streamweave_lab.operators.windows.folds import AtOnce, Fold, written
 from streamweave_lab.showing import show
 
 S = TypeVar("S", bound=Any)
@@ -25,25 +27,33 @@ _FINENESS = 400
 """The t-digest's k. It keeps about as many centroids, some 10 kB."""
 
 
-def quantiles(f: Callable[[S], float], *shares: float) -> Fold[S, tuple[float, ...]]:
-    """Find the values of `f(item)` below which each of `shares` of them lies: 0.5 is the median, 0 and 1 the extremes.
+@overload
+def quantiles(f: Callable[[S], float], *shares: float) -> Fold[S, tuple[float, ...]]: ...
+@overload
+def quantiles(f: str, *shares: float) -> Fold[Any, tuple[float | None, ...]]: ...
+def quantiles(f: Any, *shares: float) -> Fold[Any, Any]:
+    """Find the values of a field, or of `f(item)`, below which each of `shares` of them lies: 0.5 is the median.
 
-        sw.quantiles(lambda flight: flight.delay, 0.5, 0.99)
+        sw.quantiles("delay", 0.5, 0.99)
 
     The result is a tuple. It is exact for the first 512 items of a pane, and interpolated linearly between two values,
     as in NumPy and pandas. After that it comes from a t-digest of at most 10 kB: 0 and 1 stay exact, and the others are
     off by less than one hundredth of the items, near the extremes by far less. The same items in the same order give
-    the same result. An item for which `f(item)` is not a finite number leaves by `error`.
+    the same result. Missing values of a field are skipped, and the quantiles of none are None. Any other item whose
+    value is not a finite number leaves by `error`.
+
+    Among several aggregates each share has a column, such as `delay_p50` and `delay_p99`; a single one has the name of
+    the aggregate.
 
     Raises: GraphError if there is no share, or one that is not from 0 to 1; MissingExtraError if Apache DataSketches is
     not installed.
     """
     if not shares or not all(isinstance(share, int | float) and 0 <= share <= 1 for share in shares):
         raise GraphError(f"quantiles needs shares from 0 to 1, such as 0.5 for the median, not {shares!r}")
-    check_function("sw.quantiles()", "f", f, needed=True)
+    f = picker("sw.quantiles()", "f", f, needed=True)
     _digest()  # loading it takes a tenth of a second, so do it before the graph runs
 
-    def step(sketch: Sketch, item: S) -> Sketch:
+    def step(sketch: Sketch, item: Any) -> Sketch:
         value = f(item)
         _check_finite(value)
         newest = sketch.newest
@@ -52,7 +62,7 @@ def quantiles(f: Callable[[S], float], *shares: float) -> Fold[S, tuple[float, .
             sketch.compress()
         return sketch
 
-    return Fold(
+    made: Fold[Any, Any] = Fold(
         Sketch(),
         step,
         lambda sketch: sketch.at(shares),
@@ -62,6 +72,27 @@ def quantiles(f: Callable[[S], float], *shares: float) -> Fold[S, tuple[float, .
         at_once=AtOnce(f, Sketch.take),
         name="quantiles",
         of=f,
+        check=_check_all_finite,
+        columns=tuple(f"p{share * 100:.10g}".replace(".", "_") for share in shares) if len(shares) > 1 else ("",),
+    )
+    return made if expression_of(f) is None else _skipping(made, f)
+
+
+def _skipping(fold: Fold[Any, Any], f: Callable[[Any], Any]) -> Fold[Any, Any]:
+    """Return the same fold for a field, whose missing values are skipped."""
+
+    def present(values: list[Any]) -> list[Any]:
+        found = [value for value in values if value is not None]
+        for value in found:
+            if isinstance(value, str | bytes):
+                raise not_a_number(written("quantiles", f), value)
+        return found
+
+    return replace(
+        fold,
+        step=lambda sketch, item: sketch.take(present([f(item)])),
+        at_once=AtOnce(f, lambda sketch, values: sketch.take(present(values))),
+        check=lambda values: _check_all_finite(present(values)),
     )
 
 
@@ -83,9 +114,7 @@ class Sketch:
 
     def take(self, values: list[Any]) -> Sketch:
         """Add these values. Raises: ValueError, and adds none, if one of them is not a finite number."""
-        if not math.isfinite(sum(values)):  # a sum is finite only if all its parts are
-            for value in values:
-                _check_finite(value)
+        _check_all_finite(values)
         self.newest += values
         while len(self.newest) > EXACT:
             self.compress(EXACT + 1)
@@ -102,9 +131,11 @@ class Sketch:
             self.compress()
         return self
 
-    def at(self, shares: tuple[float, ...]) -> tuple[float, ...]:
-        """Return the values at these shares."""
+    def at(self, shares: tuple[float, ...]) -> tuple[float | None, ...]:
+        """Return the values at these shares; None for each if there are no values."""
         if self.before is None:
+            if not self.newest:
+                return (None,) * len(shares)
             values = sorted(self.newest)
             return tuple(_between(values, share * (len(values) - 1)) for share in shares)
         whole = self.load(self.save())
@@ -128,6 +159,12 @@ class Sketch:
         self.before.update(array("d", self.newest[:n]))
         self.before.compress()
         del self.newest[:n]
+
+
+def _check_all_finite(values: list[Any]) -> None:
+    if not math.isfinite(sum(values)):  # a sum is finite only if all its parts are
+        for value in values:
+            _check_finite(value)
 
 
 def _check_finite(value: float) -> None:

@@ -80,11 +80,13 @@ class SessionState(WindowState):
     def choose_fold(self, how: Any) -> tuple[Fold[Any, Any], MakeResult]:
         """Return the fold and what makes the results. Without `merge`, the fold must keep numbered items as well."""
         if isinstance(how, Fold) and how.merge is not None:
-            return how, fold_result(how, self.options.resends)
+            return super().choose_fold(how)
         self._numbered = True
         if not isinstance(how, Fold):
             return _KEEP_NUMBERED, lambda key, start, end, kept: how(Pane(key, start, end, [item for _, item in kept]))
         fold = _mergeable(how)
+        if rows := self.rows:
+            return fold, lambda key, start, end, seen: rows.make(key, start, end, seen[0])
         return fold, fold_result(fold, self.options.resends)
 
     def take(self, batch: Batch) -> None:

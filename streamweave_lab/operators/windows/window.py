@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import builtins
 import math
 import re
 import warnings
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, overload
 
 from typing_extensions import TypeVar
@@ -15,16 +14,18 @@ from streamweave_lab.durations import as_seconds
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, Out
 from streamweave_lab.operators.copies import copy_state, returns_copy
 from streamweave_lab.operators.exact_time import granularity
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.windows.counting import CountingState
-from streamweave_lab.operators.windows.folds import FOLDS, Fold, WindowResult
+from streamweave_lab.operators.windows.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.processing_time import ProcessingTimeState
-from streamweave_lab.operators.windows.quantiles import quantiles
+from streamweave_lab.operators.windows.result_rows import RowLayout
 from streamweave_lab.operators.windows.session import SessionState
+from streamweave_lab.operators.windows.several import combined, refuse_uncalled
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Size, Sliding, Tumbling
 from streamweave_lab.operators.windows.sliding import MANY, SlidingState
 from streamweave_lab.operators.windows.tumbling import TumblingState
@@ -48,13 +49,15 @@ _STATES: dict[type, type[WindowState]] = {
 class Window(Step[I_contra, O_co]):
     """Groups the items of each key into windows, and sends a result for each group.
 
-        sw.Window("delays", sw.mean(lambda flight: flight.delay), sw.Tumbling(seconds=3600),
-                  key=lambda flight: flight.carrier)
+        sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
 
-    `how` makes the result. It is one of the folds `sw.count()`, `sw.sum(f)`, `sw.mean(f)`, `sw.min(f)`, `sw.max(f)`,
-    `sw.quantiles(f, 0.5, 0.99)` and `sw.fold(initial, f)`, which keep no items and send
-    `WindowResult(key, start, end, value)`. Or it is a function of a `Pane(key, start, end, items)`, and what it returns
-    is sent as it is. Without `key` there is one pane for each window, with the key None.
+    `how` makes the result. Folds such as `sw.count()`, `sw.mean("temp")` and `sw.fold(initial, f)` keep no items. A
+    dict of folds sends flat rows: dicts with the key's columns, `start` and `end` as datetimes, and the aggregates. A
+    single fold sends `WindowResult(key, start, end, value)`, with times in seconds. Or `how` is a function of a
+    `Pane(key, start, end, items)`, and what it returns is sent as it is.
+
+    `key` is a field name, a list of names or a function; the column of a function is `key`. Without it there is one
+    pane for each window, with the key None.
 
     `size` says which items belong together. `Tumbling(seconds=60)`, `Sliding(seconds=3600, every=60)` and
     `Session(gap=600)` go by event time; `Counting(100)` and `ProcessingTime(5)` do not need it.
@@ -80,10 +83,10 @@ class Window(Step[I_contra, O_co]):
     decides which early results there are, but does not change the due ones.
 
     An item on which `key` or the fold raises leaves by `error`, and so does one that needs an event time and has none;
-    its pane stays as it was. A pane on which the function `how` raises leaves by `error` as a whole.
+    its pane stays as it was, in all aggregates. A pane whose result cannot be made leaves by `error` as a whole.
 
-    Raises: GraphError if `how` is neither a function nor a fold; if `allowed_lateness` is negative or not finite, or
-    the size does not go by event time; or if `early` is not more than 0.
+    Raises: GraphError if `how` is none of the above, or two columns have the same name; if `allowed_lateness` is
+    negative or not finite, or the size does not go by event time; or if `early` is not more than 0.
     """
 
     cut_short_at_end = True
@@ -136,28 +139,59 @@ class Window(Step[I_contra, O_co]):
         allowed_lateness: float = 0.0,
         early: float | None = None,
     ) -> None: ...
+    @overload
+    def __init__(
+        self: Window[J, dict[str, Any]],
+        name: str,
+        how: Mapping[str, Fold[J, Any]],
+        size: Size,
+        *,
+        key: Callable[[J], Any] | Names | None = None,
+        allowed_lateness: float = 0.0,
+        early: float | None = None,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: Window[J, WindowResult[Any, V]],
+        name: str,
+        how: Fold[J, V],
+        size: Size,
+        *,
+        key: Names,
+        allowed_lateness: float = 0.0,
+        early: float | None = None,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: Window[J, V],
+        name: str,
+        how: Callable[[Pane[Any, J]], V],
+        size: Size,
+        *,
+        key: Names,
+        allowed_lateness: float = 0.0,
+        early: float | None = None,
+    ) -> None: ...
     def __init__(
         self,
         name: str,
         how: Any,
         size: Size,
         *,
-        key: Callable[[Any], Any] | None = None,
+        key: Callable[[Any], Any] | Names | None = None,
         allowed_lateness: float = 0.0,
         early: float | None = None,
     ) -> None:
         super().__init__(name)
-        if how in (builtins.sum, builtins.min, builtins.max):
-            raise GraphError(f"{self!r}: {how.__name__} is Python's own; write sw.{how.__name__}(…)")
-        if how in (*FOLDS, quantiles):
-            raise GraphError(
-                f"{self!r}: sw.{how.__name__} is a function that makes a fold; call it, as in sw.{how.__name__}(…)"
-            )
+        refuse_uncalled(self, how)
+        if isinstance(how, Mapping) and not callable(how):
+            how = combined(self, how)
         if not isinstance(how, Fold) and not callable(how):
             raise GraphError(f"{self!r} needs a function of a Pane, or a fold such as sw.count(), not {how!r}")
         if not isinstance(how, Fold):
             check_function(self, "how", how, needed=True)
-        check_function(self, "key", key)
+        key = picker(self, "key", key)
+        layout = RowLayout(self, how.parts, key, timed=True) if isinstance(how, Fold) and how.parts else None
         if type(size) not in _STATES:
             raise GraphError(f"{self!r} needs a size such as Tumbling(seconds=60), not {show(size, 80)}")
         allowed_lateness = self._seconds("allowed_lateness", allowed_lateness)
@@ -179,7 +213,7 @@ class Window(Step[I_contra, O_co]):
             )
         self._size, self._key = size, key
         self._early = early
-        self._options = WindowOptions(size, how, key or no_key, allowed_lateness, early is not None)
+        self._options = WindowOptions(size, how, key or no_key, allowed_lateness, early is not None, layout)
         self.window_granularity = _granularity(size, allowed_lateness)
 
     def opened(self) -> None:
@@ -217,6 +251,8 @@ class Window(Step[I_contra, O_co]):
         if self._resumed:
             self._resumed = False
             self._state.keep_closed(getattr(self._outbox, "promised", -math.inf))
+        if self._state.rows:
+            self._state.rows.learn(batch.items)
         self._state.take(batch)
         if self._early is not None and self._early_at is None:
             self._set_early_wakeup()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass
+from datetime import UTC, tzinfo
 from types import CoroutineType
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -15,6 +16,7 @@ from streamweave_lab.operators.function import check_value
 from streamweave_lab.operators.holding import do_in_turns
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows.folds import Fold, WindowResult
+from streamweave_lab.operators.windows.result_rows import RowLayout
 
 K = TypeVar("K", bound=Any)
 T = TypeVar("T", bound=Any)
@@ -39,6 +41,8 @@ class WindowOptions:
     allowed_lateness: float
     early: bool
     """Whether early results are wanted."""
+    layout: RowLayout | None = None
+    """The columns of the results, if `how` has several aggregates."""
 
     @property
     def resends(self) -> bool:
@@ -67,6 +71,8 @@ class WindowState:
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
         self.node, self.options = node, options
+        self.rows = options.layout and options.layout.maker(copies=options.resends, zone=_zone_of(options.size))
+        """What makes the results of several aggregates."""
         self.fold, self.make_result = self.choose_fold(options.how)
         node.holds = 0
         self.due = 0
@@ -74,8 +80,9 @@ class WindowState:
 
     def choose_fold(self, how: Any) -> tuple[Fold[Any, Any], MakeResult]:
         """Return the fold that accumulates items, and the function that makes the results."""
-        resends = self.options.resends
-        return (how, fold_result(how, resends)) if isinstance(how, Fold) else (KEEP_ITEMS, _pane_result(how, resends))
+        if not isinstance(how, Fold):
+            return KEEP_ITEMS, _pane_result(how, self.options.resends)
+        return how, self.rows.make if self.rows else fold_result(how, self.options.resends)
 
     # Each size of window defines these.
 
@@ -187,6 +194,14 @@ class WindowState:
                     items.append(result)
                     times.append(time)
             yield
+
+
+def _zone_of(size: Any) -> tzinfo:
+    if (name := getattr(size, "zone", None)) in (None, "UTC"):
+        return UTC
+    from zoneinfo import ZoneInfo  # few programs need it, and importing it takes milliseconds
+
+    return ZoneInfo(name)
 
 
 # --- Accumulators ---
