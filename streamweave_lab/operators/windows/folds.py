@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import reduce
 from operator import add
-from typing import Any, Generic, NamedTuple, TypeVar, overload
+from typing import Any, Generic, NamedTuple, TypeVar, cast, overload
 
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.names.fields import is_missing
@@ -99,7 +99,7 @@ def fold(initial: V, f: Callable[[V, S], V], *, merge: Callable[[V, V], V] | Non
 def count(f: Callable[[Any], Any] | str | None = None) -> Fold[Any, int]:
     """Count the items of a pane. `sw.count("temp")` counts those in which that field is not missing."""
     if f is not None:
-        return _skipping("count", picker("sw.count()", "f", f), arithmetic.COUNT)
+        return _skipping("count", _picked("count", f), arithmetic.COUNT)
     at_once = AtOnce(type, lambda n, kinds: n + len(kinds))
     return Fold(0, lambda n, _item: n + 1, merge=add, plain=True, at_once=at_once, name="count")
 
@@ -110,17 +110,17 @@ def sum(f: Callable[[S], float] | str) -> Fold[S, float]:  # noqa: A001 - read a
     Missing values of a field are skipped, and the sum of none is 0. An item for which a function gives NaN or None
     leaves by `error`.
     """
-    f = picker("sw.sum()", "f", f, needed=True)
-    if expression_of(f) is not None:
-        return _skipping("sum", f, arithmetic.summing(written("sum", f)))
+    value_of = _picked("sum", f)
+    if expression_of(value_of) is not None:
+        return _skipping("sum", value_of, arithmetic.summing(written("sum", value_of)))
     return Fold(
         0,
-        lambda total, item: _plus(total, f(item)),
+        lambda total, item: _plus(total, value_of(item)),
         merge=add,
         plain=True,
-        at_once=AtOnce(f, _added),
+        at_once=AtOnce(value_of, _added),
         name="sum",
-        of=f,
+        of=value_of,
     )
 
 
@@ -134,7 +134,7 @@ def mean(f: Any) -> Fold[Any, Any]:
     Missing values of a field are skipped, and the mean of none is None. An item for which a function gives NaN or None
     leaves by `error`.
     """
-    f = picker("sw.mean()", "f", f, needed=True)
+    f = _picked("mean", f)
     if expression_of(f) is not None:
         return _skipping("mean", f, arithmetic.averaging(written("mean", f)))
 
@@ -164,12 +164,12 @@ def min(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.m
     cannot be ordered: None or NaN from a function, or a value that cannot be compared with those before it. So the
     result does not depend on the order of the items.
     """
-    f = picker("sw.min()", "f", f, needed=True)
-    if expression_of(f) is not None:
-        return _skipping("min", f, arithmetic.extreme(greatest=False))
+    value_of = _picked("min", f)
+    if expression_of(value_of) is not None:
+        return _skipping("min", value_of, arithmetic.extreme(greatest=False))
 
     def step(smallest: Any, item: S) -> Any:
-        value: Any = check_order(f(item))
+        value: Any = check_order(value_of(item))
         return value if smallest is _NOTHING or value < smallest else smallest
 
     def take(known: Any, values: list[Any]) -> Any:
@@ -179,17 +179,17 @@ def min(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.m
     def merge(one: Any, other: Any) -> Any:
         return other if other < one else one
 
-    return Fold(_NOTHING, step, merge=merge, plain=True, at_once=AtOnce(f, take), name="min", of=f)
+    return Fold(_NOTHING, step, merge=merge, plain=True, at_once=AtOnce(value_of, take), name="min", of=value_of)
 
 
 def max(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.max
     """Find the greatest value of a field, or the greatest `f(item)`. The rules are those of `sw.min`."""
-    f = picker("sw.max()", "f", f, needed=True)
-    if expression_of(f) is not None:
-        return _skipping("max", f, arithmetic.extreme(greatest=True))
+    value_of = _picked("max", f)
+    if expression_of(value_of) is not None:
+        return _skipping("max", value_of, arithmetic.extreme(greatest=True))
 
     def step(greatest: Any, item: S) -> Any:
-        value: Any = check_order(f(item))
+        value: Any = check_order(value_of(item))
         return value if greatest is _NOTHING or value > greatest else greatest
 
     def take(known: Any, values: list[Any]) -> Any:
@@ -199,7 +199,7 @@ def max(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.m
     def merge(one: Any, other: Any) -> Any:
         return other if other > one else one
 
-    return Fold(_NOTHING, step, merge=merge, plain=True, at_once=AtOnce(f, take), name="max", of=f)
+    return Fold(_NOTHING, step, merge=merge, plain=True, at_once=AtOnce(value_of, take), name="max", of=value_of)
 
 
 def std(f: Callable[[S], float] | str) -> Fold[S, float | None]:
@@ -207,8 +207,8 @@ def std(f: Callable[[S], float] | str) -> Fold[S, float | None]:
 
     Missing values of a field are skipped. An item for which a function gives NaN or None leaves by `error`.
     """
-    f = picker("sw.std()", "f", f, needed=True)
-    return _skipping("std", f, arithmetic.deviating(written("std", f)))
+    value_of = _picked("std", f)
+    return _skipping("std", value_of, arithmetic.deviating(written("std", value_of)))
 
 
 def first(f: Callable[[S], V] | Names) -> Fold[S, V]:
@@ -217,12 +217,12 @@ def first(f: Callable[[S], V] | Names) -> Fold[S, V]:
     Missing values of a field are skipped, and the first of none is None. An item for which a function gives NaN or None
     leaves by `error`. Sessions keep their items for this fold, to know the order when two of them become one.
     """
-    return _skipping("first", picker("sw.first()", "f", f, needed=True), arithmetic.FIRST)
+    return _skipping("first", _picked("first", f), arithmetic.FIRST)
 
 
 def last(f: Callable[[S], V] | Names) -> Fold[S, V]:
     """Keep the value of a field, or `f(item)`, that arrived last. The rules are those of `sw.first`."""
-    return _skipping("last", picker("sw.last()", "f", f, needed=True), arithmetic.LAST)
+    return _skipping("last", _picked("last", f), arithmetic.LAST)
 
 
 def count_distinct(f: Callable[[S], Any] | Names) -> Fold[S, int]:
@@ -231,7 +231,7 @@ def count_distinct(f: Callable[[S], Any] | Names) -> Fold[S, int]:
     Missing values of a field are skipped. An item leaves by `error` if a function gives NaN or None for it, or if its
     value cannot be hashed.
     """
-    return _skipping("count_distinct", picker("sw.count_distinct()", "f", f, needed=True), arithmetic.DISTINCT)
+    return _skipping("count_distinct", _picked("count_distinct", f), arithmetic.DISTINCT)
 
 
 @overload
@@ -265,6 +265,10 @@ def written(name: str, f: Callable[[Any], Any]) -> str:
     if expression is None:
         return f"sw.{name}()"
     return f"sw.{name}({show(expression.operands[0], 80) if expression.symbol == 'field' else expression})"
+
+
+def _picked(name: str, f: Any, argument: str = "f") -> Callable[[Any], Any]:
+    return cast("Callable[[Any], Any]", picker(f"sw.{name}()", argument, f, needed=True))
 
 
 def _skipping(
@@ -304,7 +308,7 @@ def _reader(name: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
 
 
 def _item_with(name: str, by: Any, pick: Any) -> Fold[Any, Any]:
-    f = picker(f"sw.{name}()", "by", by, needed=True)
+    f = _picked(name, by, "by")
     value_of, picked = _reader(name, f), picker(f"sw.{name}()", "pick", pick)
     how = arithmetic.item_with(picked, greatest=name == "max_by")
     made = _skipping(name, f, how, lambda item: None if (value := value_of(item)) is None else (value, item))

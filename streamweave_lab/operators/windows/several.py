@@ -117,7 +117,8 @@ def _at_once(folds: list[Fold[Any, Any]]) -> AtOnce | None:
     """Return how all parts take many items at once, if they can. Parts with the same function share its values."""
     names: dict[str, Any] = {}
     columns: dict[object, int] = {}
-    safe, last = [], []
+    safe: list[str] = []
+    last: list[str] = []
     for n, part in enumerate(folds):
         if part.at_once is None or not (part.plain or part.check):
             return None
