@@ -181,7 +181,7 @@ def test_exact_watermarks_are_needed_where_windows_end_and_where_they_close():
     [
         (("mean", MINUTE), {}, wording("needs a function of a Pane, or a fold")),
         ((len, 60), {}, wording("a window without a size")),
-        ((len, MINUTE), {"key": "carrier"}, wording("key= needs a function, not 'carrier'")),
+        ((len, MINUTE), {"key": 3}, wording("key= needs a function, a field name or a list of names, not 3")),
         ((len, MINUTE), {"allowed_lateness": -1}, wording("negative allowed_lateness")),
         ((len, MINUTE), {"allowed_lateness": math.inf}, wording("infinite allowed_lateness")),
         (
