@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 MISSING = frozenset({"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "\\N"})
 """The texts that stand for a missing value."""
 
-_TRUTH = dict.fromkeys(("true", "t", "yes", "y", "1"), True) | dict.fromkeys(("false", "f", "no", "n", "0"), False)
+TRUTH = dict.fromkeys(("true", "t", "yes", "y", "1"), True) | dict.fromkeys(("false", "f", "no", "n", "0"), False)
 _NUMBER = {
     decimal: re.compile(
         rf"[-+]?(?=[{decimal}]?\d)(?:\d*|[1-9]\d{{0,2}}([{group} '’\xa0\u202f])(?:\d{{3}}\1{lakh})*\d{{3}})"
@@ -180,6 +180,6 @@ def read_time(text: str) -> time:
 
 def read_truth(text: str) -> bool:
     """Read true or false, yes or no, their first letters, or 1 or 0. Raises: ValueError."""
-    if (truth := _TRUTH.get(text.lower())) is None:
+    if (truth := TRUTH.get(text.lower())) is None:
         raise ValueError("is not true or false")
     return truth

@@ -61,7 +61,7 @@ class RowTypes:
         self._build = builder(types, [field.name for _, field in self._fields])
         self._learned: list[list[Any]] = []
         """For each field: the guessed kind, the decimal mark, and whether the day comes first."""
-        self._columns: list[Column] = []
+        self.columns: list[Column] = []
         self._assumes_point = False
 
     def _match(self, types: type) -> list[tuple[int, Field]]:
@@ -158,12 +158,12 @@ class RowTypes:
         if not state:
             return
         known, given = {int(index): each for index, each in state.items()}, self._spelling
-        self._learned, self._columns = [known.get(index, ["str", None, None]) for index, _ in self._fields], []
+        self._learned, self.columns = [known.get(index, ["str", None, None]) for index, _ in self._fields], []
         for (index, field), (kind, decimal, day_first) in zip(self._fields, self._learned, strict=True):
             typed = field._replace(kind=_GUESSED.get(kind, str)) if self._types == "guess" else field
             prefer_point = given.prefer_point and decimal != _UNDECIDED
             spelling = Spelling(given.decimal or decimal or None, *given[1:3], prefer_point, day_first)
-            self._columns.append(self._new_column(index, typed, spelling))
+            self.columns.append(self._new_column(index, typed, spelling))
 
     def _new_column(self, index: int, field: Field, spelling: Spelling) -> Column:
         if index < self._width:
@@ -190,18 +190,22 @@ class RowTypes:
         return {key: text for key, text in found.items() if text}
 
     def _begin(self, row: Sequence[str]) -> None:
-        if not self._columns:
+        if not self.columns:
             self.learn([row])
+        self.note_reading()
+
+    def note_reading(self) -> None:
+        """Note that rows are read with the findings so far."""
         if self._assumes_point:  # only now, because a later file may still settle it while no row is read
             self._assumes_point = False
             self._others.assume_point()
 
     def convert(self, cells: Sequence[str]) -> Any:
         """Return the item of one row. Raises: ValueError, which names the column and the value."""
-        if self._assumes_point or not self._columns:
+        if self._assumes_point or not self.columns:
             self._begin(cells)
         fields = {}
-        for column in self._columns:
+        for column in self.columns:
             try:
                 fields[column.field.name] = column.read(cells[column.index])
             except ValueError as error:
@@ -210,7 +214,7 @@ class RowTypes:
         return self._types(**fields) if isinstance(self._types, type) else fields
 
     def _refusal(self, column: Column, cells: Sequence[str], error: ValueError) -> str:
-        name = self._names[self._fields[self._columns.index(column)][0]]
+        name = self._names[self._fields[self.columns.index(column)][0]]
         cell = (column.value or "") if isinstance(column, AddedColumn) else cells[column.index]
         guessed = self._types == "guess" and "=" not in str(error)
         hint = "; the first rows decided the type, so give missing= or a class as types=" if guessed else ""
@@ -218,10 +222,10 @@ class RowTypes:
 
     def convert_columns(self, columns: Sequence[Sequence[str]]) -> list[Any] | None:
         """Return the items of many rows, given as columns; None if some row needs `convert`."""
-        if self._assumes_point or not self._columns:
+        if self._assumes_point or not self.columns:
             self._begin([column[0] for column in columns])
         try:
-            return self._build([column.read_all(columns[column.index]) for column in self._columns])
+            return self._build([column.read_all(columns[column.index]) for column in self.columns])
         except ValueError:
             return None
 

@@ -70,36 +70,36 @@ class Column:
     """Reads the cells of one field. `on_comma` is called for a decimal comma that `spelling` did not know of."""
 
     def __init__(self, index: int, field: Field, spelling: Spelling, types: Any, on_comma: Callable[[], Any]) -> None:
-        self.index, self.field, self._spelling, self._on_comma = index, field, spelling, on_comma
-        self._guessed, self._model = types == "guess", is_model(types)
-        self._kind, self._optional, self._constrained = bare(field.kind)
-        self._is_text = self._kind in (str, Any, bytes, bytearray)
-        self._is_unchanged = self._kind in (str, Any) and not (self._optional or self._constrained)
-        self._choices = {} if self._is_text or self._kind in SIMPLE else _choices(self._kind)
+        self.index, self.field, self.spelling, self._on_comma = index, field, spelling, on_comma
+        self.is_guessed, self._model = types == "guess", is_model(types)
+        self.kind, self.is_optional, self._constrained = bare(field.kind)
+        self._is_text = self.kind in (str, Any, bytes, bytearray)
+        self._is_unchanged = self.kind in (str, Any) and not (self.is_optional or self._constrained)
+        self._choices = {} if self._is_text or self.kind in SIMPLE else _choices(self.kind)
         # NA is also Namibia, so text is only missing if it is empty or the user says so.
         self._absent = frozenset({""}) if self._is_text and spelling.missing is None else spelling.absent
         # Rows must not share a value that can change, such as a list.
-        remembers = index < _MOST_REMEMBERING and (self._kind in SIMPLE or self._choices)
+        remembers = index < _MOST_REMEMBERING and (self.kind in SIMPLE or self._choices)
         self.read: Callable[[str], Any] = lru_cache(_REMEMBERED, typed=True)(self._read) if remembers else self._read
         self._has_gaps, self._has_words = False, spelling.missing is not None
         """Whether empty cells, and words for missing values, have been met. Looking for them takes time."""
         self._array = None
-        if self._kind in (int, float) and not self._constrained:
-            self._array = _ARRAYS[self._kind, self._optional]
+        if self.kind in (int, float) and not self._constrained:
+            self._array = _ARRAYS[self.kind, self.is_optional]
 
     def read_all(self, cells: Sequence[str]) -> Sequence[Any]:
         """Return the same values as `read` for each cell, but faster."""
         if self._is_unchanged:
             return cells
-        if self._kind is str and self._spelling.missing is None and not self._constrained:
+        if self.kind is str and self.spelling.missing is None and not self._constrained:
             return [cell or None for cell in cells]
-        has_options = self._spelling.date_format or self._spelling.missing or self._constrained
-        is_iso = self._kind is datetime and not has_options and values.is_iso(cells[0])
+        has_options = self.spelling.date_format or self.spelling.missing or self._constrained
+        is_iso = self.kind is datetime and not has_options and values.is_iso(cells[0])
         return (values.read_plain_moments(cells) if is_iso else self._as_json(cells)) or list(map(self.read, cells))
 
     def _as_json(self, cells: Sequence[str]) -> list[Any] | None:
         """Read plain numbers as one JSON array. Return None if some cell is anything else."""
-        spelling = self._spelling
+        spelling = self.spelling
         if self._array is None or ("null" not in self._absent and "null" in "".join(cells)):
             return None
         texts = cells
@@ -126,24 +126,24 @@ class Column:
         return numbers if len(numbers) == len(cells) else None
 
     def _read(self, cell: str) -> Any:
-        if self._choices and cell in self._choices and cell not in (self._spelling.missing or ()):
+        if self._choices and cell in self._choices and cell not in (self.spelling.missing or ()):
             return self._choices[cell]
         text = cell if self._is_text else cell.strip()
         if text in self._absent:
-            if self._optional:
+            if self.is_optional:
                 return None
-            if self._kind in SIMPLE:
+            if self.kind in SIMPLE:
                 raise MissingError("is a missing value; allow None in the field's type, or give it a default")
-        if self._kind in NUMBERS:
-            value = self._number(text, "." if type(cell) is Exact else self._spelling.decimal)
-        elif self._kind in (date, datetime):
+        if self.kind in NUMBERS:
+            value = self._number(text, "." if type(cell) is Exact else self.spelling.decimal)
+        elif self.kind in (date, datetime):
             value = self._moment(text, is_exact=type(cell) is Exact)
         else:
             value = self._value(text)
         return self._checked(value) if self._constrained else value
 
     def _value(self, text: str) -> Any:
-        kind = self._kind
+        kind = self.kind
         if self._is_text:
             return kind(text, "utf-8") if kind in (bytes, bytearray) else str(text)
         if kind in (bool, time):
@@ -187,19 +187,19 @@ class Column:
         return JSONRows(holder("Cell", {"cell": self.field.kind}), {})
 
     def _moment(self, text: str, *, is_exact: bool) -> date:
-        date_format = None if is_exact and values.is_iso(text) else self._spelling.date_format
-        moment = values.read_moment(text, date_format, self._spelling.day_first)
-        if self._kind is datetime:
+        date_format = None if is_exact and values.is_iso(text) else self.spelling.date_format
+        moment = values.read_moment(text, date_format, self.spelling.day_first)
+        if self.kind is datetime:
             return moment
         if moment.time() != time():
             raise ValueError("has a time of day, but the field is a date")
         return moment.date()
 
     def _number(self, text: str, decimal: str | None) -> Any:
-        kind = self._kind
-        if self._guessed and (text[0] in "0+" or (kind is int and not text.isdecimal())) and values.is_code(text):
+        kind = self.kind
+        if self.is_guessed and (text[0] in "0+" or (kind is int and not text.isdecimal())) and values.is_code(text):
             raise ValueError("would lose characters as a number")
-        plain = values.plain_number(text, decimal, prefer_point=self._spelling.prefer_point)
+        plain = values.plain_number(text, decimal, prefer_point=self.spelling.prefer_point)
         if decimal is None and "," in text and "," in values.decimal_marks([text]):
             self._on_comma()
         if kind is Decimal:
@@ -207,10 +207,10 @@ class Column:
         if kind is not float:
             with suppress(ValueError):
                 return int(plain)
-        if kind is not int or self._guessed:
+        if kind is not int or self.is_guessed:
             if math.isinf(number := float(plain)) and plain[-1] not in "fy":
                 raise ValueError("is too large for a float")
-            return number
+            return 0.0 if plain == "-0" else number  # as in JSON, by which `read_all` reads it
         exact = Decimal(values.plain_number(text, decimal, prefer_point=False))
         if not exact.is_finite() or exact != int(exact):
             raise ValueError("is not a whole number")
@@ -224,14 +224,14 @@ class AddedColumn(Column):
 
     def read_all(self, cells: Sequence[str]) -> Sequence[Any]:
         """Return the value once for each cell."""
-        if self._is_unchanged or self._kind in SIMPLE:
+        if self._is_unchanged or self.kind in SIMPLE:
             return [self.read("")] * len(cells)
         return list(map(self.read, cells))
 
     def _read(self, cell: str) -> Any:
         if self.value is not None:
             return super()._read(Exact(self.value))
-        if self._optional or self._kind is Any:
+        if self.is_optional or self.kind is Any:
             return None
         raise MissingError("is a missing value; allow None in the field's type, or give it a default")
 

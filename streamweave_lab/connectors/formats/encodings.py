@@ -89,15 +89,27 @@ class GuessingParser(TextParser[T]):
 
     def parse_bytes(self, data: bytes, line: int) -> list[T | BadText]:
         """Decode a block and parse it."""
-        if self._guess and not data.isascii():
-            if self._undecided:
-                self._undecided = False
-                first = next(raw for raw in data.splitlines(keepends=True) if not raw.isascii())
-                if not _begins_utf8(first) and _is_western(first):
-                    self.encoding = "cp1252"
-            if self.encoding == "cp1252" and not data.decode("utf-8", "ignore").isascii():
-                return self._parse_mixed(data, line)
-        return super().parse_bytes(data, line)
+        return self._parse_mixed(data, line) if self._may_be_mixed(data) else super().parse_bytes(data, line)
+
+    def _may_be_mixed(self, data: bytes) -> bool:
+        """Decide the encoding if that is still open. Return whether some lines may be UTF-8 although it is cp1252."""
+        if not self._guess or data.isascii():
+            return False
+        if self._undecided:
+            self._undecided = False
+            first = next(raw for raw in data.splitlines(keepends=True) if not raw.isascii())
+            if not _begins_utf8(first) and _is_western(first):
+                self.encoding = "cp1252"
+        return self.encoding == "cp1252" and not data.decode("utf-8", "ignore").isascii()
+
+    def _in_utf8(self, data: bytes) -> bytes | None:
+        """Return a block in UTF-8; None unless all its lines are in the file's encoding."""
+        if self.encoding == "utf-8" and data.isascii():
+            return data
+        try:
+            return None if self._may_be_mixed(data) else data.decode(self.encoding).encode()
+        except UnicodeError:
+            return None
 
     def _parse_mixed(self, data: bytes, line: int) -> list[T | BadText]:
         items: list[T | BadText] = []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
+from collections.abc import Mapping
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, NamedTuple, NotRequired, Required, get_args, get_origin, get_type_hints
 
@@ -13,7 +14,7 @@ from typing_extensions import is_typeddict
 from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Sequence
 
     Builder = Callable[[Sequence[Sequence[Any]]], list[Any]]
 
@@ -79,6 +80,26 @@ def _model_fields(model: Any) -> list[Field]:
         own = {type(each).__name__ for each in info.metadata} & {"BeforeValidator", "PlainValidator", "WrapValidator"}
         fields.append(Field(key, key, Any if own or raw & {name, "*"} else info.annotation, info.is_required()))
     return fields
+
+
+def keeps_values(types: Any) -> bool:
+    """Return whether a class surely takes any values, and gives them back unchanged as its fields."""
+    if is_typeddict(types):
+        return True
+    if is_model(types) or issubclass(types, Mapping) or hasattr(types, "__post_init__"):
+        return False
+    found = (inspect.getattr_static(types, field.name, None) for field in fields_of(types))
+    if any(hasattr(each, "__get__") and not inspect.ismemberdescriptor(each) for each in found):
+        return False
+    if types.__getattribute__ is not object.__getattribute__:
+        return False
+    if issubclass(types, msgspec.Struct):
+        return type(types) is type(msgspec.Struct)
+    is_generated = inspect.isfunction(types.__init__) and types.__init__.__code__.co_filename == "<string>"
+    sets_plainly = types.__dataclass_params__.frozen or types.__setattr__ is object.__setattr__
+    takes_fields = set(inspect.signature(types).parameters) == {field.name for field in fields_of(types)}
+    is_made_plainly = type(types).__call__ is type.__call__ and types.__new__ is object.__new__
+    return is_generated and sets_plainly and takes_fields and is_made_plainly
 
 
 def with_added(row: dict[str, Any], added: Mapping[str, Any]) -> dict[str, Any]:

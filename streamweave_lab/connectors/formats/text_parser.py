@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from streamweave_lab.connectors.base.splits.split import Refused
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
     from streamweave_lab.connectors.formats.findings import Findings
 
@@ -47,6 +47,8 @@ class TextParser(Generic[T]):
     """The findings of the parser, for the Status. Replace it, also in `restore`. The source adds the encoding."""
     sample_has_line_end: bool = True
     """Whether the last line of the sample has a line end in the file. The source sets it before `begin`."""
+    gives_columns: bool = False
+    """Whether the source should offer blocks to `parse_columns` first."""
     refused: int = 0
     """How often `refuse` was called. The source only looks for BadText among the items if this has grown."""
 
@@ -69,6 +71,13 @@ class TextParser(Generic[T]):
             lines = enumerate(data.split(b"\n")[:-1], line)
             return [item for number, raw in lines for item in self._parse_line(raw, number)]
         return self.parse(text, line)
+
+    def parse_columns(self, data: bytes, line: int) -> Sequence[T] | None:
+        """Return the items of a block as a `Columns`, or None if rows are as good.
+
+        The source calls this only if it `gives_columns`. Raises: NeedsRows, and then the same lines come as usual.
+        """
+        raise NotImplementedError
 
     def _parse_line(self, raw: bytes, line: int) -> list[T | BadText]:
         try:

@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.connectors.files.byte_input import NOTHING_READ, Fingerprint
 from streamweave_lab.connectors.files.file_kinds import binary_format
 from streamweave_lab.connectors.formats.line_format import LineFormat
+from streamweave_lab.graph.on_columns import NeedsRows
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from streamweave_lab.connectors.base.splits.split import Steps
     from streamweave_lab.connectors.files.byte_input import ByteInput
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
 
 PIECE = 64 * 1024
 """How many bytes are read and parsed at a time."""
+PIECES_IN_COLUMNS = 4
+"""So many pieces become columns in the time in which one becomes rows."""
 LONGEST_LINE = 16 * 2**20
 """How many bytes of a line are kept while its end has not come."""
 QUIET_AFTER = 0.5
@@ -25,6 +28,8 @@ QUIET_AFTER = 0.5
 
 _GRACE = 1024
 """So many bytes more than `most` are parsed with the others, if they are the last."""
+_LONGEST_PAUSE = 32
+"""How many blocks become rows at most before columns are tried again."""
 _SAMPLE = 64 * 1024
 """From how many bytes the encoding and the line ends are detected."""
 
@@ -39,7 +44,10 @@ class TextFile:
     def __init__(self, path: str, parser: TextParser[Any], encoding: str | None) -> None:
         self.parser = parser
         self.parser.path = path
-        self.ready: list[Any] = []
+        self.ready: Any = []
+        """A list, or a `Columns` if the parser `gives_columns`."""
+        self.on_rows: Callable[[str], None] = lambda reason: None
+        """Is told why a block could not become columns."""
         self.has_refused = False
         """Whether there may be a BadText in `ready`."""
         self.most: int | None = None
@@ -48,6 +56,8 @@ class TextFile:
         """Whether whole lines are left because of `most`. Call `parse_whole_lines` until they are not."""
         self._given_encoding, self.guesses_encoding = encoding, encoding is None
         self._format: LineFormat | None = None
+        self._rows_until = self._pause = 0
+        """Up to which offset no columns are tried, and for how many more blocks that will be after the next failure."""
         self._unparsed = bytearray()
         self._offset = self._line = 0
         self._parsed_lines = self.parsed_items = 0
@@ -89,7 +99,15 @@ class TextFile:
     @property
     def next_size(self) -> int:
         """How many bytes to read for the next `feed`. The sample does not depend on `most`."""
-        return PIECE if self.most is None or self._format is None else min(PIECE, self.most)
+        if self._format is None:
+            return PIECE
+        if self.most is None:
+            return PIECE * PIECES_IN_COLUMNS if self._tries_columns else PIECE
+        return min(PIECE, self.most)
+
+    @property
+    def _tries_columns(self) -> bool:
+        return self.parser.gives_columns and self._offset >= self._rows_until and not self.ready
 
     @property
     def bytes_in_a_line(self) -> float:
@@ -129,13 +147,9 @@ class TextFile:
     def _items_in_a_line(self) -> float:
         return self.parsed_items / self._parsed_lines if self._parsed_lines else 1.0
 
-    def take(self, limit: int) -> list[Any]:
-        """Remove at most `limit` items from `ready`, and return them."""
-        if len(self.ready) <= limit:
-            taken, self.ready = self.ready, []
-        else:
-            taken = self.ready[:limit]
-            del self.ready[:limit]
+    def take(self) -> Any:
+        """Remove the items from `ready`, and return them."""
+        taken, self.ready = self.ready, []
         self._taken += len(taken)
         return taken
 
@@ -170,11 +184,21 @@ class TextFile:
             self._parse_some(self._format, self._format.whole_lines(self._unparsed))
 
     def _parse_some(self, form: LineFormat, whole: int) -> None:
-        length, size = 0, self.most or whole
-        while size + _GRACE < whole and not (length := form.whole_lines(self._unparsed[:size])):
+        length = self._cut(form, whole, self.most or PIECE * PIECES_IN_COLUMNS)
+        if not self._parse(length, as_columns=True):
+            length = self._cut(form, whole, self.most or PIECE)
+            self._parse(length)
+        self.is_behind = length < whole
+
+    def _cut(self, form: LineFormat, whole: int, size: int) -> int:
+        """Return the length of the whole lines in about `size` bytes. There are `whole` bytes of such lines."""
+        if self.most is None and not self.parser.gives_columns:
+            return whole
+        while size + _GRACE < whole:
+            if length := form.whole_lines(self._unparsed[:size]):
+                return length
             size *= 2
-        self.is_behind = 0 < length < whole
-        self._parse(length or whole)
+        return whole
 
     def flush(self, *, ended: bool) -> None:
         """Ask the parser for the lines that it holds. If the file has `ended`, its last line needs no line end."""
@@ -183,7 +207,8 @@ class TextFile:
         if ended:
             self.begin(complete=True)
             self.is_behind = False
-            self._parse(len(self._unparsed))
+            if not self._parse(len(self._unparsed), as_columns=True):
+                self._parse(len(self._unparsed))
         if self._format is None or (self._offset, ended) in self._flushes or not (ended or self.parser.in_record):
             return
         self._flushes.append((self._offset, ended))
@@ -203,9 +228,10 @@ class TextFile:
             self._format = found
             self._move_place()
 
-    def _parse(self, length: int) -> None:
-        if not length or self._format is None:
-            return
+    def _parse(self, length: int, *, as_columns: bool = False) -> bool:
+        """Parse the next `length` bytes. Return whether that was done."""
+        if not length or self._format is None or (as_columns and not self._tries_columns):
+            return False
         self._move_place()
         data = bytes(self._unparsed[:length])
         block = self._format.block(data, is_first=not self._offset)
@@ -213,7 +239,11 @@ class TextFile:
             block = block.removeprefix(b"\n")
         elif self._after_cut and block.startswith((b"\n", b"\r\n")):
             block = block.partition(b"\n")[2]
-        if block:
+        if as_columns:
+            if (columns := self._columns_of(block, length)) is None:
+                return False
+            self._add(lambda: columns)
+        elif block:
             self._add(self.parser.parse_bytes, block, self._line + 1)
         del self._unparsed[:length]
         self._offset += length
@@ -222,16 +252,29 @@ class TextFile:
         self._parsed_lines += lines
         self._after_cr = self._format.ends_in_cr(data)
         self._after_cut = self._format.whole_lines(data) < length
+        return True
 
-    def _add(self, parse: Callable[..., list[Any]], *arguments: Any) -> None:
+    def _columns_of(self, block: bytes, length: int) -> Sequence[Any] | None:
+        try:
+            columns = self.parser.parse_columns(block, self._line + 1)
+        except NeedsRows as reason:
+            self.on_rows(str(reason))
+            self._rows_until = self._offset + length * (1 + self._pause)
+            self._pause = min(2 * self._pause + 1, _LONGEST_PAUSE)
+            return None
+        self._pause = self._pause if columns is None else 0
+        return columns
+
+    def _add(self, parse: Callable[..., Sequence[Any]], *arguments: Any) -> None:
         refused = self.parser.refused
         items = parse(*arguments)
         self.parsed_items += len(items)
         self.has_refused = self.parser.refused > refused or (self.has_refused and bool(self.ready))
         if skipped := min(self._skip, len(items)):
             self._skip -= skipped
-            del items[:skipped]
-        self.ready = self.ready + items if self.ready else items
+            items = items[skipped:]
+        if items:
+            self.ready = [*self.ready, *items] if self.ready else items
 
     # --- Checkpoints ---
 

@@ -55,7 +55,7 @@ class TextReader(Reader):
         self._current = text
         if text.ready:
             start = text.snapshot()
-            split.put(text.take(len(text.ready)), start, has_refused=text.has_refused)
+            split.put(text.take(), start, has_refused=text.has_refused)
 
     def _catch_up(self, text: TextFile, split: Split) -> Steps[None]:
         """Parse the whole lines that were read, each piece in a step of its own. The last items stay in `text`."""

@@ -16,9 +16,12 @@ from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.headers import Header, HeaderOptions, find_header, simplified
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.on_columns import NeedsRows
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
+
+    from streamweave_lab.connectors.formats.csv.blocks import CSVBlocks
 
 _SEP_LINE = re.compile(r'"?sep=([^\r"])"?[,;\t]*\r?', re.IGNORECASE)
 _SAMPLE_LINES = 1000
@@ -42,8 +45,11 @@ class CSVParser(GuessingParser[Any]):
 
     sample_size = 64 * 1024
 
-    def __init__(self, options: CSVOptions, *, guess: bool) -> None:
+    def __init__(self, options: CSVOptions, *, guess: bool, wanted: Collection[str] | None = None) -> None:
+        """`wanted` has the fields that the graph reads from columns, if it takes any."""
         super().__init__(guess=guess)
+        self._wanted, self.gives_columns = wanted or (), wanted is not None
+        self._blocks: CSVBlocks | None = None
         self._options, self._given = options, options.dialect
         self._records = CSVRecords(Dialect())
         self._names: list[str] = []
@@ -162,6 +168,22 @@ class CSVParser(GuessingParser[Any]):
         if not self._learned:
             self._report()
         return items
+
+    def parse_columns(self, data: bytes, line: int) -> Sequence[Any] | None:
+        """Return the rows of a block as columns, once the layout and the types are known. Raises: NeedsRows."""
+        from streamweave_lab.connectors.formats.csv.blocks import CSVBlocks  # it imports pyarrow
+
+        if not (self._names and self._learned) or self.in_record:
+            return None
+        if self._as_earlier:
+            raise NeedsRows("an earlier release has begun this file")
+        self._blocks = self._blocks or CSVBlocks(self._records.dialect, self._names, self._types, self._wanted)
+        if (lines := self._in_utf8(data)) is None:
+            raise NeedsRows(f"some lines are not {self.encoding}")
+        above = max(0, self._start - line)
+        if columns := self._blocks.read(lines.split(b"\n", above)[-1], line + above):
+            self._types.note_reading()
+        return columns
 
     def _from_first_row(self, text: str, line: int) -> tuple[str, int]:
         """Cut off the lines above the data. If the sample had no row, the first one decides the layout."""
