@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from streamweave_lab.connectors.files.follow.follower import Follower, place_without_follow
@@ -89,7 +90,9 @@ class FileSource(FileSourceBase[T], Generic[T]):
         def new_text(file: File, shown: str | None = None) -> TextFile:
             parser = self._new_parser()
             parser.findings, parser.added = self._findings, files.columns_of(file)
-            return TextFile(shown or str(file.place), parser, self.encoding)
+            text = TextFile(shown or str(file.place), parser, self.encoding)
+            text.on_rows = partial(setattr, self, "_columns_problem")
+            return text
 
         if self._places[0] == STDIN and os.getpid() != self._drawn_by:
             raise GraphError(f"{self!r}: a worker cannot read standard input; use a file, or run without workers")

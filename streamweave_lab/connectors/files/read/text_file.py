@@ -46,7 +46,7 @@ class TextFile:
         self.parser.path = path
         self.ready: Any = []
         """A list, or a `Columns` if the parser `gives_columns`."""
-        self.on_rows: Callable[[str], None] = lambda reason: None
+        self.on_rows: Callable[[str], None] = lambda _: None
         """Is told why a block could not become columns."""
         self.has_refused = False
         """Whether there may be a BadText in `ready`."""

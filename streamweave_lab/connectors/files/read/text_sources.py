@@ -10,6 +10,7 @@ from typing_extensions import TypeVar
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.formats.column_types import Spelling
 from streamweave_lab.connectors.formats.csv.parser import CSVOptions, CSVParser
+from streamweave_lab.connectors.formats.csv.plain_cells import types_problem
 from streamweave_lab.connectors.formats.encodings import GuessingParser
 from streamweave_lab.connectors.formats.headers import HeaderOptions
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
@@ -19,6 +20,7 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, named_time_of
+from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
@@ -111,7 +113,7 @@ class JSONLines(FileSource[Value]):
         return JSONLinesParser(self._types, guess=not self.encoding)
 
 
-class CSV(FileSource[Row]):
+class CSV(FileSource[Row], GivesColumns):
     """Reads the rows of a CSV file. Each item is a dict by column name, unless `types` is a class.
 
     The source detects each of these options that is None, and reports its findings in the Status:
@@ -190,7 +192,17 @@ class CSV(FileSource[Row]):
         _declare_items(self, dict[str, Any] if types == "guess" else types or dict[str, str])
 
     def _new_parser(self) -> TextParser[Row]:
-        return CSVParser(self._csv_options, guess=not self.encoding)
+        wanted = self._columns_wanted
+        return CSVParser(self._csv_options, guess=not self.encoding, wanted=None if wanted is None else wanted.fields)
+
+    def _why_rows(self, wanted: Wanted) -> str | None:
+        if type(self)._new_parser is not CSV._new_parser:
+            return "it has a parser of its own"
+        if self._files.is_pipe:
+            return "it reads a pipe"
+        if wanted.becomes_rows:
+            return "a later node needs rows, and text becomes those sooner without columns"
+        return types_problem(self._csv_options.types, self._csv_options.spelling)
 
 
 def _declare_items(source: FileSource[Any], kind: Any) -> None:

@@ -50,6 +50,10 @@ class CSVParser(GuessingParser[Any]):
         super().__init__(guess=guess)
         self._wanted, self.gives_columns = wanted or (), wanted is not None
         self._blocks: CSVBlocks | None = None
+        if self.gives_columns:  # now, while the run starts, because importing pyarrow takes a tenth of a second
+            from streamweave_lab.connectors.formats.csv import blocks
+
+            self._new_blocks = blocks.CSVBlocks
         self._options, self._given = options, options.dialect
         self._records = CSVRecords(Dialect())
         self._names: list[str] = []
@@ -171,13 +175,11 @@ class CSVParser(GuessingParser[Any]):
 
     def parse_columns(self, data: bytes, line: int) -> Sequence[Any] | None:
         """Return the rows of a block as columns, once the layout and the types are known. Raises: NeedsRows."""
-        from streamweave_lab.connectors.formats.csv.blocks import CSVBlocks  # it imports pyarrow
-
         if not (self._names and self._learned) or self.in_record:
             return None
         if self._as_earlier:
             raise NeedsRows("an earlier release has begun this file")
-        self._blocks = self._blocks or CSVBlocks(self._records.dialect, self._names, self._types, self._wanted)
+        self._blocks = self._blocks or self._new_blocks(self._records.dialect, self._names, self._types, self._wanted)
         if (lines := self._in_utf8(data)) is None:
             raise NeedsRows(f"some lines are not {self.encoding}")
         above = max(0, self._start - line)
