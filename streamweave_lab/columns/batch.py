@@ -8,7 +8,7 @@ from typing import Any, overload
 import numpy as np
 
 from streamweave_lab.columns.vector import Array, Vector, vector_of
-from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.graph.on_columns import InColumns, NeedsRows
 
 BLOCK_ROWS = 8192
 """A good number of rows for a Block: fixed costs are small then, and a column is converted within a millisecond."""
@@ -19,7 +19,7 @@ class Block:
 
     `column(name)` returns an Arrow array of the values that the rows have in that field; None, or NeedsRows, if it
     cannot. `rows(indexes)` returns these rows exactly as the source would have given them without columns. The indexes
-    are a range or a list. Both are called on the run's loop, also after the source has gone on or was closed.
+    are a range or a list, ascending. Both are called on the run's loop, also after the source has gone on or was closed.
     """
 
     def __init__(
@@ -37,14 +37,15 @@ class Block:
         return vector
 
 
-class Columns(Sequence[Any]):
+class Columns(InColumns, Sequence[Any]):
     """Rows of a Block in the place of a list of items. Slices cost nothing; indexing and iterating make rows."""
 
-    __slots__ = ("_at", "block")
+    __slots__ = ("_at", "_rows", "block")
 
     def __init__(self, block: Block, at: range | Array | None = None) -> None:
         self.block = block
         self._at = range(block.length) if at is None else at
+        self._rows: list[Any] | None = None
 
     def __len__(self) -> int:
         return len(self._at)
@@ -65,13 +66,15 @@ class Columns(Sequence[Any]):
         return f"<{len(self)} rows as columns>"
 
     def tolist(self) -> list[Any]:
-        """Return the rows."""
-        at = self._at
-        return (
-            self.block.rows(at if isinstance(at, range) and at.step == 1 else np.asarray(at).tolist())
-            if len(at)
-            else []
-        )
+        """Return the rows. Each call returns the same list, so that branches of a graph share their items."""
+        if self._rows is None:
+            at, rows = self._at, self.block.rows
+            if not len(at) or (isinstance(at, range) and at.step == 1):
+                self._rows = rows(at) if isinstance(at, range) and at else []
+            else:
+                distinct, places = np.unique(np.asarray(at), return_inverse=True)
+                self._rows = list(map(rows(distinct.tolist()).__getitem__, places.tolist()))
+        return self._rows
 
     def at(self, indexes: Array) -> Columns:
         """Return the rows with these indexes."""

@@ -7,6 +7,7 @@ from typing import Any, Literal, NamedTuple
 
 import numpy as np
 import pyarrow as pa
+import pyarrow.compute  # the first cast would import it, in the middle of a run
 from numpy.typing import NDArray
 
 from streamweave_lab.graph.on_columns import NeedsRows
@@ -38,6 +39,22 @@ class Vector(NamedTuple):
     is_cut: bool = False
     """Whether times have nanoseconds, which `values` lacks."""
 
+    @classmethod
+    def of_floats(cls, values: Array, missing: Array | None) -> Vector:
+        """Return a Vector in which NaN is missing too."""
+        if (is_nan := np.isnan(values)).any():
+            missing = is_nan if missing is None else is_nan | missing
+        return cls("float", _zero_where(missing, values), missing)
+
+    def tolist(self) -> list[Any]:
+        """Return numbers and labels as Python values, and None for missing ones."""
+        values: list[Any] = self.values.tolist()
+        if (labels := self.labels) is not None:
+            values = [labels[code] for code in values]
+        for index in () if self.missing is None else np.flatnonzero(self.missing).tolist():
+            values[index] = None
+        return values
+
     def at(self, rows: slice | Array) -> Vector:
         """Return some of the rows."""
         missing = None if self.missing is None else self.missing[rows]
@@ -51,10 +68,7 @@ def vector_of(name: str, column: Any) -> Vector:
     kind, types = column.type, pa.types
     missing = _numbers(column.is_null().cast(pa.uint8()), np.uint8).view(bool) if column.null_count else None
     if types.is_floating(kind) and not types.is_float16(kind):
-        values = _numbers(column.cast(pa.float64()), np.float64)
-        is_nan = np.isnan(values)
-        missing = (is_nan if missing is None else is_nan | missing) if is_nan.any() else missing
-        return Vector("float", _zero_where(missing, values), missing)
+        return Vector.of_floats(_numbers(column.cast(pa.float64()), np.float64), missing)
     if types.is_integer(kind):
         try:
             return Vector("int", _zero_where(missing, _numbers(column.cast(pa.int64()), np.int64)), missing)
@@ -67,6 +81,11 @@ def vector_of(name: str, column: Any) -> Vector:
     if types.is_timestamp(kind):
         return _times(name, column, missing)
     return _labels(name, column, missing)
+
+
+def largest(whole_numbers: Array) -> int:
+    """Return the greatest absolute value; 0 if there is none."""
+    return max(-int(whole_numbers.min(initial=0)), int(whole_numbers.max(initial=0)))
 
 
 def microseconds_of(moment: datetime) -> int:

@@ -93,5 +93,6 @@ class Counters(NamedTuple):
     frontier_split: HoldingSplit | None
     splits: Mapping[str, SplitsStatus]
     """Of the sources that have some."""
+    columns_notes: Mapping[str, str]
     stale_seconds: None = None
     """Always None, because the run is in this process."""

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from gc import get_referents
-from itertools import repeat
+from itertools import islice, repeat
 from math import isfinite
 from operator import length_hint
 from typing import Any
@@ -98,13 +98,20 @@ class _Latest:
     receiver_bit = 0
 
     def __init__(self) -> None:
-        self.items: deque[tuple[Any, float | None]] = deque(maxlen=MOST_ITEMS)
+        self.tails: deque[Batch] = deque(maxlen=MOST_ITEMS)
+        """The ends of the last batches. Columns stay columns until somebody looks."""
         self.passed = 0
 
     def put(self, batch: Batch) -> None:
-        self.passed += len(batch.items)
-        times = batch.times[-MOST_ITEMS:] if batch.times else repeat(None)
-        self.items.extend(zip(batch.items[-MOST_ITEMS:], times, strict=False))
+        self.passed += len(batch)
+        if len(batch) >= MOST_ITEMS:
+            self.tails.clear()
+        self.tails.append(Batch(batch.items[-MOST_ITEMS:], batch.times[-MOST_ITEMS:] if batch.times else None))
+
+    def newest_first(self) -> Iterator[tuple[Any, float | None]]:
+        """Yield the last items with their event times."""
+        tails = (zip(tail.items, tail.times or repeat(None), strict=False) for tail in reversed(self.tails))
+        return islice((pair for tail in tails for pair in reversed([*tail])), MOST_ITEMS)
 
 
 class Reader(_Latest):
@@ -125,7 +132,7 @@ class Reader(_Latest):
         items, at = batch.items, 0
         self.passed += len(items)
         while at < len(items) and len(self._found) < MOST_ITEMS and self._budget.begin():
-            chunk = items[at : at + self._chunk]
+            chunk = [*items[at : at + self._chunk]]
             for place in self._candidates(chunk):
                 self._look_at(chunk[place], batch.times[at + place] if batch.times else None)
                 if len(self._found) == MOST_ITEMS:
@@ -139,12 +146,14 @@ class Reader(_Latest):
     def take(self) -> Peeked:
         """Return what has passed since the last call. Only now are items written that nobody searches."""
         searched, self._found = self._found, []
-        while self.items and self._budget.begin():
-            self._look_at(*self.items.pop())
+        for item, time in self.newest_first():
+            if not self._budget.begin():
+                break
+            self._look_at(item, time)
             self._searched += 1
             self._budget.end()
         taken = Peeked((*reversed(self._found), *searched), self.passed, self.passed - self._searched)
-        self.items.clear()
+        self.tails.clear()
         self._found, self.passed, self._searched = [], 0, 0
         return taken
 
@@ -231,7 +240,7 @@ class Peeks:
             raise ValueError(f"{MOST_READERS} readers already follow the items of this run; close one of them")
         reader = Reader(peek, self._events.texts, self._budget)
         for earlier in filter(None, map(self._stepped.get, ports)):
-            reader.items.extend(earlier.items)
+            reader.tails.extend(earlier.tails)
             reader.passed += earlier.passed
         self._readers[peek.reader] = reader, self._attach(dict.fromkeys(ports, reader))
 

@@ -44,7 +44,6 @@ from streamweave_lab.status.document import (
     LoopStatus,
     NodeStatus,
     ReasonCause,
-    SplitsStatus,
     Status,
 )  # fmt: skip
 from streamweave_lab.status.document import NodeState as Doing
@@ -303,6 +302,7 @@ def _read(run: Execution, *, each: bool) -> tuple[Counters, Diagnosis]:
         awaited=_awaited_status(run, diagnosis, now),
         frontier_split=diagnosis.split,
         splits=splits,
+        columns_notes=run.core.columns.notes(),
     )
     return counters, diagnosis
 
@@ -365,7 +365,7 @@ def build_status(run: Execution) -> Status:
     timed = seen.started_at is not None and seen.ended_at is None
     newest = max((node.newest for node in seen.nodes if node.newest is not None), default=None)
     nodes = (
-        _node_status(core.by_name[name], counts, seen.splits.get(name), run, diagnosis, now, timed)
+        _node_status(core.by_name[name], counts, seen, run, diagnosis, now, timed)
         for name, counts in zip(core.graph.nodes, seen.nodes, strict=True)
     )
     waited: list[float | None] = [edge.waited for edge in diagnosis.edges] or [None] * len(core.channels)
@@ -409,8 +409,7 @@ def build_status(run: Execution) -> Status:
 
 
 def _node_status(
-    state: NodeRunner, counts: NodeCounts, splits: SplitsStatus | None, run: Execution, diagnosis: Diagnosis,
-    now: float, timed: bool,
+    state: NodeRunner, counts: NodeCounts, seen: Counters, run: Execution, diagnosis: Diagnosis, now: float, timed: bool,
 ) -> NodeStatus:  # fmt: skip
     node, source = state.node, isinstance(state, SourceRunner)
     due = run.core.restarts.due.get(state.index)
@@ -441,7 +440,9 @@ def _node_status(
         occupied=use and use.occupied,
         seconds_each=seconds_each(state, recent, now) if recent and (state.done or state.unfinished) else None,
         owed=0 if recent is None else items_owed(state, ends=True),
-        splits=splits,
+        splits=seen.splits.get(node.name),
+        on_columns=node.name in run.core.columns.on_columns,
+        columns_note=seen.columns_notes.get(node.name),
     )
 
 

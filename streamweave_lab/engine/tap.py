@@ -93,8 +93,9 @@ class _TapChannel:
         tap = self._tap
         if len(self._items) == tap.n:
             return
-        for place in range(-self._passed % tap.every, len(batch), tap.every):
-            self._items.append(tap.shown(self._port, batch.items[place]))
+        places = range(-self._passed % tap.every, len(batch), tap.every)[: tap.n - len(self._items)]
+        for place, item in zip(places, batch.items[places.start : places.stop : tap.every], strict=False):
+            self._items.append(tap.shown(self._port, item))
             self._times.append(batch.times[place] if batch.times else None)
             if len(self._items) == tap.n:
                 self._passed += place + 1

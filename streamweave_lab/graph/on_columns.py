@@ -5,7 +5,9 @@ Between such nodes, `Batch.items` may be a `Columns` instead of a list. Every ot
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Any, NamedTuple
+
+from streamweave_lab.graph.batch import Batch
 
 
 class Wanted(NamedTuple):
@@ -15,6 +17,16 @@ class Wanted(NamedTuple):
     """The columns that nodes read by name. The others are needed only for items that become rows."""
     becomes_rows: bool
     """Whether the items that pass its Filters become rows, because some node needs those."""
+
+
+class InColumns:
+    """The base of `Columns`, by which code that has not imported NumPy can recognise them."""
+
+    __slots__ = ()
+
+    def tolist(self) -> list[Any]:
+        """Return the rows."""
+        raise NotImplementedError
 
 
 class OnColumns:
@@ -30,6 +42,10 @@ class GivesColumns(OnColumns):
     _columns_wanted: Wanted | None = None
     """The engine sets this before `opened`."""
 
+    def _is_table(self) -> bool:
+        """Return whether it reads a table at all."""
+        return True
+
     def _why_rows(self, wanted: Wanted) -> str | None:
         """Return why this source gives rows, as the end of a sentence such as "it is paced"; None if it need not."""
         raise NotImplementedError
@@ -44,6 +60,30 @@ class TakesColumns(OnColumns):
     def _fields_needed(self) -> frozenset[str] | str:
         """Return the fields that it reads, or else why it needs rows, as the end of a sentence."""
         raise NotImplementedError
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        """Do with columns exactly what `on_batch` does with their rows. Raises: NeedsRows."""
+        raise NotImplementedError
+
+    def _rows_left(self, batch: Batch) -> Batch | None:
+        """Take a batch if it has columns. Return the rows that `on_batch` must take instead; None if it is done."""
+        items: object = batch.items
+        if not isinstance(items, InColumns):
+            return batch
+        try:
+            self._take_columns(items, batch.times)
+        except NeedsRows as reason:
+            self._columns_problem = str(reason)
+            return as_rows(batch)
+        return None
+
+
+def as_rows(batch: Batch) -> Batch:
+    """Return a batch whose items and times are lists."""
+    columns: Any = batch
+    if not isinstance(columns.items, InColumns):
+        return batch
+    return Batch(columns.items.tolist(), None if batch.times is None else columns.times.tolist())
 
 
 class NeedsRows(Exception):  # noqa: N818 - it is no error

@@ -8,6 +8,7 @@ run is simply its older frames.
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from dataclasses import asdict
 from math import ceil, nan
 from struct import Struct
@@ -107,6 +108,7 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "holder": status.frontier_held_by,
         "split": status.frontier_split and status.frontier_split.model_dump(exclude={"state"}),
         "in_splits": list(status.splits) if isinstance(status, Counters) else list(splits_of(status)),
+        "columns": _columns_notes(status),
         "started": status.started_at,
         "ended": status.ended_at,
         "stall": {"by": status.loop.blocked_by, "longest": status.loop.longest_stall_seconds},
@@ -116,6 +118,12 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "losses": [{"cause": loss.cause, "place": loss.place, "advice": loss.advice} for loss in status.losses],
         "drain": drain and {"phase": drain.phase, "complete": drain.complete, "dropped": drain.dropped},
     }
+
+
+def _columns_notes(status: Status | Counters) -> Mapping[str, str]:
+    if isinstance(status, Counters):
+        return status.columns_notes
+    return {node.name: node.columns_note for node in status.nodes if node.columns_note}
 
 
 def _waiting(waiting: Waiting | None) -> dict[str, Any] | None:

@@ -14,7 +14,9 @@ from streamweave_lab.errors import GraphError, MissingExtraError, user_failure
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import not_awaited_error
+from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.graph.node import Step
+from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra, O_co, T
 from streamweave_lab.operators.function import C, Failed, FunctionNode
 from streamweave_lab.operators.worker import call_each
@@ -146,7 +148,7 @@ def as_bytes(content: object) -> bytes:
     return dumped
 
 
-class Filter(Step[T, T], FunctionNode):
+class Filter(Step[T, T], FunctionNode, TakesColumns):
     """Sends the items for which `f(item)` is true, with their event times.
 
         sw.Filter("even", lambda n: n % 2 == 0)  # 1, 2, 3, 4 → 2, 4
@@ -157,6 +159,7 @@ class Filter(Step[T, T], FunctionNode):
 
     keeps_times = True
     one_value = True
+    _sends_columns = True
 
     spread = "anywhere"
 
@@ -168,14 +171,29 @@ class Filter(Step[T, T], FunctionNode):
         super().__init__(name)
         self._set_function(f, config)
 
+    def _fields_needed(self) -> frozenset[str] | str:
+        expression = expression_of(self._logic)
+        return "it has a function instead of sw.col" if expression is None else frozenset(expression.fields)
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        from streamweave_lab.columns.evaluation import rows_where
+
+        expression: Any = expression_of(self._logic)
+        kept = rows_where(expression, columns)
+        if len(kept) < len(columns):
+            columns, times = columns.at(kept), times and times.at(kept)
+        self.send("out", columns, times)
+
     def on_batch(self, port: str, batch: Batch) -> None:
         """Call the function for each item, and send those for which it is true."""
-        if batch.times is not None:
-            self._with_times(batch.items, batch.times)
+        if (rows := self._rows_left(batch)) is None:
+            return
+        if rows.times is not None:
+            self._with_times(rows.items, rows.times)
             return
         f, unchecked = self._checked_logic, self._logic
         out: list[Any] = []
-        for item in batch.items:
+        for item in rows.items:
             try:
                 if f(item):
                     out.append(item)

@@ -187,6 +187,8 @@ def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | No
         seconds_each=sum(speeds) / len(speeds) / loads.places_at_work(node.name) if speeds else None,
         advice=advice,
         detected_format=next((each.detected_format for each in found if each.detected_format), None),
+        on_columns=any(each.on_columns for each in found),
+        columns_note=max((each.columns_note for each in found if each.columns_note), key=len, default=None),
         refusals=merged(refusal for each in found for refusal in each.refusals),
         splits=combined_splits(each.splits for each in found),
         **counts,

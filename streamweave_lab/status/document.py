@@ -176,6 +176,10 @@ class NodeStatus(_Document):
     """Items that it would send if its input ended now, such as the results of open windows."""
     splits: SplitsStatus | None = None
     """Of a source that reads several files or partitions, each at its own pace."""
+    on_columns: bool = False
+    """Whether it works on columns instead of single items."""
+    columns_note: str | None = None
+    """Of a table's source and the nodes after it: where rows begin, and why."""
 
     @property
     def sent(self) -> int:

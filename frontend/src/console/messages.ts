@@ -53,6 +53,8 @@ export interface Summary {
   split?: { source: string; split: string; sentence: string } | null;
   /** The sources that have splits. */
   in_splits?: string[];
+  /** By node: whether it works on columns, where rows begin, and why. */
+  columns?: Record<string, string>;
   started?: number | null;
   /** The uptime at which the run was last resumed. */
   resumed?: number | null;

@@ -14,6 +14,7 @@ from streamweave_lab.engine.core.admission import Admission
 from streamweave_lab.engine.core.async_node import AsyncRunner
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.clean_ups import CleanUps
+from streamweave_lab.engine.core.column_plan import ColumnPlan
 from streamweave_lab.engine.core.error_kinds import ErrorKind
 from streamweave_lab.engine.core.failed_frames import FailedFrames
 from streamweave_lab.engine.core.fusion import chains
@@ -94,7 +95,11 @@ class Core:
         self.sinks = {state.index for state in self.states if isinstance(state.node, Sink)}
         self.progress = Frontier(self.sinks)
         """The frontier of the run: the minimum over all sinks."""
-        self.channels = [create_channel(self.by_name, edge) for edge in graph.edges]
+        self.columns = ColumnPlan(ordered, graph.edges)
+        self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]
+        for source in self.sources:
+            if source.node.name in self.columns.on_columns:
+                source.take_columns()
         for state in self.states:
             state.wired()
         for chain in chains(self):

@@ -17,6 +17,7 @@ from operator import length_hint
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
+from streamweave_lab.engine.core.column_plan import ColumnsChannel
 from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE, Turns
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.graph.batch import Batch
@@ -379,6 +380,8 @@ def _may_follow(state: NodeRunner, *, decided: bool) -> bool:
     node = state.node
     kinds = (Map,) if decided else (Map, Filter, Route)
     if type(state) is not NodeRunner or type(node) not in kinds or len(state.ins) != 1:
+        return False
+    if isinstance(state.ins[0], ColumnsChannel):
         return False
     return not isinstance(node, Route) or len(node.functions) <= _MOST
 

@@ -69,11 +69,11 @@ def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
     return AsyncRunner(core, index, node) if node.awaits else NodeRunner(core, index, node)
 
 
-def create_channel(states: Mapping[str, NodeRunner], edge: Edge) -> Channel:
+def create_channel(states: Mapping[str, NodeRunner], edge: Edge, kind: type[Channel]) -> Channel:
     """Return the channel of an edge, connected to the nodes at its ends."""
     sender, receiver = states[edge.source.node.name], states[edge.target.node.name]
     capacity = edge.capacity or DEFAULT_CAPACITY
-    channel = Channel(repr(edge.source), repr(edge.target), capacity, sender.index, receiver.index, edge.target.name)
+    channel = kind(repr(edge.source), repr(edge.target), capacity, sender.index, receiver.index, edge.target.name)
     channel.is_sized = edge.capacity is not None
     sender.outs[edge.source.name].append(channel)
     receiver.ins.append(channel)

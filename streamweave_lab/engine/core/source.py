@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from math import inf
-from typing import Any
+from typing import Any, cast
 
 from streamweave_lab.engine.core.batch_size import LARGEST_BATCH
 from streamweave_lab.engine.core.channel import Channel
@@ -14,10 +14,13 @@ from streamweave_lab.engine.core.silence import Silence
 from streamweave_lab.engine.core.watermarks import Watermarker
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.event_time import UNITS
+from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.source import END, Source, Wait, ahead_of
 from streamweave_lab.showing import DATES_END, show
 
+_ITEMS = cast("tuple[type[list[Any]], ...]", (list, InColumns))
+"""The classes in which a source returns items."""
 _LARGEST_POLL = LARGEST_BATCH
 _SHORTEST_WAIT = 1e-6
 """Seconds. If a shorter wait were rounded away, virtual time would not move."""
@@ -64,6 +67,12 @@ class SourceRunner(NodeRunner):
         polled = next(cls for cls in type(node).__mro__ if "poll" in vars(cls))
         self._copies = not (declares(polled, "makes_lists") and node.makes_lists)
         """Whether to copy the lists that the source returns, because it may fill them again."""
+
+    def take_columns(self) -> None:
+        """Prepare for a source that gives columns. Call this before the first item."""
+        from streamweave_lab.engine.core.column_stamps import ColumnWatermarker
+
+        self.watermarker = ColumnWatermarker(self.source, self.core, self.reject)
 
     def grant(self, credit: float, edge: Channel | None) -> None:
         """Allow the source `credit` items; a fraction counts as one. The receiver of `edge` sets this limit."""
@@ -141,10 +150,10 @@ class SourceRunner(NodeRunner):
         if self.credit < room:
             room = max(1, int(self.credit))
         answer = self.source.poll(min(self.limit, room, _LARGEST_POLL))
-        if isinstance(answer, list) and len(answer):
+        if isinstance(answer, _ITEMS) and len(answer):
             self.deliver(answer[:] if self._copies else answer)
             return len(answer)
-        if isinstance(answer, Wait | list):
+        if isinstance(answer, (Wait, *_ITEMS)):
             self.is_flowing = False
             self._wait(answer.seconds if isinstance(answer, Wait) else self.empty_seconds)
             self._look_for_idleness()
@@ -244,7 +253,8 @@ class SourceRunner(NodeRunner):
     def _send_read_ahead(self) -> None:
         """Send the items that the source has taken in and cannot read again, such as the lines of a pipe."""
         stop_reading = getattr(type(self.source), "_engine_stop_reading", None)
-        if stop_reading and (count := stop_reading(self.source)) and isinstance(items := self.source.poll(count), list):
+        count = stop_reading(self.source) if stop_reading else 0
+        if count and isinstance(items := self.source.poll(count), _ITEMS):
             self.deliver(items[:])
 
     def not_needed(self) -> None:

@@ -93,7 +93,8 @@ class SplitsRunner(SourceRunner):
     def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
         splits = self._merging
         self.watermarker.most = inf if splits is None else splits.low
-        super()._deliver_stamped(items, None if splits is None or self._copies else splits.merge.last_times())
+        has_times = splits is not None and not self._copies and type(items) is list
+        super()._deliver_stamped(items, splits.merge.last_times() if splits and has_times else None)
         self._catch_up()
 
     def _look_for_idleness(self) -> None:

@@ -32,6 +32,18 @@ class SlidingState(EventTimeState):
             self.node.holds += len(batch.items)
             do_in_turns(self.node, self._taking(batch.items, batch.times))
 
+    def take_columns(self, columns: Any, times: Any) -> None:
+        """Do the same for columns. Raises: NeedsRows."""
+        from streamweave_lab.operators.windows.on_columns.placing import take_sliding
+
+        take_sliding(self, columns, times)
+
+    def cell_of(self, time: float) -> _Cell:
+        """Return the windows of an instant that still accept items, and open them if necessary."""
+        cell, every = _Cell(self.options.size, time), self.options.size.windows(time)
+        cell.add(self.windows.among(every), len(every))
+        return cell
+
     def _take(self, items: list[Any], times: list[float]) -> None:
         size: Sliding = self.options.size
         key, step = self.options.key, self.fold.step
@@ -41,9 +53,7 @@ class SlidingState(EventTimeState):
             try:
                 cell = cells.get(time // grain)
                 if cell is None or not cell.start <= time < cell.end:
-                    cell = cells[time // grain] = _Cell(size, time)
-                    every = size.windows(time)
-                    cell.add(self.windows.among(every), len(every))
+                    cell = cells[time // grain] = self.cell_of(time)
                 if cell.last is None:
                     late.append((item, time))
                     continue

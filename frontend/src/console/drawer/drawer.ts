@@ -110,6 +110,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
   if (first) body.element.querySelector<HTMLElement>(`[data-tab=${first}]`)?.click();
   const title = subject.name.replace(" -> ", " → ");
   const facts = h("p", { class: "sw-drawer-note" });
+  const columns = h("p", { class: "sw-drawer-note", "data-note": "columns" });
   const found = h("p", { class: "sw-drawer-found" });
   const head = h(
     "div",
@@ -118,10 +119,15 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
     h("span", { class: "sw-soft sw-short" }, subject.kind === "node" ? node.kind : subject.kind),
     button("Close", "close-drawer", shut),
     facts,
+    columns,
     found,
   );
   const update = () => {
     setText(facts, factsOf(store, subject, ports));
+    const notes = store.live.columns ?? {};
+    const note = subject.kind === "node" && Object.hasOwn(notes, node.name) ? notes[node.name] : "";
+    setText(columns, note);
+    setVisible(columns, note !== "");
     const sentences = subject.kind === "node" ? findingsAt(store.summary, node.name) : [];
     setText(found, sentences.join(" "));
     setVisible(found, sentences.length > 0);

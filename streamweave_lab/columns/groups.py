@@ -1,0 +1,72 @@
+"""Groups: number the rows that have the same key, in the order in which the keys first come."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from streamweave_lab.columns.batch import Columns
+from streamweave_lab.columns.evaluation import values_of
+from streamweave_lab.columns.vector import Array, Vector
+from streamweave_lab.graph.names.expressions import Expression
+from streamweave_lab.graph.on_columns import NeedsRows
+
+_SPARSE = 8
+"""With more possible codes than this for each row, sorting the rows is quicker than a table of all codes."""
+
+
+class Groups(NamedTuple):
+    """A division of rows."""
+
+    of_row: Array
+    """The number of each row's group."""
+    first_rows: Array
+    """The index of each group's first row, ascending."""
+
+    @classmethod
+    def of_codes(cls, codes: Array, bound: int) -> Groups:
+        """Group rows by whole numbers from 0 to below `bound`."""
+        length = len(codes)
+        if bound > _SPARSE * length:
+            distinct, codes = np.unique(codes, return_inverse=True)
+            bound = len(distinct)
+        first = np.full(bound, length)
+        np.minimum.at(first, codes, np.arange(length))
+        first_rows = np.sort(first[first < length])
+        first[codes[first_rows]] = np.arange(len(first_rows))
+        return cls(first[codes], first_rows)
+
+    def divided_by(self, vector: Vector) -> Groups:
+        """Divide each group by the values of a vector. Missing values are a group of their own."""
+        codes, bound = _codes(vector)
+        return Groups.of_codes(self.of_row * bound + codes, len(self.first_rows) * bound)
+
+
+def by_key(groups: Groups, key: Expression, columns: Columns) -> tuple[Groups, list[Any]]:
+    """Divide groups by a key. Return them, and the key of each. Raises: NeedsRows."""
+    parts: tuple[Expression, ...] = key.operands if key.symbol == "tuple" else (key,)
+    vectors = [values_of(part, columns) for part in parts]
+    for vector in vectors:
+        groups = groups.divided_by(vector)
+    values = [values_at(groups.first_rows, *each, columns) for each in zip(vectors, parts, strict=True)]
+    return groups, list(zip(*values, strict=True)) if key.symbol == "tuple" else values[0]
+
+
+def values_at(rows: Array, vector: Vector, expression: Expression, columns: Columns) -> list[Any]:
+    """Return the values of an expression in some rows, of the types that they have on rows."""
+    if vector.kind in ("instant", "local time"):  # only the rows know the class and the zone of a time
+        return list(map(expression.function, columns.at(rows)))
+    return vector.at(rows).tolist()
+
+
+def _codes(vector: Vector) -> tuple[Array, int]:
+    """Return a number for each row, the same for equal values, and a bound of these numbers."""
+    if vector.is_cut:
+        raise NeedsRows("times with nanoseconds are compared")
+    if vector.labels is not None:
+        codes, bound = vector.values, len(vector.labels)
+    else:
+        distinct, codes = np.unique(vector.values, return_inverse=True)
+        bound = len(distinct)
+    return (codes, bound) if vector.missing is None else (np.where(vector.missing, bound, codes), bound + 1)

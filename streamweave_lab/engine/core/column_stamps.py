@@ -1,0 +1,63 @@
+"""Give columns their event times and watermarks, as `Watermarker` does for rows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from math import inf
+from typing import Any
+
+import numpy as np
+
+from streamweave_lab.columns.batch import Columns
+from streamweave_lab.columns.times import Times, event_seconds
+from streamweave_lab.columns.vector import Array
+from streamweave_lab.engine.core.interfaces import Turns
+from streamweave_lab.engine.core.watermarks import Refuse, Watermarker
+from streamweave_lab.graph.batch import Batch, Watermark
+from streamweave_lab.graph.on_columns import NeedsRows, OnColumns
+from streamweave_lab.graph.source import ahead_of
+from streamweave_lab.operators.exact_time import Grid
+
+
+class ColumnWatermarker(Watermarker):
+    """Stamps columns as well as lists. For windows that judge rows it never cuts, because marking costs less."""
+
+    def __init__(self, source: Any, core: Turns, refuse: Refuse) -> None:
+        super().__init__(source.time, source.lag, core.granularity, core.row_granularity, refuse, ahead_of(source))
+        self._source: OnColumns = source
+
+    def stamp(self, items: Any, times: list[float] | None = None) -> Iterator[Batch | Watermark]:
+        """Yield the batches and watermarks to send for `items`. Columns with a wrong time become rows."""
+        if isinstance(items, Columns) and self._time is not None:
+            try:
+                return self._stamp_columns(items, event_seconds(items, self._time, self._ahead))
+            except NeedsRows as reason:
+                self._source._columns_problem, items, times = str(reason), items.tolist(), None
+        return super().stamp(items, times)
+
+    def _stamp_columns(self, items: Any, seconds: Array) -> Iterator[Batch | Watermark]:
+        newest = np.maximum.accumulate(seconds)
+        if newest[-1] > self.most:
+            newest = np.minimum(newest, self.most)
+        top, cuts = newest.item(-1), list[int]()
+        times: Any = Times(seconds)
+        if (rows := self._rows) is not None and top > -inf and top - self._lag >= self._next_row:
+            self._next_row = self._next_multiple(rows, top)
+            watermarks = np.maximum(np.concatenate(([-inf], newest[:-1])), self.newest) - self._lag
+            if (seconds < watermarks).any():
+                times, self.rows_behind = Times(seconds, watermarks), True
+        if (grid := self._grid) is not None and top > -inf and top - self._lag >= self._next:
+            self._next = self._next_multiple(grid, top)
+            cuts = list(self._cuts_of_columns(grid, newest))
+        return self._in_pieces(items, times, Times(newest), cuts, top)
+
+    def _cuts_of_columns(self, grid: Grid, newest: Array) -> Iterator[int]:
+        """Yield what `_cuts` yields. `newest` is the newest time up to each row."""
+        now, highest, index = self._multiple(grid, self.newest), self._multiple(grid, newest.item(-1)), 0
+        while now < highest:
+            index = max(index, int(newest.searchsorted(self._before(grid, now + 1))))
+            time = newest.item(index)
+            if (reached := self._multiple(grid, time)) > now:
+                now = reached
+                yield index + 1
+            index = int(newest.searchsorted(time, "right"))
