@@ -19,7 +19,7 @@ class Block:
 
     `column(name)` returns an Arrow array of the values that the rows have in that field; None, or NeedsRows, if it
     cannot. `rows(indexes)` returns these rows exactly as the source would have given them without columns. The indexes
-    are a range or a list, ascending. Both are called on the run's loop, also after the source has gone on or was closed.
+    are a range or a list, ascending. Both may be called after the source has gone on or was closed.
     """
 
     def __init__(

@@ -409,8 +409,8 @@ def build_status(run: Execution) -> Status:
 
 
 def _node_status(
-    state: NodeRunner, counts: NodeCounts, seen: Counters, run: Execution, diagnosis: Diagnosis, now: float, timed: bool,
-) -> NodeStatus:  # fmt: skip
+    state: NodeRunner, counts: NodeCounts, seen: Counters, run: Execution, diagnosis: Diagnosis, now: float, timed: bool
+) -> NodeStatus:
     node, source = state.node, isinstance(state, SourceRunner)
     due = run.core.restarts.due.get(state.index)
     use, recent = diagnosis.nodes[state.index] if diagnosis.nodes else None, diagnosis.recent

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import sys
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
 from datetime import datetime
 from inspect import isasyncgen
@@ -18,14 +17,16 @@ from streamweave_lab.errors import GraphError, StateError, UsedUpError, user_fai
 from streamweave_lab.graph.event_time import to_seconds
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, time_function
+from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 from streamweave_lab.graph.port import O_co
 from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait, ahead_of, lag_and_idle_after
 from streamweave_lab.operators.holding import warn_of_no_effect
 from streamweave_lab.operators.pace import NextItem
+from streamweave_lab.operators.replayed_tables import ReplayedTable, table_in
 from streamweave_lab.showing import how_many, show
 
 
-class Replay(Source[O_co]):
+class Replay(Source[O_co], GivesColumns):
     """A source that sends the items of an iterable or an async iterable, as fast as they are accepted or paced.
 
         sw.Replay("numbers", range(1000))
@@ -38,7 +39,7 @@ class Replay(Source[O_co]):
     source holds no frontier back. An item more than `ahead` seconds in the future leaves by the port `error`. Seconds
     may also be text such as "2min", or a timedelta.
 
-    A pandas DataFrame gives each row as a dict. Its index is included if it has a name.
+    A table of pandas, Polars or Arrow gives each row as a dict. The index of pandas is included if it has a name.
 
     `every` sends one item every so many seconds. `speed` sends items by their event times, at so many seconds of event
     time a second; it calls `time` once more for each item. Items keep their order, so an older one follows at once. The
@@ -85,11 +86,12 @@ class Replay(Source[O_co]):
         every: Duration | None = None,
     ) -> None:
         super().__init__(name)
-        if not hasattr(items, "__iter__") and not hasattr(items, "__aiter__"):
+        table = table_in(self, items)
+        if table is None and not hasattr(items, "__iter__") and not hasattr(items, "__aiter__"):
             raise GraphError(f"{self!r} needs an iterable or an async iterable, not {show(items)}")
         self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
         self.time, self.ahead = time_function(self, time, zone), seconds_if_duration(self, "ahead", ahead)
-        self._items: Any = _Rows(repr(self), items) if _is_data_frame(items) else items
+        self._items: Any = items if table is None else table
         self._used: list[bool] = []  # one list for the copies of all runs
         if time is None and type(self) is Replay:  # a subclass may set `time` later
             warn_of_no_effect(self, "add time=", lag=self.lag != 0, ahead=ahead is not None)
@@ -131,8 +133,11 @@ class Replay(Source[O_co]):
         self.position = position
         self._begin_pace()
         self._error: BaseException | None = None
-        self._iterator: Iterator[O_co] = iter(self._items)
-        if not isinstance(self._items, list | range):
+        known = self._items
+        self._iterator: Iterator[Any] = known.rows_from(position) if self._is_table() else iter(known)
+        self._columns: Sequence[Any] = ()
+        """The rows of a table's current block that were not sent."""
+        if not isinstance(known, list | range | ReplayedTable):
             skipped = sum(1 for _ in islice(self._iterator, position))
             self._check_skipped(skipped)
         else:
@@ -153,14 +158,26 @@ class Replay(Source[O_co]):
         if self._next_item is not None:
             return self._items_due(self._next_item, limit)
         known, here = self._items, self.position
+        items: Any
         if isinstance(known, list):
             items = known[here : here + limit]
         elif isinstance(known, range):
             items = list(known[here : here + limit])
+        elif self._columns_wanted is not None:
+            block = self._columns or known.columns_from(here)
+            items, self._columns = block[:limit], block[limit:]
         else:
             items = self._next_items(limit)
         self.position += len(items)
         return items or END
+
+    def _is_table(self) -> bool:
+        return isinstance(self._items, ReplayedTable)
+
+    def _why_rows(self, wanted: Wanted) -> str | None:
+        if not self._is_table():
+            return "it replays single items, not a table"
+        return None if self._paced_by is None else "speed= and every= send one item at a time"
 
     def _pacer(self, speed: float, time: Callable[[Any], Any] | None) -> NextItem:
         if time is None:
@@ -281,34 +298,6 @@ class PacedAsyncReplay(_AsyncReplay[O_co]):
 
     def _read_into(self, ahead: NextItem) -> bool:
         return False
-
-
-class _Rows:
-    """The rows of a pandas DataFrame as dicts. Iterating over the frame itself gives the names of its columns."""
-
-    _AT_ONCE = 512
-
-    def __init__(self, owner: str, frame: Any) -> None:
-        if not frame.columns.is_unique:
-            twice = frame.columns[frame.columns.duplicated()][0]
-            raise GraphError(f"{owner}: the DataFrame has several columns named {show(twice)}; rename them")
-        self._frame = frame
-
-    def __len__(self) -> int:
-        return len(self._frame)
-
-    def __iter__(self) -> Iterator[dict[Any, Any]]:
-        frame = self._frame
-        levels = [name for name in frame.index.names if name is not None and name not in frame.columns]
-        for start in range(0, len(frame), self._AT_ONCE):
-            part = frame.iloc[start : start + self._AT_ONCE]
-            part = part.reset_index(levels) if levels else part
-            # pandas also writes NaN for a missing text, which no sink could tell from a number.
-            yield from part.astype(object).where(part.notna(), None).to_dict("records")
-
-
-def _is_data_frame(items: Any) -> bool:
-    return isinstance(items, getattr(sys.modules.get("pandas"), "DataFrame", ()))
 
 
 def _is_iterator(items: Any) -> bool:

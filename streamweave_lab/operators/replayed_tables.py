@@ -44,9 +44,8 @@ class ReplayedTable(ABC):
         return Columns(Block(len(part), partial(self._column, part), partial(self._rows_at, part)))
 
     def _rows_at(self, part: Any, indexes: Sequence[int]) -> list[Any]:
-        return self._rows(
-            part[indexes.start : indexes.stop] if isinstance(indexes, range) else self._take(part, indexes)
-        )
+        is_slice = isinstance(indexes, range)
+        return self._rows(part[indexes[0] : indexes[-1] + 1] if is_slice else self._take(part, indexes))
 
     def _part(self, start: int, stop: int) -> Any:
         return self._table[start:stop]
@@ -85,12 +84,8 @@ class _PandasTable(ReplayedTable):
             column = pa.array(series)
         except (pa.ArrowException, ArithmeticError, TypeError, ValueError):
             raise NeedsRows(f"Arrow has no type for the values of {name!r}") from None
-        is_coded = pa.types.is_dictionary(column.type)
-        dtype, kind = (
-            (series.dtype.categories.dtype, column.type.value_type)
-            if is_coded and hasattr(series.dtype, "categories")
-            else (series.dtype, column.type)
-        )
+        dtype = getattr(series.dtype, "categories", series).dtype
+        kind = column.type.value_type if pa.types.is_dictionary(column.type) else column.type
         if str(dtype) == "object" and not (pa.types.is_string(kind) or pa.types.is_null(kind)):
             raise NeedsRows(f"{name!r} has the dtype object, and Arrow may change the types of its values")
         return column

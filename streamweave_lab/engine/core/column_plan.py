@@ -117,11 +117,10 @@ class ColumnPlan:
                         sentences.append(f"Rows begin {place}: {reason}.")
                         begun[receiver.name] = self._notes[receiver.name] = sentences[-1]
                 self._notes[name] = " ".join(dict.fromkeys(sentences))
-            elif name not in begun:
-                if note := next((begun[each.name] for each in self._senders[name] if each.name in begun), None):
-                    begun[name] = note
-                    if isinstance(node, TakesColumns):
-                        self._notes[name] = note
+            elif before := [begun[each.name] for each in self._senders[name] if each.name in begun]:
+                note = begun.setdefault(name, before[0])
+                if isinstance(node, TakesColumns):
+                    self._notes[name] = note
 
 
 def _sends_columns(node: Node) -> bool:
