@@ -40,6 +40,8 @@ def values_of(expression: Expression, columns: Columns) -> Vector:
                 return Vector("bool", _compared(symbol, first, others[0]), _either_missing(first, others[0]))
             return _calculated(symbol, first, *others)
     except (ArithmeticError, TypeError, ValueError):
+        if (missing := _either_missing(first, *others)) is not None and missing.all():  # an empty column has no type
+            return Vector("float", np.zeros(len(columns)), missing)
         raise NeedsRows(f"{expression} must be calculated row by row for these values") from None
 
 

@@ -84,8 +84,8 @@ class ColumnPlan:
         named = named_time_of(source.time)
         fields = frozenset(() if named is None else named.expression.fields).union(*takers.values())
         wanted = Wanted(fields, becomes_rows=bool(refusals))
-        if reason := _why_rows(source, wanted) or _missing_library():
-            self._notes[source.name] = f"Rows begin at {source.name}: {reason}."
+        if why := _why_rows(source, wanted) or _missing_library():
+            self._notes[source.name] = f"Rows begin at {source.name}: {why}."
         elif isinstance(source, GivesColumns):
             source._columns_wanted = wanted
             self.on_columns |= {source.name, *takers}

@@ -32,12 +32,6 @@ class SlidingState(EventTimeState):
             self.node.holds += len(batch.items)
             do_in_turns(self.node, self._taking(batch.items, batch.times))
 
-    def take_columns(self, columns: Any, times: Any) -> None:
-        """Do the same for columns. Raises: NeedsRows."""
-        from streamweave_lab.operators.windows.on_columns.placing import take_sliding
-
-        take_sliding(self, columns, times)
-
     def cell_of(self, time: float) -> _Cell:
         """Return the windows of an instant that still accept items, and open them if necessary."""
         cell, every = _Cell(self.options.size, time), self.options.size.windows(time)

@@ -48,7 +48,7 @@ class TumblingState(EventTimeState):
         else:
             behind = self._take_singly(items, times)
         if behind:
-            self._take_behind(behind)
+            self.take_behind(behind)
 
     def _without_late(self, items: list[Any], times: list[float]) -> tuple[list[Any], list[float]]:
         """Send the late items by `late`: those whose window has ended, or had when they left their source."""
@@ -118,7 +118,7 @@ class TumblingState(EventTimeState):
         self.node.holds += len(items) - len(behind)
         return behind
 
-    def _take_behind(self, behind: list[tuple[Any, float]]) -> None:
+    def take_behind(self, behind: list[tuple[Any, float]]) -> None:
         """Take items whose windows are already due. If a window still accepts them, it is sent again with each."""
         if not self.options.allowed_lateness:
             self.send_late(behind)

@@ -16,12 +16,14 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
+from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra, O_co, Out
 from streamweave_lab.operators.copies import copy_state, returns_copy
 from streamweave_lab.operators.exact_time import granularity
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds import Fold, WindowResult
+from streamweave_lab.operators.windows.on_columns.needs import fields_needed
 from streamweave_lab.operators.windows.processing_time import ProcessingTimeState
 from streamweave_lab.operators.windows.result_rows import RowLayout
 from streamweave_lab.operators.windows.session import SessionState
@@ -46,7 +48,7 @@ _STATES: dict[type, type[WindowState]] = {
 }
 
 
-class Window(Step[I_contra, O_co]):
+class Window(Step[I_contra, O_co], TakesColumns):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -253,9 +255,18 @@ class Window(Step[I_contra, O_co]):
             self._state.keep_closed(getattr(self._outbox, "promised", -math.inf))
         if self._state.rows:
             self._state.rows.learn(batch.items)
-        self._state.take(batch)
+        if (rows := self._rows_left(batch)) is not None:
+            self._state.take(rows)
         if self._early is not None and self._early_at is None:
             self._set_early_wakeup()
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        return fields_needed(self._size, self._options.how, self._key)
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        from streamweave_lab.operators.windows.on_columns.placing import take_columns
+
+        take_columns(self._state, columns, times)
 
     def advanced(self, frontier: float) -> None:
         """Send the panes that are due."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
@@ -15,15 +15,23 @@ from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.folding import folded
+from streamweave_lab.operators.windows.open_windows import EventTimeState
+from streamweave_lab.operators.windows.sliding import SlidingState
+from streamweave_lab.operators.windows.tumbling import TumblingState
+from streamweave_lab.operators.windows.window_state import WindowState
 
-if TYPE_CHECKING:
-    from streamweave_lab.operators.windows.open_windows import EventTimeState
-    from streamweave_lab.operators.windows.sliding import SlidingState
-    from streamweave_lab.operators.windows.tumbling import TumblingState
+
+def take_columns(state: WindowState, columns: Columns, times: Times | None) -> None:
+    """Do what `state.take` does with the rows. Raises: NeedsRows."""
+    if times is not None and isinstance(state, TumblingState):
+        _take_tumbling(state, columns, times)
+    elif times is not None and isinstance(state, SlidingState):
+        _take_sliding(state, columns, times)
+    else:
+        raise NeedsRows("its items have no event time")
 
 
-def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
-    """Do what `TumblingState.take` does. Raises: NeedsRows."""
+def _take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
     seconds, windows = times.seconds, state.windows
     bounds, interval = _intervals(seconds, state.options.size.bounds)
     is_behind = seconds < windows.on_time
@@ -46,8 +54,7 @@ def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
         _send_late(state, columns, times, behind)
 
 
-def take_sliding(state: SlidingState, columns: Columns, times: Times) -> None:
-    """Do what `SlidingState.take` does. Raises: NeedsRows."""
+def _take_sliding(state: SlidingState, columns: Columns, times: Times) -> None:
     bounds, interval = _intervals(times.seconds, state.options.size.cell)
     by_cell = Groups.of_codes(interval, len(bounds))
     cells = [state.cell_of(time) for time in times.seconds[by_cell.first_rows].tolist()]
