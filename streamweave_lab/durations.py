@@ -16,6 +16,9 @@ T = TypeVar("T")
 Duration = float | str | timedelta
 """A number of seconds, text such as "5min", "1h30m" or "PT5M", or a timedelta of Python, pandas or NumPy."""
 
+Seconds = float | Any
+"""The type of an attribute that may be set to any duration, and that has a number of seconds when it is read."""
+
 _UNITS: dict[str, Fraction] = {
     name: Fraction(length)
     for length, names in (
@@ -38,7 +41,7 @@ _NUMBER = r"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)"
 _PART = rf"{_NUMBER}\s*([^\W\d_]+)\s*"
 _ISO = rf"P(?:{_NUMBER}W)?(?:{_NUMBER}D)?(?:T(?=.)(?:{_NUMBER}H)?(?:{_NUMBER}M)?(?:{_NUMBER}S)?)?"
 
-_EXAMPLES = 'write a number of seconds, a timedelta, or text such as "500ms", "5min", "1h30m" or "2 days"'
+_EXAMPLES = 'write a number of seconds, or text such as "500ms", "5min", "1h30m" or "2 days"'
 _NO_FIXED_LENGTH = 'months and years have no fixed length, so write days, such as "30d"'
 
 
@@ -81,9 +84,9 @@ def seconds_from_zero(owner: object, argument: str, value: Any) -> float:
 
 def seconds_above_zero(owner: object, argument: str, value: Any) -> float:
     """Return a duration in seconds. It is finite and more than 0. Raises: NotSecondsError."""
-    seconds = as_seconds(owner, argument, value)
+    seconds = value if isinstance(value, bool) else as_seconds(owner, argument, value)
     if not 0 < seconds < inf:
-        raise NotSecondsError(f"{owner}: {argument} must be a number of seconds above 0, not {show(value, 80)}")
+        raise NotSecondsError(f"{owner}: {argument} must be more than 0 seconds and finite, not {show(value, 80)}")
     return seconds
 
 
@@ -152,6 +155,7 @@ def _is_timedelta64(value: object) -> bool:
 __all__ = [
     "Duration",
     "NotSecondsError",
+    "Seconds",
     "as_seconds",
     "parse_duration",
     "seconds_above_zero",

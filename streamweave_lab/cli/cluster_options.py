@@ -8,7 +8,7 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from streamweave_lab.cli.options import F
+from streamweave_lab.cli.options import F, WholeSeconds
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops.deploy.cluster import Cluster
 
@@ -36,7 +36,7 @@ _OPTIONS = (
         help="With --cluster: add workers if more items wait outside for each of them; 0: ignore the backlog.",
     ),
     click.option(
-        "--target-lag", type=click.IntRange(0), default=_DEFAULT.target_lag, show_default=True, metavar="SECONDS",
+        "--target-lag", type=WholeSeconds(0), default=_DEFAULT.target_lag, show_default=True, metavar="SECONDS",
         help="With --cluster: add workers if the graph is further behind in event time; 0: ignore the lag.",
     ),
 )  # fmt: skip

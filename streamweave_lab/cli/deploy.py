@@ -15,7 +15,7 @@ import click
 
 from streamweave_lab.cli.cluster_options import cluster_options, take_cluster
 from streamweave_lab.cli.loading import load
-from streamweave_lab.cli.options import on_term_option
+from streamweave_lab.cli.options import Seconds, WholeSeconds, on_term_option
 from streamweave_lab.cli.output import say
 from streamweave_lab.config.model import Config
 from streamweave_lab.ops.deploy.config_file import placeholder_secrets, read_config_file
@@ -47,16 +47,16 @@ def _service_options(command: Command) -> Command:
     return _with(command, [
         click.option("--config", "settings", type=click.Path(path_type=Path, dir_okay=False),
                      help="The configuration file to deploy. It must not contain secrets."),
-        click.option("--drain-timeout", type=float, default=_TIMES.drain, show_default=True, metavar="SECONDS",
+        click.option("--drain-timeout", type=Seconds(), default=_TIMES.drain, show_default=True, metavar="SECONDS",
                      help="How long a drain may take before the remaining items are dropped."),
         on_term_option,
-        click.option("--checkpoint-timeout", type=float, default=_TIMES.checkpoint, show_default=True,
+        click.option("--checkpoint-timeout", type=Seconds(), default=_TIMES.checkpoint, show_default=True,
                      metavar="SECONDS", help="How long the last checkpoint may take."),
-        click.option("--margin", type=float, default=_TIMES.margin, show_default=True, metavar="SECONDS",
+        click.option("--margin", type=Seconds(), default=_TIMES.margin, show_default=True, metavar="SECONDS",
                      help="How long the process itself needs to exit."),
-        click.option("--grace", type=click.IntRange(1), metavar="SECONDS",
+        click.option("--grace", type=WholeSeconds(1), metavar="SECONDS",
                      help="Time from the signal to the kill; default, and least: the sum of the times above."),
-        click.option("--startup", type=click.IntRange(1), default=300, show_default=True, metavar="SECONDS",
+        click.option("--startup", type=WholeSeconds(1), default=300, show_default=True, metavar="SECONDS",
                      help="How long it may take to restore the last checkpoint and start."),
     ])  # fmt: skip
 
@@ -87,7 +87,7 @@ def deploy() -> None:
 @click.option("--memory", default="512Mi", show_default=True, help="The memory request and limit.")
 @click.option("--volume", default="1Gi", show_default=True, help="The size of the volume for checkpoints.")
 @click.option("--storage-class", help="The storage class of the volume; default: the cluster's default.")
-@click.option("--pre-stop", type=click.IntRange(0), default=2, show_default=True, metavar="SECONDS",
+@click.option("--pre-stop", type=WholeSeconds(0), default=2, show_default=True, metavar="SECONDS",
               help="Time between the pod's removal from its Service and the signal.")  # fmt: skip
 @click.option("--job", is_flag=True, help="Write a Job, for a graph whose sources end. SIGTERM then suspends it.")
 @click.option("--pod-monitor", is_flag=True, help="Also write a PodMonitor for the Prometheus operator.")
@@ -133,7 +133,7 @@ def kubernetes(target: str, folder: Path, image: str, pre_stop: int, **asked: An
 )
 @click.option("--working-directory", help="The folder with the module or file of the graph.")
 @click.option("--host", default="127.0.0.1", show_default=True, help="The address to serve on.")
-@click.option("--watchdog", type=click.IntRange(0), default=60, show_default=True, metavar="SECONDS",
+@click.option("--watchdog", type=WholeSeconds(0), default=60, show_default=True, metavar="SECONDS",
               help="Restart if the event loop does not answer for this long; 0: never.")  # fmt: skip
 @click.option("--systemd-version", type=int, help="The version on the target machine; default: this machine's, or 253.")
 def systemd(target: str, folder: Path, executable: Path | None, systemd_version: int | None, **asked: Any) -> None:
@@ -171,7 +171,7 @@ def systemd(target: str, folder: Path, executable: Path | None, systemd_version:
 )
 @click.option(
     "--interval",
-    type=click.IntRange(1),
+    type=WholeSeconds(1),
     default=15,
     show_default=True,
     metavar="SECONDS",

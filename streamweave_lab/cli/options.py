@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
+
+from streamweave_lab.durations import parse_duration
 
 if TYPE_CHECKING:
     from streamweave_lab.http.remote_run import RemoteRun
@@ -15,6 +17,35 @@ if TYPE_CHECKING:
 F = TypeVar("F", bound=Callable[..., Any])
 
 SPEC = "GRAPH is module:name, file.py:name or notebook.ipynb:name, where name is a Graph or a function returning one."
+
+
+class Seconds(click.FloatRange):
+    """The type of an option that is a number of seconds, or a duration such as 5min."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        """Return the seconds."""
+        return super().convert(_without_unit(value, param, ctx), param, ctx)
+
+
+class WholeSeconds(click.IntRange):
+    """The same for whole seconds."""
+
+    name = "whole number of seconds"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        """Return the seconds."""
+        return super().convert(_without_unit(value, param, ctx), param, ctx)
+
+
+def _without_unit(value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+    """Return a duration as the text of its seconds; `int` would cut the fraction off a number."""
+    with suppress(ValueError):
+        float(value)
+        return value
+    try:
+        return str(parse_duration(value))
+    except ValueError as error:
+        raise click.BadParameter(f"{value!r} is not a duration; {error}", ctx, param) from None
 
 
 def graph_argument(command: F) -> F:
@@ -53,7 +84,7 @@ def json_option(command: F) -> F:
 def verify_option(command: F) -> F:
     """Add --verify."""
     return click.option(
-        "--verify", type=click.FloatRange(min=0), default=None, metavar="SECONDS",
+        "--verify", type=Seconds(min=0), default=None, metavar="SECONDS",
         help="Watch the run for this long after a change of its configuration, and roll back if it does worse. "
         "The value given to `run` is the default for all later changes.",
     )(command)  # fmt: skip

@@ -13,7 +13,14 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from streamweave_lab.cli.errors import as_cli_options, fail
-from streamweave_lab.cli.options import json_option, process_options, remote_run, verify_option, why_option
+from streamweave_lab.cli.options import (
+    Seconds,
+    json_option,
+    process_options,
+    remote_run,
+    verify_option,
+    why_option,
+)
 from streamweave_lab.cli.outcome import Exit
 from streamweave_lab.cli.output import on_terminal, put_document, put_json, say
 from streamweave_lab.cli.shards import framed_shards
@@ -47,7 +54,7 @@ if TYPE_CHECKING:
 @click.option("--watch", is_flag=True, help="Keep showing it until the run ends, or Ctrl-C.")
 @click.option(
     "--interval",
-    type=click.FloatRange(min=0.1),
+    type=Seconds(min=0.1),
     default=1.0,
     show_default=True,
     metavar="SECONDS",
@@ -192,7 +199,7 @@ Result = Callable[[Any], tuple[str, Exit]]
 """Turns a report into a sentence and an exit code."""
 
 _timeout = click.option(
-    "--timeout", type=click.FloatRange(min=0), default=30.0, show_default=True, metavar="SECONDS",
+    "--timeout", type=Seconds(min=0), default=30.0, show_default=True, metavar="SECONDS",
     help="After this time the run is stopped, and the items that were left are counted.",
 )  # fmt: skip
 

@@ -17,6 +17,7 @@ import click
 from streamweave_lab.cli.options import (
     SPEC,
     F,
+    Seconds,
     address_option,
     config_options,
     graph_argument,
@@ -46,7 +47,7 @@ _OPTIONS = (
         "--checkpoint", metavar="PATH", help=f"Save state here, and resume from the newest checkpoint: {PLACES}."
     ),
     click.option(
-        "--checkpoint-every", type=click.FloatRange(min=0, min_open=True), metavar="SECONDS",
+        "--checkpoint-every", type=Seconds(min=0, min_open=True), metavar="SECONDS",
         help="Time between two checkpoints; default: 30, and 0.5 on workers.",
     ),
     click.option(
@@ -93,7 +94,7 @@ _OPTIONS = (
         "then the configuration's LogSettings (in a terminal only with a path).",
     ),
     click.option(
-        "--drain-timeout", type=click.FloatRange(min=0), default=30.0, show_default=True, metavar="SECONDS",
+        "--drain-timeout", type=Seconds(min=0), default=30.0, show_default=True, metavar="SECONDS",
         help="How long a drain or suspend may take after a signal.",
     ),
     on_term_option,

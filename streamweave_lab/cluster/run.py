@@ -19,6 +19,10 @@ from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.config.diff import Plan, plan
 from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.engine.config_changes import ConfigRequest, request_change, request_rollback
 from streamweave_lab.engine.events import Observing
 from streamweave_lab.engine.lifecycle import State
@@ -189,7 +193,7 @@ class ClusterRun:
 
         return export(self, endpoint, **options)
 
-    def watch_config(self, *, verify: float = 5.0) -> Watch:
+    def watch_config(self, *, verify: Duration = 5.0) -> Watch:
         """Reload whenever the configuration file on this machine changes; see LocalRun."""
         from streamweave_lab.ops.config_watch import watch_config
 
@@ -221,8 +225,9 @@ class ClusterRun:
             raise error
 
     @on_own_loop
-    async def drain(self, timeout: float = 30.0) -> Drained:
+    async def drain(self, timeout: Duration = 30.0) -> Drained:
         """Take in nothing new, finish everything on all shards, and stop. The report is one account for all."""
+        timeout = seconds_if_duration("drain", "timeout", timeout)
         cluster, began = self._cluster, SYSTEM_CLOCK.now()
         state = await self._state(timeout)
         if state in (State.RUNNING, State.PAUSED) and cluster.orders.wanted != "stop":
@@ -234,11 +239,12 @@ class ClusterRun:
         return account.drained(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
 
     @on_own_loop
-    async def suspend(self, timeout: float = 30.0) -> Checkpointed:
+    async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
         """Save the state of all shards, and stop. `start(…, resume=True)` continues from there.
 
         Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
         """
+        timeout = seconds_if_duration("suspend", "timeout", timeout)
         cluster, began = self._cluster, SYSTEM_CLOCK.now()
         if not self._has_store:
             raise StateError(f"run {self.name!r} cannot suspend: it was started without a store; pass store= to start")
@@ -265,21 +271,24 @@ class ClusterRun:
 
     @on_own_loop
     async def configure(
-        self, config: Config | Mapping[str, Any] | None = None, verify: float = 0.0, /, **changes: Any
+        self, config: Config | Mapping[str, Any] | None = None, verify: Duration = 0.0, /, **changes: Any
     ) -> Reloaded:
         """Change the configuration of all shards. If one of them refuses it or fails with it, all roll back."""
+        verify = seconds_if_duration("configure", "verify", verify)
         await self._state()
         return await self._changes.carry_out(request_change(config, changes), verify)
 
     @on_own_loop
-    async def reload(self, verify: float = 0.0) -> Reloaded:
+    async def reload(self, verify: Duration = 0.0) -> Reloaded:
         """Read the configuration's file and environment again, here, and send the changes to all shards."""
+        verify = seconds_if_duration("reload", "verify", verify)
         await self._state()
         return await self._changes.carry_out(ConfigRequest(lambda present: present.reread()), verify)
 
     @on_own_loop
-    async def rollback(self, version: int | None = None, *, verify: float = 0.0) -> Reloaded:
+    async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:
         """Restore an earlier configuration on all shards; without `version`, the one before."""
+        verify = seconds_if_duration("rollback", "verify", verify)
         await self._state()
         present = self._cluster.reloads.version
         try:
@@ -311,14 +320,16 @@ class ClusterRun:
         await self._until_no_shard_is("paused")
 
     @on_own_loop
-    async def step(self, items: int | None = None, *, until: float | None = None, timeout: float = 30.0) -> Stepped:
+    async def step(self, items: int | None = None, *, until: float | None = None, timeout: Duration = 30.0) -> Stepped:
         """While the run is paused, bring in items and let them pass through all shards; see LocalRun."""
+        timeout = seconds_if_duration("step", "timeout", timeout)
         await self._require(State.PAUSED, "step")
         return await shard_verbs.step(self._cluster, items, until, timeout)
 
     @on_own_loop
-    async def tap(self, pattern: str, n: int = 10, seconds: float | None = None, every: int = 1) -> Tapped:
+    async def tap(self, pattern: str, n: int = 10, seconds: Duration | None = None, every: int = 1) -> Tapped:
         """Return a sample of the items that pass the matching ports on any shard; see LocalRun."""
+        seconds = seconds_if_duration("tap", "seconds", seconds)
         await self._state()
         return await shard_verbs.tap(self._cluster, pattern, n, seconds, every)
 

@@ -19,6 +19,7 @@ from pydantic import SecretBytes, SecretStr
 
 from streamweave_lab.config.secrets import MASK, Secrets
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.names.picking import expression_of, names_of
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.function import FunctionNode
 from streamweave_lab.operators.windows.folds import Fold
@@ -92,6 +93,10 @@ def _text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
         return secrets.hide(show(value))
     if isinstance(value, Fold):
         return _text(name, value.parts, secrets, depth) if value.parts else f"sw.{value.name or 'Fold'}"
+    if (expression := expression_of(value)) is not None:  # its constants may be secrets, or values of items
+        whole = _without_passwords(secrets.hide(repr(expression)))
+        shows_constants = depth and not any(map(_SECRET_NAME.search, expression.fields))
+        return whole if shows_constants or names_of(value) else f"an expression of {', '.join(expression.fields)}"
     if callable(value):
         return str(getattr(value.func if isinstance(value, partial) else value, "__name__", kind)).strip("<>")
     if is_dataclass(value) and (depth or type(value).__module__.startswith("streamweave_lab.")):

@@ -7,6 +7,9 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Literal, Protocol, get_args, runtime_checkable
 
 from streamweave_lab.config.diff import Plan
+from streamweave_lab.durations import (
+    Duration,
+)
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.tap import Tapped
@@ -68,24 +71,24 @@ class Run(Protocol):
     def ask(self, verb: Verb, /, **kwargs: Any) -> Future[Any]:
         """Call a verb from any thread. Raises: ValueError for an unknown verb."""
 
-    async def drain(self, timeout: float = 30.0) -> Drained:
+    async def drain(self, timeout: Duration = 30.0) -> Drained:
         """See LocalRun."""
 
-    async def suspend(self, timeout: float = 30.0) -> Checkpointed:
+    async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
         """See LocalRun."""
 
     async def stop(self) -> Stopped:
         """See LocalRun."""
 
     async def configure(
-        self, config: Config | Mapping[str, Any] | None = None, verify: float = 0.0, /, **changes: Any
+        self, config: Config | Mapping[str, Any] | None = None, verify: Duration = 0.0, /, **changes: Any
     ) -> Reloaded:
         """See LocalRun."""
 
-    async def reload(self, verify: float = 0.0) -> Reloaded:
+    async def reload(self, verify: Duration = 0.0) -> Reloaded:
         """See LocalRun."""
 
-    async def rollback(self, version: int | None = None, *, verify: float = 0.0) -> Reloaded:
+    async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:
         """See LocalRun."""
 
     async def plan(self) -> Plan:
@@ -97,13 +100,13 @@ class Run(Protocol):
     async def pause(self) -> None:
         """See LocalRun."""
 
-    async def step(self, items: int | None = None, *, until: float | None = None, timeout: float = 30.0) -> Stepped:
+    async def step(self, items: int | None = None, *, until: float | None = None, timeout: Duration = 30.0) -> Stepped:
         """See LocalRun."""
 
     async def resume(self) -> None:
         """See LocalRun."""
 
-    async def tap(self, pattern: str, n: int = 10, seconds: float | None = None, every: int = 1) -> Tapped:
+    async def tap(self, pattern: str, n: int = 10, seconds: Duration | None = None, every: int = 1) -> Tapped:
         """See LocalRun."""
 
     async def done(self) -> Status:

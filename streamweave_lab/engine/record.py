@@ -8,6 +8,9 @@ from os import PathLike
 from pathlib import Path
 from typing import Any, NoReturn, cast
 
+from streamweave_lab.durations import (
+    Duration,
+)
 from streamweave_lab.engine.lifecycle import Lifecycle
 from streamweave_lab.engine.protocol import Run, Verb, check_verb
 from streamweave_lab.engine.reports import Drained, Stopped
@@ -78,7 +81,7 @@ class EndedRun:
             raise self.failure
         return self.last_status
 
-    async def drain(self, timeout: float = 0.0) -> Drained:
+    async def drain(self, timeout: Duration = 0.0) -> Drained:
         """Return how it ended."""
         complete = not self.dropped and self.failure is None
         return Drained(complete, 0.0, {}, self.dropped, replaced_by=self.replaced_by, losses=self.last_status.losses)

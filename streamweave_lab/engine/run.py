@@ -13,6 +13,10 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast
 from streamweave_lab.config.diff import Plan, plan
 from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.engine.checkpoint_writer import CheckpointWriter
 from streamweave_lab.engine.checkpointing import CheckpointScheduler
 from streamweave_lab.engine.config_changes import Changes, ConfigRequest, request_change
@@ -223,7 +227,7 @@ class LocalRun:
 
         keep_history(self, path, self.execution.reloads, self.execution.events.add)
 
-    def watch_config(self, *, verify: float = 5.0) -> Watch:
+    def watch_config(self, *, verify: Duration = 5.0) -> Watch:
         """Reload whenever the configuration file, or the file of one of its secrets, changes, until the run ends.
 
         The file may be replaced, be a link in a mounted folder, or be missing for a while. A configuration that cannot
@@ -264,7 +268,7 @@ class LocalRun:
         self, host: str = "127.0.0.1", port: int = 0, *, token: str | None = None,
         token_file: str | PathLike[str] | None = None, certfile: str | PathLike[str] | None = None,
         keyfile: str | PathLike[str] | None = None, hosts: tuple[str, ...] = (), limits: Limits | None = None,
-        verify: float = 0.0,
+        verify: Duration = 0.0,
     ) -> Server:  # fmt: skip
         """Serve probes, metrics, and with a token everything else, over HTTP from a separate thread.
 
@@ -285,7 +289,7 @@ class LocalRun:
         )  # fmt: skip
 
     def export(
-        self, endpoint: str | None = None, *, every: float | None = None, headers: Mapping[str, str] | None = None,
+        self, endpoint: str | None = None, *, every: Duration | None = None, headers: Mapping[str, str] | None = None,
         ports: int | None = None,
     ) -> Export:  # fmt: skip
         """Push the numbers of `/metrics` to an OpenTelemetry collector, by OTLP over HTTP, until this run has ended.
@@ -305,7 +309,7 @@ class LocalRun:
     # --- Acting on the run ---
 
     @on_own_loop
-    async def drain(self, timeout: float = 30.0) -> Drained:
+    async def drain(self, timeout: Duration = 30.0) -> Drained:
         """Take in nothing new, finish everything in flight, close windows, flush sinks, and stop.
 
         After `timeout` seconds the run is stopped by force. The report says what was dropped on which edge, and which
@@ -315,6 +319,7 @@ class LocalRun:
         As with every end, the tasks of async nodes are cancelled once, and this waits up to 5 s more for what they
         await in a `finally` or `__aexit__`. The event node.close_failed reports a clean-up that fails or is cut off.
         """
+        timeout = seconds_if_duration("drain", "timeout", timeout)
         report = await self._drained(timeout)
         await self.core.clean_ups.over()
         return report
@@ -354,7 +359,7 @@ class LocalRun:
         return await asyncio.shield(asyncio.ensure_future(checkpointer.take(reason)))
 
     @on_own_loop
-    async def suspend(self, timeout: float = 30.0) -> Checkpointed:
+    async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
         """Finish what is in flight, save everything else in a checkpoint, and stop.
 
         Windows stay open, and items that nodes hold back are saved: `start(store=…, resume=True)` continues from there.
@@ -364,6 +369,7 @@ class LocalRun:
 
         Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
         """
+        timeout = seconds_if_duration("suspend", "timeout", timeout)
         self._kept_somewhere("suspend")
         if self._suspend is None:
             self._suspend = Suspend(self.execution, timeout)
@@ -391,7 +397,7 @@ class LocalRun:
 
     @on_own_loop
     async def configure(
-        self, config: Config | Mapping[str, Any] | None = None, verify: float = 0.0, /, **changes: Any
+        self, config: Config | Mapping[str, Any] | None = None, verify: Duration = 0.0, /, **changes: Any
     ) -> Reloaded:
         """Apply a new configuration, or some changes of the present one, at a barrier.
 
@@ -402,10 +408,11 @@ class LocalRun:
         `verify` is as in `reload`. Pass it by position, as in `configure({"speed": 60}, 5.0)`: as a keyword it would be
         a field of that name.
         """
+        verify = seconds_if_duration("configure", "verify", verify)
         return await self.changes.carry_out(request_change(config, changes), verify)
 
     @on_own_loop
-    async def reload(self, verify: float = 0.0) -> Reloaded:
+    async def reload(self, verify: Duration = 0.0) -> Reloaded:
         """Read the configuration's file and environment again, and apply all changes or none.
 
         With `verify` the run is watched for so many seconds afterwards. The earlier version is restored if the run is
@@ -413,16 +420,18 @@ class LocalRun:
         twice, and at least 3 items); the report then says why. Watching ends early if another change is requested, or
         if the run is paused or drained.
         """
+        verify = seconds_if_duration("reload", "verify", verify)
         return await self.changes.carry_out(ConfigRequest(lambda present: present.reread()), verify)
 
     @on_own_loop
-    async def rollback(self, version: int | None = None, *, verify: float = 0.0) -> Reloaded:
+    async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:
         """Restore the values of an earlier configuration version; without `version`, of the one before the present one.
 
         They get a new version number, so calling this twice without `version` goes two versions back. Secrets stay as
         they are now, and the report's `notes` name those that have changed since. The next `reload` reads the file as
         usual. `verify` is as in `reload`.
         """
+        verify = seconds_if_duration("rollback", "verify", verify)
         return await self.changes.go_back(version, verify)
 
     @on_own_loop
@@ -454,7 +463,7 @@ class LocalRun:
         self.stepper.wake()  # a step under way ends now
 
     @on_own_loop
-    async def step(self, items: int | None = None, *, until: float | None = None, timeout: float = 30.0) -> Stepped:
+    async def step(self, items: int | None = None, *, until: float | None = None, timeout: Duration = 30.0) -> Stepped:
         """While the run is paused, let one source bring in one batch, and process it completely.
 
         `items=1` brings in that many items. `until=` brings in items, always from the source that is furthest behind,
@@ -464,10 +473,11 @@ class LocalRun:
 
         Raises: IllegalMoveError unless the run is paused.
         """
+        timeout = seconds_if_duration("step", "timeout", timeout)
         return await self.stepper.step(self.execution, items, until, timeout)
 
     @on_own_loop
-    async def tap(self, pattern: str, n: int = 10, seconds: float | None = None, every: int = 1) -> Tapped:
+    async def tap(self, pattern: str, n: int = 10, seconds: Duration | None = None, every: int = 1) -> Tapped:
         """Return the next `n` items at each port whose name matches `pattern`, or one in `every` that pass.
 
         Patterns are as for file names: "parse.*", "*.error". The tap ends when one of the ports has had its `n` items;
@@ -476,6 +486,7 @@ class LocalRun:
 
         Raises: ValueError if no connected port matches.
         """
+        seconds = seconds_if_duration("tap", "seconds", seconds)
         return await tap(self.execution, pattern, n, seconds, every)
 
     @awaiting

@@ -15,7 +15,7 @@ from streamweave_lab.graph.names.times import not_plain_error
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.own_names import declares, keep_attributes_apart
 from streamweave_lab.graph.port import ClosedPath, Edge
-from streamweave_lab.graph.source import AsyncSource, Source
+from streamweave_lab.graph.source import AsyncSource, Source, written_options
 from streamweave_lab.graph.types import type_problem
 from streamweave_lab.typehints import signature_of
 
@@ -121,10 +121,15 @@ def _open_ports(nodes: list[Node], edges: tuple[Edge, ...]) -> Iterator[str]:
 
 
 def _unusable_times(nodes: list[Node]) -> Iterator[str]:
-    """Check the `time` of all sources. It is a plain attribute, so sources cannot check it when it is set."""
+    """Check `time`, `lag` and `idle_after` of all sources, which cannot check plain attributes when they are set."""
     for source in nodes:
         if isinstance(source, Source) and kind_of(source.time) is not None:
             yield str(not_plain_error(source, source.time))
+        elif isinstance(source, Source):
+            try:
+                written_options(source)
+            except GraphError as error:
+                yield str(error)
 
 
 def _topological_order(nodes: list[Node], edges: tuple[Edge, ...]) -> tuple[list[Node], dict[Node, set[Node]]]:

@@ -9,6 +9,10 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, overload
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.errors import GraphError, StreamweaveError
 from streamweave_lab.graph.checks import check_drawing, check_start
 from streamweave_lab.graph.functions import check_callback
@@ -116,7 +120,7 @@ class Graph(OwnNames):
         host: str = "loop",
         replace: str | None = None,
         store: Store | None = None,
-        checkpoint_every: float | None = None,
+        checkpoint_every: Duration | None = None,
         resume: bool | int | Checkpoint = False,
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
@@ -130,7 +134,7 @@ class Graph(OwnNames):
         workers: int,
         shards: int | None = None,
         store: Store | None = None,
-        checkpoint_every: float | None = None,
+        checkpoint_every: Duration | None = None,
         resume: bool = False,
     ) -> ClusterRun: ...
 
@@ -142,7 +146,7 @@ class Graph(OwnNames):
         cluster: str,
         shards: int | None = None,
         store: Store | None = None,
-        checkpoint_every: float | None = None,
+        checkpoint_every: Duration | None = None,
         resume: bool = False,
     ) -> ClusterRun: ...
 
@@ -153,7 +157,7 @@ class Graph(OwnNames):
         host: str = "loop",
         replace: str | None = None,
         store: Store | None = None,
-        checkpoint_every: float | None = None,
+        checkpoint_every: Duration | None = None,
         resume: bool | int | Checkpoint = False,
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
@@ -189,6 +193,7 @@ class Graph(OwnNames):
         """
         from streamweave_lab.engine.start import start
 
+        checkpoint_every = seconds_if_duration(f"graph {self.name!r}", "checkpoint_every", checkpoint_every)
         check_start(self.name, self, config)
         if workers is not None or cluster is not None or shards is not None:
             from streamweave_lab.cluster.spread import check_numbers

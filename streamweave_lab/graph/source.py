@@ -3,12 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from inspect import getattr_static
+from math import inf
 from numbers import Real
 from typing import Any, Self
 
-from streamweave_lab.durations import Duration, seconds_above_zero, seconds_from_zero
+from streamweave_lab.durations import (
+    Duration,
+    Seconds,
+    seconds_from_zero,
+    seconds_if_duration,
+)
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.names.picking import is_named
+from streamweave_lab.graph.names.times import time_function
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import O_co, Out, Outlet
 from streamweave_lab.showing import show
@@ -42,14 +51,14 @@ class Source(Node, Outlet[O_co]):
     time: Any = None
     """A function that returns the event time of an item in seconds, or None if items have no event time.
 
-    It may also return a datetime or a pandas Timestamp that has a time zone. If it fails for an item, the item leaves
-    by the port `error`.
+    It may also return a datetime or ISO text that has a time zone. If it fails for an item, the item leaves by the port
+    `error`. In the place of the function you may name a field; an attribute `zone` is then for times without a zone.
     """
 
-    lag: float = 0.0
+    lag: Seconds = 0.0
     """How many seconds the watermark stays behind the newest item, so that later items may be that much older."""
 
-    idle_after: float | None = None
+    idle_after: Seconds | None = None
     """After how many seconds without an item this source stops holding back event time downstream; None: never."""
 
     ahead: Any = None
@@ -106,7 +115,10 @@ class Source(Node, Outlet[O_co]):
         """
         if self.time is None:
             raise GraphError(f"{self!r}: advance_when_silent needs event times; add time=")
-        self._advances_after = float(seconds_above_zero(self, "after=", after))
+        seconds = seconds_if_duration(self, "after", after)
+        if not _is_number(seconds) or not 0 < seconds < inf:
+            raise GraphError(f"{self!r}: after= must be a number of seconds above 0, not {show(after, 80)}")
+        self._advances_after = float(seconds)
         return self
 
     def parts(self, number: int) -> Sequence[Source[O_co]]:
@@ -165,6 +177,20 @@ def lag_and_idle_after(source: Source[Any], lag: Duration, idle_after: Duration 
     return lag, None if idle_after is None else seconds_from_zero(source, "idle_after", idle_after)
 
 
+def written_options(source: Source[Any]) -> dict[str, Any]:
+    """Return the function or seconds for each attribute of a source that is set to a name or a duration.
+
+    Raises: GraphError if one of them cannot be read.
+    """
+    found: dict[str, Any] = {}
+    if is_named(time := getattr_static(source, "time")):
+        found["time"] = time_function(source, time, getattr(source, "zone", None))
+    for name in ("lag", "idle_after"):
+        if seconds_if_duration(source, name, value := getattr_static(source, name)) is not value:
+            found[name] = seconds_from_zero(source, name, value)
+    return found
+
+
 def ahead_of(source: Source[Any]) -> float | None:
     """Return the source's limit on event times in the future, if it has one. Raises: GraphError if it is wrong."""
     built_in = ("streamweave_lab.connectors.", "streamweave_lab.engine.", "streamweave_lab.operators.")
@@ -173,6 +199,8 @@ def ahead_of(source: Source[Any]) -> float | None:
     ahead = source.ahead
     if ahead is None:
         return None
+    if source.checks_ahead:
+        ahead = seconds_if_duration(source, "ahead", ahead)
     if _is_number(ahead) and ahead >= 0 and source.time is not None:
         return float(ahead)
     if not source.checks_ahead and not type(source).__module__.startswith(built_in):
@@ -191,8 +219,8 @@ class Wait:
 
     __slots__ = ("seconds",)
 
-    def __init__(self, seconds: float) -> None:
-        self.seconds = seconds
+    def __init__(self, seconds: Duration) -> None:
+        self.seconds = seconds if isinstance(seconds, float) else seconds_if_duration("Wait", "seconds", seconds)
 
 
 class _End:

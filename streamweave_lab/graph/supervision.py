@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Literal, get_args
+from typing import TYPE_CHECKING, Literal, get_args
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.errors import GraphError
 
 Policy = Literal["skip", "restart", "restart_group", "stop", "escalate"]
@@ -48,7 +52,16 @@ class Supervision:
     quiet: float = 60.0
     group: str | None = None
 
+    if TYPE_CHECKING:
+
+        def __init__(
+            self, *, policy: Policy = "escalate", max_restarts: int = 3, backoff: Duration = 1.0,
+            quiet: Duration = 60.0, group: str | None = None,
+        ) -> None: ...  # fmt: skip
+
     def __post_init__(self) -> None:
+        for name in ("backoff", "quiet"):
+            object.__setattr__(self, name, seconds_if_duration("Supervision", name, getattr(self, name)))
         if self.policy not in get_args(Policy):
             raise GraphError(f"{self.policy!r} is not a supervision policy; use one of {', '.join(get_args(Policy))}")
         if min(self.max_restarts, self.backoff, self.quiet) < 0:

@@ -18,6 +18,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.text import UnreadableError, clean_environ, read_secret, strip_secret
+from streamweave_lab.durations import Seconds, seconds_if_duration
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.http.problems import Problem, problem_response
 from streamweave_lab.status.health import SILENT
@@ -49,12 +50,16 @@ class Limits:
     """Clients that read events at the same time."""
     running: int = 32
     """Operations of one verb that run at the same time."""
-    silent: float = SILENT
+    silent: Seconds = SILENT
     """Seconds without a heartbeat of the run's loop after which /live answers that a restart would help."""
-    read_seconds: float = 10.0
+    read_seconds: Seconds = 10.0
     """Seconds within which a request must have arrived completely."""
-    write_seconds: float = 10.0
+    write_seconds: Seconds = 10.0
     """Seconds that a client may stop reading its answer."""
+
+    def __post_init__(self) -> None:
+        for name in ("silent", "read_seconds", "write_seconds"):
+            object.__setattr__(self, name, seconds_if_duration("Limits", name, getattr(self, name)))
 
 
 class RateLimiter:

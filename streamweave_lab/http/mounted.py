@@ -9,6 +9,10 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.errors import ConfigError, StreamweaveError
 from streamweave_lab.extras import needing
 
@@ -38,8 +42,9 @@ class Endpoints:
 
     def __init__(
         self, *, token: str | None = None, token_file: str | os.PathLike[str] | None = None,
-        hosts: tuple[str, ...] = (), limits: Limits | None = None, verify: float = 0.0,
+        hosts: tuple[str, ...] = (), limits: Limits | None = None, verify: Duration = 0.0,
     ) -> None:  # fmt: skip
+        verify = seconds_if_duration("sw.Endpoints", "verify", verify)
         with needing("sw.Endpoints", "ops"):
             from streamweave_lab.http.access import ANY, Limits, find_token
             from streamweave_lab.http.server import LOOPBACK, bracketed
@@ -53,7 +58,7 @@ class Endpoints:
 
     @asynccontextmanager
     async def serving(
-        self, run: Any, *, end: Literal["drain", "suspend"] = "drain", timeout: float = 30.0
+        self, run: Any, *, end: Literal["drain", "suspend"] = "drain", timeout: Duration = 30.0
     ) -> AsyncIterator[Any]:
         """Answer for `run` during an `async with` block, and then drain or suspend it within `timeout` seconds.
 
@@ -68,6 +73,7 @@ class Endpoints:
         from streamweave_lab.ops.events import emit_event
         from streamweave_lab.ops.series_limit import port_limit, report_folded
 
+        timeout = seconds_if_duration("serving", "timeout", timeout)
         if end not in ("drain", "suspend"):
             raise ValueError(f'end must be "drain" or "suspend", not {end!r}')
         if end == "suspend" and run.status().checkpoint is None:

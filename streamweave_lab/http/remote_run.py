@@ -14,6 +14,10 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 from streamweave_lab.actor import actor
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import History
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.engine.protocol import Verb, check_verb
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
@@ -36,6 +40,9 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+_DURATIONS = ("timeout", "verify", "seconds")
+"""The arguments of verbs that are durations. They are sent as seconds."""
+
 
 def attach(
     url: str,
@@ -43,7 +50,7 @@ def attach(
     *,
     token_file: str | os.PathLike[str] | None = None,
     verify: client.Verify = True,
-    timeout: float = 10.0,
+    timeout: Duration = 10.0,
 ) -> RemoteRun:
     """Return the run that another process serves at `url`, such as "http://127.0.0.1:8080".
 
@@ -54,6 +61,7 @@ def attach(
     Raises: UnreachableError if no run answers within `timeout` seconds; NotAllowedError without the right token;
     ValueError if `url` is not an address.
     """
+    timeout = seconds_if_duration("sw.attach", "timeout", timeout)
     where, trusted, bearer = client.address(url), client.trusted(verify), client.bearer(token, token_file)
     del token  # some tracebacks show the values of variables
     loop = background_loop()
@@ -183,11 +191,11 @@ class RemoteRun:
         check_verb(verb)
         return self._ask(verb, {"changes": kwargs} if verb == "configure" else kwargs)
 
-    async def drain(self, timeout: float = 30.0) -> Drained:
+    async def drain(self, timeout: Duration = 30.0) -> Drained:
         """See LocalRun."""
         return await self._report(Drained, self.ask("drain", timeout=timeout))
 
-    async def suspend(self, timeout: float = 30.0) -> Checkpointed:
+    async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
         """See LocalRun."""
         return await self._report(Checkpointed, self.ask("suspend", timeout=timeout))
 
@@ -196,17 +204,17 @@ class RemoteRun:
         return await self._report(Stopped, self.ask("stop"))
 
     async def configure(
-        self, config: Config | Mapping[str, Any] | None = None, verify: float = 0.0, /, **changes: Any
+        self, config: Config | Mapping[str, Any] | None = None, verify: Duration = 0.0, /, **changes: Any
     ) -> Reloaded:
         """See LocalRun, but give only the fields that change. Raises: TypeError for a whole configuration."""
         body = {"changes": _changes(config, changes), "verify": verify or None}
         return await self._report(Reloaded, self._ask("configure", body))
 
-    async def reload(self, verify: float = 0.0) -> Reloaded:
+    async def reload(self, verify: Duration = 0.0) -> Reloaded:
         """See LocalRun."""
         return await self._report(Reloaded, self.ask("reload", verify=verify or None))
 
-    async def rollback(self, version: int | None = None, *, verify: float = 0.0) -> Reloaded:
+    async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:
         """See LocalRun."""
         return await self._report(Reloaded, self.ask("rollback", version=version, verify=verify or None))
 
@@ -230,7 +238,7 @@ class RemoteRun:
         """See LocalRun."""
         await asyncio.wrap_future(self.ask("pause"))
 
-    async def step(self, items: int | None = None, *, until: float | None = None, timeout: float = 30.0) -> Stepped:
+    async def step(self, items: int | None = None, *, until: float | None = None, timeout: Duration = 30.0) -> Stepped:
         """See LocalRun."""
         return await self._report(Stepped, self.ask("step", items=items, until=until, timeout=timeout))
 
@@ -238,7 +246,7 @@ class RemoteRun:
         """See LocalRun."""
         await asyncio.wrap_future(self.ask("resume"))
 
-    async def tap(self, pattern: str, n: int = 10, seconds: float | None = None, every: int = 1) -> Tapped:
+    async def tap(self, pattern: str, n: int = 10, seconds: Duration | None = None, every: int = 1) -> Tapped:
         """See LocalRun. The items are as they are in JSON."""
         return await self._report(Tapped, self.ask("tap", pattern=pattern, n=n, seconds=seconds, every=every))
 
@@ -261,6 +269,7 @@ class RemoteRun:
         return await self._caller.form(), await self._caller.history()
 
     def _ask(self, verb: str, body: dict[str, Any]) -> Future[Any]:
+        body = body | {name: seconds_if_duration(verb, name, body[name]) for name in _DURATIONS if name in body}
         return asyncio.run_coroutine_threadsafe(self._caller.call(verb, _with_reason(body)), self.loop)
 
     @staticmethod

@@ -13,6 +13,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.extras import needing
 
@@ -54,7 +58,7 @@ LOOPBACK = frozenset({"localhost", "127.0.0.1", "[::1]"})
 def serve(
     run: ServableRun, host: str = "127.0.0.1", port: int = 0, *, token: str | None = None,
     token_file: File | None = None, certfile: File | None = None, keyfile: File | None = None,
-    hosts: tuple[str, ...] = (), limits: Limits | None = None, verify: float = 0.0,
+    hosts: tuple[str, ...] = (), limits: Limits | None = None, verify: Duration = 0.0,
 ) -> Server:  # fmt: skip
     """Serve the HTTP API of `run`, which GET /openapi.json describes. Port 0 takes a free one.
 
@@ -76,6 +80,7 @@ def serve(
     Raises: ConfigError if the token or the certificate cannot be used, or if the address needs a token and has none;
     OSError if the port is taken or the address belongs to another machine.
     """
+    verify = seconds_if_duration("serve", "verify", verify)
     if not 0 <= port <= _LARGEST_PORT:  # the resolver would take the lower 16 bits
         raise ConfigError(
             f"run {run.name!r}", (f"port {port} is out of range; use 1 to {_LARGEST_PORT}, or 0 for any free port",)
@@ -138,9 +143,9 @@ class Server:
         """The token that clients send as `Authorization: Bearer …`. Keep it secret: it gives full control."""
         return self._thread.token.text
 
-    def close(self, timeout: float = CLOSE_SECONDS) -> None:
+    def close(self, timeout: Duration = CLOSE_SECONDS) -> None:
         """Stop answering and free the port, within `timeout` seconds. The run continues. Safe to call twice."""
-        self._thread.close(timeout)
+        self._thread.close(seconds_if_duration("close", "timeout", timeout))
 
 
 # --- The server's thread ---

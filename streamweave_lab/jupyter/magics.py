@@ -17,6 +17,7 @@ from IPython.core.error import UsageError
 from IPython.core.magic import Magics, line_magic, magics_class
 
 from streamweave_lab.actor import acting
+from streamweave_lab.durations import parse_duration
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import StreamweaveError
@@ -172,9 +173,12 @@ def _seconds(text: str) -> float:
     try:
         seconds = float(text)
     except ValueError:
-        seconds = -1.0
+        try:
+            seconds = parse_duration(text)
+        except ValueError:
+            seconds = -1.0
     if not 0 <= seconds < float("inf"):
-        raise NotUnderstoodError(f"--timeout takes a number of seconds, not {text!r}")
+        raise NotUnderstoodError(f"--timeout takes a number of seconds, not {text!r}; it may have a unit, as in 2min")
     return seconds
 
 

@@ -7,12 +7,16 @@ from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterator
 from typing import Any
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_above_zero,
+)
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.port import T
 from streamweave_lab.operators.function import check_key
-from streamweave_lab.operators.holding import check_at_least_one, check_seconds, do_in_turns
+from streamweave_lab.operators.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.waiting import WaitingStep, with_times
 
@@ -36,9 +40,9 @@ class Batches(WaitingStep[T, list[T]]):
         self,
         name: str,
         items: int | None = None,
-        seconds: float | None = None,
+        seconds: Duration | None = None,
         *,
-        key: Callable[[T], Hashable] | None = None,
+        key: Callable[[T], Hashable] | Names | None = None,
         hold: int = 1_000_000,
     ) -> None:
         super().__init__(name, hold)
@@ -49,8 +53,8 @@ class Batches(WaitingStep[T, list[T]]):
             if items > hold:
                 raise GraphError(f"{self!r}: {items} items do not fit into hold={hold}; give it a larger hold=")
         if seconds is not None:
-            check_seconds(self, "seconds", seconds)
-        check_function(self, "key", key)
+            seconds = seconds_above_zero(self, "seconds", seconds)
+        key = picker(self, "key", key)
         self._items, self._seconds, self._key = items or hold, seconds or math.inf, key
         self._list_size = items if key is None else None
         """After how many items a list is complete, if that is known."""

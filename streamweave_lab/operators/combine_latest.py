@@ -7,9 +7,12 @@ from collections.abc import Callable, Hashable, Iterator, Mapping
 from heapq import heappop, heappush
 from typing import Any
 
+from streamweave_lab.durations import (
+    Duration,
+)
 from streamweave_lab.errors import GraphError, HoldFullError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
-from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.holding import WAITING, HoldingNode, do_in_turns, warn_of_no_effect
@@ -26,8 +29,8 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
         sw.Replay("hygrometer", [0.4]) >> climate["damp"]
 
     A tuple has the event time of the item that caused it. With `key` each key has its own latest items; give one
-    function, or a dictionary with one for each input. `expire_after` forgets a key that has had no item for that many
-    seconds of the run's clock.
+    function or name, or a dictionary with one for each input. `expire_after` forgets a key that has had no item for
+    that many seconds of the run's clock.
 
     Items are used as they arrive, so the results depend on which input is faster. With `in_order=True` they are first
     sorted by event time, as by a `Merge` with the same `every` and `hold`, and late ones leave by `late`. Items with
@@ -46,10 +49,10 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
         self,
         name: str,
         *inputs: str,
-        key: Callable[[Any], Hashable] | Mapping[str, Callable[[Any], Hashable]] | None = None,
+        key: Callable[[Any], Hashable] | Names | Mapping[str, Callable[[Any], Hashable] | Names] | None = None,
         in_order: bool = False,
-        expire_after: float | None = None,
-        every: float = 1.0,
+        expire_after: Duration | None = None,
+        every: Duration = 1.0,
         hold: int = 1_000_000,
     ) -> None:
         super().__init__(name)
@@ -61,13 +64,12 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
         self._keys: dict[str, Any] = dict(key) if isinstance(key, Mapping) else dict.fromkeys(inputs, key)
         if set(self._keys) != set(inputs):
             raise GraphError(f"{self!r}: key must have one function for each of {', '.join(inputs)}")
-        for function in self._keys.values():
-            check_function(self, "key", function, needed=key is not None)
+        self._keys = {port: picker(self, "key", pick, needed=key is not None) for port, pick in self._keys.items()}
         self._advance_every(every, hold)
         self._set_key_expiry(expire_after)
         if not in_order:
             self.window_granularity = None
-            warn_of_no_effect(self, "add in_order=True", every=every != 1)
+            warn_of_no_effect(self, "add in_order=True", every=self._every.seconds != 1)
         self._ports, self._in_order = inputs, in_order
         self.inputs = {port: In(self, port) for port in inputs}
 

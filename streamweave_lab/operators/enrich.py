@@ -10,14 +10,19 @@ from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_above_zero,
+)
 from streamweave_lab.errors import GraphError, HoldFullError, UnmatchedError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, In, O_co, Out
 from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.function import NOT_VALUES, check_value
-from streamweave_lab.operators.holding import HoldingNode, check_seconds, do_in_turns, warn_of_no_effect
+from streamweave_lab.operators.holding import HoldingNode, do_in_turns, warn_of_no_effect
 from streamweave_lab.operators.idle_keys import ExpiringNode, TouchedValues
 
 R_contra = TypeVar("R_contra", contravariant=True, bound=Any, default=Any)
@@ -33,8 +38,7 @@ _PIECE = 100
 class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, R_contra, O_co]):
     """Sends `how(item, row)` for every item, where `row` is the last row of its key from the port `table`.
 
-        sw.Enrich("priced", lambda sale, rate: sale.amount * rate.value,
-                  key=lambda sale: sale.currency, table_key=lambda rate: rate.currency)
+        sw.Enrich("priced", lambda sale, rate: sale.amount * rate.value, key="currency", table_key="currency")
 
     Draw the items to the node itself, and the rows to its port `table`. Results have the event times of their items.
 
@@ -66,20 +70,22 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         name: str,
         how: Callable[[I_contra, R_contra], O_co],
         *,
-        key: Callable[[I_contra], K],
-        table_key: Callable[[R_contra], K],
+        key: Callable[[I_contra], K] | Names,
+        table_key: Callable[[R_contra], K] | Names,
         otherwise: Callable[[I_contra], O_co] | None = None,
         as_of: bool = True,
-        within: float | None = None,
-        every: float = 1.0,
+        within: Duration | None = None,
+        every: Duration = 1.0,
         hold: int = 1_000_000,
-        expire_after: float | None = None,
+        expire_after: Duration | None = None,
     ) -> None:
         super().__init__(name)
-        for argument, f in (("how", how), ("key", key), ("table_key", table_key), ("otherwise", otherwise)):
-            check_function(self, argument, f, needed=argument != "otherwise")
+        check_function(self, "how", how, needed=True)
+        check_function(self, "otherwise", otherwise)
+        self._key = picker(self, "key", key, needed=True)
+        self._table_key = picker(self, "table_key", table_key, needed=True)
         if within is not None:
-            check_seconds(self, "within", within)
+            within = seconds_above_zero(self, "within", within)
             if not as_of:
                 raise GraphError(
                     f"{self!r}: within= needs event times, and as_of=False ignores them; leave one of the two out"
@@ -87,9 +93,10 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         self._advance_every(every, hold)
         if not as_of:
             self.window_granularity = None
-            warn_of_no_effect(self, "let items wait with as_of=True", every=every != 1, hold=hold != HoldingNode._hold)
+            warn_of_no_effect(
+                self, "let items wait with as_of=True", every=self._every.seconds != 1, hold=hold != HoldingNode._hold
+            )
         self._how, self._otherwise = how, otherwise or self._unmatched
-        self._key, self._table_key = key, table_key
         self._as_of = as_of
         self._set_key_expiry(expire_after)
         self._within = math.inf if within is None else within

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from streamweave_lab.errors import ConfigError, GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import kind_of, not_awaited_error, wrong_kind_error
-from streamweave_lab.graph.names.picking import Names, is_named, picker
+from streamweave_lab.graph.names.picking import is_named, picker
 from streamweave_lab.graph.node import Node
 
 if TYPE_CHECKING:
@@ -46,14 +46,8 @@ class FunctionNode(Node):
                 raise ConfigError(self.name, (problem,))
             self._set_logic(self._bind(config))
 
-    def _set_function(self, f: Callable[..., Any] | Names, config: type[Config] | None) -> None:
+    def _set_function(self, f: Callable[..., Any], config: type[Config] | None) -> None:
         """Check and keep the arguments. Raises: GraphError if `f` cannot be used, or `config` is not a class."""
-        if is_named(f):
-            if config is not None or self.awaits:
-                raise GraphError(
-                    f"{self!r} needs a function {'to await' if self.awaits else 'to give config= to'}, not {f!r}"
-                )
-            f = picker(self, "f", f)
         if not callable(f):
             raise GraphError(f"{self!r} needs a function, not {f!r}")
         self._check_kind(f)
@@ -62,6 +56,12 @@ class FunctionNode(Node):
         self._f = f
         self.config_type = config
         self._set_logic(f if config is None else _without_config(self.name, config))
+
+    def _set_picker(self, f: Any, config: type[Config] | None, read: Callable[..., Any] = picker) -> None:
+        """Do the same if `f` may also be a field name, a list of names or an expression."""
+        if is_named(f) and config is not None:
+            raise GraphError(f"{self!r}: config= needs a function of an item and the configuration, not {f!r}")
+        self._set_function(read(self, "f", f) if is_named(f) else f, config)
 
     def _check_kind(self, f: Callable[..., Any]) -> None:
         """Raise GraphError if this node cannot use what `f` returns."""

@@ -8,6 +8,10 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Any
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_above_zero,
+)
 from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
@@ -43,10 +47,9 @@ class HoldingNode(Node):
     """The last multiple of `every` that the frontier has passed. Earlier items are late."""
     _hold: int = 1_000_000
 
-    def _advance_every(self, every: float, hold: int) -> None:
+    def _advance_every(self, every: Duration, hold: int) -> None:
         """Check and keep the arguments. Raises: GraphError if `every` or `hold` is out of range."""
-        check_seconds(self, "every", every)
-        self._advance_by_windows(Tumbling(seconds=every), hold)
+        self._advance_by_windows(Tumbling(seconds=seconds_above_zero(self, "every", every)), hold)
 
     def _advance_by_windows(self, size: Tumbling, hold: int) -> None:
         """Advance at the ends of these windows instead. Raises: GraphError if `hold` is out of range."""
@@ -115,12 +118,6 @@ def _are_all_from(reached: float, times: list[float]) -> bool:
         return math.isfinite(sum(times)) and min(times, default=math.inf) >= reached
     except TypeError:
         return False
-
-
-def check_seconds(node: Node, argument: str, seconds: float) -> None:
-    """Raise GraphError unless `seconds` is finite and more than 0."""
-    if not isinstance(seconds, int | float) or not 0 < seconds < math.inf:
-        raise GraphError(f"{node!r}: {argument} must be more than 0 seconds and finite, not {seconds!r}")
 
 
 def check_at_least_one(node: Node, argument: str, number: int) -> None:

@@ -7,8 +7,12 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_above_zero,
+)
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.holding import check_seconds, do_in_turns
+from streamweave_lab.operators.holding import do_in_turns
 from streamweave_lab.operators.timers import Alarm
 
 _TELL_EVERY = 60.0
@@ -41,9 +45,9 @@ class ExpiringNode(Node):
             whole.expired_keys = sum(part.expired_keys for part in parts)
         return whole
 
-    def _set_key_expiry(self, expire_after: float | None) -> None:
+    def _set_key_expiry(self, expire_after: Duration | None) -> None:
         if expire_after is not None:
-            check_seconds(self, "expire_after", expire_after)
+            expire_after = seconds_above_zero(self, "expire_after", expire_after)
         self._idle_key_seconds = expire_after
 
     def _drop_idle_key(self, key: Any) -> bool:

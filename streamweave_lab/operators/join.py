@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict
 from heapq import heappop, heappush
 from itertools import islice
@@ -13,9 +13,13 @@ from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.errors import GraphError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
-from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.exact_time import TimeBound, last_instant, plus
 from streamweave_lab.operators.function import NOT_VALUES, check_value
@@ -38,10 +42,10 @@ class _Join(HoldingNode, Outlet[tuple[L, R]], Generic[L, R]):
     error: Out[Failure[Any]]
     late: Out[L | R]
 
-    def __init__(self, name: str, left_key: Callable[[L], K], right_key: Callable[[R], K]) -> None:
+    def __init__(self, name: str, left_key: Callable[[L], K] | Names, right_key: Callable[[R], K] | Names) -> None:
         super().__init__(name)
-        check_function(self, "left_key", left_key, needed=True)
-        check_function(self, "right_key", right_key, needed=True)
+        left_key = picker(self, "left_key", left_key, needed=True)
+        right_key = picker(self, "right_key", right_key, needed=True)
         self._keys: dict[str, Callable[[Any], Any]] = {"left": left_key, "right": right_key}
 
     def made_with(self) -> dict[str, object]:
@@ -84,15 +88,16 @@ class IntervalJoin(_Join[L, R]):
     def __init__(
         self,
         name: str,
-        left_key: Callable[[L], K],
-        right_key: Callable[[R], K],
+        left_key: Callable[[L], K] | Names,
+        right_key: Callable[[R], K] | Names,
         *,
-        within: tuple[float, float],
-        every: float = 1.0,
+        within: tuple[Duration, Duration],
+        every: Duration = 1.0,
         hold: int = 1_000_000,
     ) -> None:
         super().__init__(name, left_key, right_key)
-        match within:
+        is_pair = isinstance(within, Sequence) and not isinstance(within, str)
+        match [seconds_if_duration(self, "within", each) for each in within] if is_pair else within:
             case (int() | float() as before, int() | float() as after) if -math.inf < -before <= after < math.inf:
                 pass
             case _:
@@ -284,8 +289,8 @@ class WindowJoin(_Join[L, R]):
     def __init__(
         self,
         name: str,
-        left_key: Callable[[L], K],
-        right_key: Callable[[R], K],
+        left_key: Callable[[L], K] | Names,
+        right_key: Callable[[R], K] | Names,
         size: Tumbling,
         *,
         hold: int = 1_000_000,

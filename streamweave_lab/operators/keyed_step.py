@@ -12,10 +12,16 @@ from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
+from streamweave_lab.durations import (
+    Duration,
+    Seconds,
+    as_seconds,
+)
 from streamweave_lab.errors import HoldFullError, NoEventTimeError, NotRunningError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.copying import CONTAINER_TYPES, IMMUTABLE_TYPES, copy_containers
-from streamweave_lab.graph.functions import check_function, ignored_result_error
+from streamweave_lab.graph.functions import ignored_result_error
+from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, Out
 from streamweave_lab.operators.copies import TooLargeError, copy_state, copy_to_send, returns_copy, warn_of_shared_value
@@ -75,7 +81,7 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     `expire_after` forgets a key that has had no item for that many seconds of the run's clock. It calls
     `on_key_expired()` first. A key with a timer or a timeout is kept for another such period.
 
-    Raises: GraphError if `key` is not a function, or `every` or `hold` is out of range.
+    Raises: GraphError if `key` is not a function or name, or `every` or `hold` is out of range.
     """
 
     late: Out[I_contra]
@@ -83,15 +89,17 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     in_order: bool = False
     """Whether to process items in the order of their event times, each once the frontier has passed it."""
 
-    every: float = 1.0
+    every: Seconds = 1.0
     """With `in_order`: advance only at multiples of this many seconds. A greater number is less work."""
 
     hold: int = 1_000_000
     """With `in_order`: how many items may wait."""
 
-    def __init__(self, name: str, *, key: Callable[[I_contra], K], expire_after: float | None = None) -> None:
+    def __init__(
+        self, name: str, *, key: Callable[[I_contra], K] | Names, expire_after: Duration | None = None
+    ) -> None:
         super().__init__(name)
-        check_function(self, "key", key, needed=True)
+        key = picker(self, "key", key, needed=True)
         self._key_of = key
         self._handed_out: dict[str, Any] = {}
         self._set_key_expiry(expire_after)
@@ -159,12 +167,14 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         if not self._ending:
             self._timers.set(time, key)
 
-    def after(self, seconds: float) -> None:
+    def after(self, seconds: Duration) -> None:
         """Call `on_timeout(now)` for this key once `seconds` have passed on the clock. A key may have several timeouts.
 
         Time that passes while a run is suspended counts. Raises: ValueError unless `seconds` is finite and more than 0.
         """
         key = self.key
+        if not isinstance(seconds, float | int):
+            seconds = as_seconds(self, "seconds", seconds)
         if not 0 < seconds < math.inf:
             raise ValueError(f"a timeout must be a number of seconds above 0, not {seconds}")
         if not self._ending:
@@ -197,7 +207,7 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         self._handed_out = {}
         """The values that may change and that the logic has got last, by the name of their PerKey."""
         self._has_warned_of_sharing = False
-        if self.in_order and (self.every, self.hold) != (self._every.seconds, self._hold):
+        if self.in_order and (as_seconds(self, "every", self.every), self.hold) != (self._every.seconds, self._hold):
             said = f"{self.name}: every and hold have no effect if set after super().__init__(); set them before it"
             self.tell("node.option_ignored", said, "warning")
         self._values = {name: {} for name in per_key_names(type(self))}

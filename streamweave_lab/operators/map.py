@@ -14,7 +14,7 @@ from streamweave_lab.errors import GraphError, MissingExtraError, user_failure
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import not_awaited_error
-from streamweave_lab.graph.names.picking import expression_of
+from streamweave_lab.graph.names.picking import Names, expression_of, predicate_of
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra, O_co, T
@@ -35,6 +35,7 @@ class Map(Step[I_contra, O_co], FunctionNode):
     """Sends `f(item)` for every item, with the item's event time.
 
         sw.Map("squares", lambda n: n * n)  # 1, 2, 3 → 1, 4, 9
+        sw.Map("kelvin", sw.col("temp") + 273.15)  # or a field name, or a list of names for a tuple
 
     Branches of a graph share their items: return a new item, such as `{**row, "price": 0}`, and do not change the old
     one. With `config=FlightsConfig` the node calls `f(item, config)` with the current configuration.
@@ -68,7 +69,7 @@ class Map(Step[I_contra, O_co], FunctionNode):
 
     @overload
     def __init__(
-        self, name: str, f: Callable[[I_contra], O_co], *, workers: int | None = None, on: Where = "processes"
+        self, name: str, f: Callable[[I_contra], O_co] | Names, *, workers: int | None = None, on: Where = "processes"
     ) -> None: ...
     @overload
     def __init__(
@@ -83,15 +84,15 @@ class Map(Step[I_contra, O_co], FunctionNode):
     def __init__(
         self,
         name: str,
-        f: Callable[..., Any],
+        f: Callable[..., Any] | Names,
         *,
         config: type[Config] | None = None,
         workers: int | None = None,
         on: Where = "processes",
     ) -> None:
         super().__init__(name)
-        self._set_function(f, config)
-        _check_workers(self, f, workers, on)
+        self._set_picker(f, config)
+        _check_workers(self, self._f, workers, on)
         self.workers, self.on = workers, on
 
     @property
@@ -152,6 +153,7 @@ class Filter(Step[T, T], FunctionNode, TakesColumns):
     """Sends the items for which `f(item)` is true, with their event times.
 
         sw.Filter("even", lambda n: n % 2 == 0)  # 1, 2, 3, 4 → 2, 4
+        sw.Filter("warm", sw.col("temp") > 20)  # drops items whose temp is missing, too
 
     With `config=FlightsConfig` the node calls `f(item, config)` with the current configuration. To use the other items
     as well, take a `Route`.
@@ -164,12 +166,12 @@ class Filter(Step[T, T], FunctionNode, TakesColumns):
     spread = "anywhere"
 
     @overload
-    def __init__(self, name: str, f: Callable[[T], object]) -> None: ...
+    def __init__(self, name: str, f: Callable[[T], object] | str) -> None: ...
     @overload
     def __init__(self, name: str, f: Callable[[T, C], object], *, config: type[C]) -> None: ...
-    def __init__(self, name: str, f: Callable[..., Any], *, config: type[Config] | None = None) -> None:
+    def __init__(self, name: str, f: Callable[..., Any] | str, *, config: type[Config] | None = None) -> None:
         super().__init__(name)
-        self._set_function(f, config)
+        self._set_picker(f, config, predicate_of)
 
     def _fields_needed(self) -> frozenset[str] | str:
         expression = expression_of(self._logic)
@@ -233,12 +235,12 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
     spread = "anywhere"
 
     @overload
-    def __init__(self, name: str, f: Callable[[I_contra], Iterable[O_co]]) -> None: ...
+    def __init__(self, name: str, f: Callable[[I_contra], Iterable[O_co]] | str) -> None: ...
     @overload
     def __init__(self, name: str, f: Callable[[I_contra, C], Iterable[O_co]], *, config: type[C]) -> None: ...
-    def __init__(self, name: str, f: Callable[..., Any], *, config: type[Config] | None = None) -> None:
+    def __init__(self, name: str, f: Callable[..., Any] | str, *, config: type[Config] | None = None) -> None:
         super().__init__(name)
-        self._set_function(f, config)
+        self._set_picker(f, config)
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Call the function for each item, and send everything that it returns."""

@@ -11,6 +11,9 @@ from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
+from streamweave_lab.durations import (
+    Duration,
+)
 from streamweave_lab.errors import HoldFullError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.node import Node, Step
@@ -42,7 +45,7 @@ class Merge(Step[T, T], HoldingNode):
 
     late: Out[T]
 
-    def __init__(self, name: str, *, every: float = 1.0, hold: int = 1_000_000) -> None:
+    def __init__(self, name: str, *, every: Duration = 1.0, hold: int = 1_000_000) -> None:
         super().__init__(name)
         self._advance_every(every, hold)
 

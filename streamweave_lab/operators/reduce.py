@@ -10,10 +10,14 @@ from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Self, overload
 
 from typing_extensions import TypeVar
 
+from streamweave_lab.durations import (
+    Duration,
+)
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.copying import CONTAINER_TYPES
 from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.operators.copies import (
@@ -227,34 +231,34 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         self,
         name: str,
         k: int,
-        by: Callable[[I_contra], Any],
+        by: Callable[[I_contra], Any] | Names,
         *,
-        key: Callable[[I_contra], K],
-        expire_after: float | None = None,
+        key: Callable[[I_contra], K] | Names,
+        expire_after: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
         self: TopK[I_contra, None],
         name: str,
         k: int,
-        by: Callable[[I_contra], Any],
+        by: Callable[[I_contra], Any] | Names,
         *,
         key: None = None,
-        expire_after: float | None = None,
+        expire_after: Duration | None = None,
     ) -> None: ...
     def __init__(
         self,
         name: str,
         k: int,
-        by: Callable[[Any], Any],
+        by: Callable[[Any], Any] | Names,
         *,
-        key: Callable[[Any], Any] | None = None,
-        expire_after: float | None = None,
+        key: Callable[[Any], Any] | Names | None = None,
+        expire_after: Duration | None = None,
     ) -> None:
         super().__init__(name)
         check_at_least_one(self, "k", k)
-        check_function(self, "by", by, needed=True)
-        check_function(self, "key", key)
+        by = picker(self, "by", by, needed=True)
+        key = picker(self, "key", key)
         self._set_key_expiry(expire_after)
         self._k, self._by, self._key = k, by, key or no_key
 

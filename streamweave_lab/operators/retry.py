@@ -8,11 +8,15 @@ from itertools import islice
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_above_zero,
+)
 from streamweave_lab.errors import GraphError, NotAwaitedError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.operators.function import FunctionNode, is_async
-from streamweave_lab.operators.holding import check_at_least_one, check_seconds
+from streamweave_lab.operators.holding import check_at_least_one
 from streamweave_lab.operators.map import check_concurrency
 from streamweave_lab.operators.waiting import PostponingStep, with_times
 
@@ -50,9 +54,9 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
         f: Callable[..., Coroutine[Any, Any, O_co]] | Callable[..., O_co],
         *,
         attempts: int = 3,
-        delay: float = 1.0,
+        delay: Duration = 1.0,
         backoff: float = 2.0,
-        max_delay: float | None = None,
+        max_delay: Duration | None = None,
         errors: type[Exception] | tuple[type[Exception], ...] = Exception,
         concurrency: int = 1,
         hold: int = 10_000,
@@ -62,9 +66,8 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
         self.awaits = is_async(f)
         self._set_function(f, config)
         check_at_least_one(self, "attempts", attempts)
-        check_seconds(self, "delay", delay)
-        self._longest = max(60.0, delay) if max_delay is None else max_delay
-        check_seconds(self, "max_delay", self._longest)
+        delay = seconds_above_zero(self, "delay", delay)
+        self._longest = max(60.0, delay) if max_delay is None else seconds_above_zero(self, "max_delay", max_delay)
         if not isinstance(backoff, int | float) or not 1 <= backoff < math.inf:
             raise GraphError(f"{self!r}: backoff must be a finite number of at least 1, not {backoff!r}")
         kinds = errors if isinstance(errors, tuple) else (errors,)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, overload
 
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
-from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import is_named, predicate_of
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import In, Inlet, Out, T, named_outputs
 from streamweave_lab.operators.function import NOT_VALUES, FunctionNode, check_value, refusing_coroutines
@@ -38,15 +38,14 @@ class Route(Node, Inlet[T], Generic[T]):
 
     spread = "anywhere"
 
-    def __init__(self, name: str, /, **predicates: Callable[[T], object]) -> None:
+    def __init__(self, name: str, /, **predicates: Callable[[T], object] | str) -> None:
         super().__init__(name)
         if not predicates:
             raise GraphError(f"{self!r} has no predicates; give it some, such as even=is_even")
-        for port, predicate in predicates.items():
+        for port in predicates:
             if port in ("in", "in_", "out", "late", *self.outputs) or not re.fullmatch(r"\w+", port):
                 raise GraphError(f"{self!r} cannot have a port {port!r}; choose another name")
-            check_function(self, port, predicate, needed=True)
-        self._predicates = predicates
+        self._predicates = {port: predicate_of(self, port, predicate) for port, predicate in predicates.items()}
         # Ports are drawn in this order, so `rest` and `error` are last.
         self.outputs = {**{port: Out[Any](self, port) for port in predicates}, **self.outputs}
 
@@ -149,17 +148,19 @@ class Iterate(Step[T, T], FunctionNode):
     spread = "anywhere"
 
     @overload
-    def __init__(self, name: str, f: Callable[[T], T], *, until: Callable[[T], object] | None = None, limit: int): ...
+    def __init__(
+        self, name: str, f: Callable[[T], T], *, until: Callable[[T], object] | str | None = None, limit: int
+    ): ...
     @overload
     def __init__(self, name: str, f: Callable[[T], T], *, until: Callable[[T, T], object], limit: int): ...
     def __init__(
-        self, name: str, f: Callable[[T], T], *, until: Callable[..., object] | None = None, limit: int
+        self, name: str, f: Callable[[T], T], *, until: Callable[..., object] | str | None = None, limit: int
     ) -> None:
         super().__init__(name)
         self._set_function(f, None)
-        if until is not None and not callable(until):
+        if until is not None and not callable(until) and not is_named(until):
             raise GraphError(f"{self!r}: until= needs a function of one value, or of two, not {until!r}")
-        check_function(self, "until", until)
+        until = None if until is None else predicate_of(self, "until", until)
         if not isinstance(limit, int) or limit < 1:
             raise GraphError(f"{self!r}: limit= needs a number of rounds, at least 1, not {limit!r}")
         self._until, self._limit = until, limit

@@ -11,9 +11,12 @@ from copy import copy
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, overload
 
+from streamweave_lab.durations import (
+    Duration,
+)
 from streamweave_lab.errors import GraphError, NotRunningError, user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.port import I_contra
 from streamweave_lab.operators.function import NOT_VALUES, C, FunctionNode, check_value, is_async
@@ -92,10 +95,10 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
     _items: dict[Any, T] | None = None
 
     def __init__(
-        self, name: str, key: Callable[[T], Hashable] | None = None, *, expire_after: float | None = None
+        self, name: str, key: Callable[[T], Hashable] | Names | None = None, *, expire_after: Duration | None = None
     ) -> None:
         super().__init__(name)
-        check_function(self, "key", key)
+        key = picker(self, "key", key)
         self._set_key_expiry(expire_after)
         self._key = key
 

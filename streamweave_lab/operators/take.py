@@ -8,14 +8,18 @@ from hashlib import blake2b
 from random import Random
 from typing import Any
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_above_zero,
+)
 from streamweave_lab.errors import GraphError, HoldFullError, user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
 from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.function import NOT_VALUES, check_value
-from streamweave_lab.operators.holding import HoldingNode, check_at_least_one, check_seconds
+from streamweave_lab.operators.holding import HoldingNode, check_at_least_one
 from streamweave_lab.operators.idle_keys import ExpiringNode
 
 
@@ -80,11 +84,13 @@ class Sample(Step[T, T]):
     Raises: GraphError if `share` is not from 0 to 1.
     """
 
-    def __init__(self, name: str, share: float, seed: int = 0, *, key: Callable[[T], Hashable] | None = None) -> None:
+    def __init__(
+        self, name: str, share: float, seed: int = 0, *, key: Callable[[T], Hashable] | Names | None = None
+    ) -> None:
         super().__init__(name)
         if not 0 <= share <= 1:
             raise GraphError(f"{self!r}: share must be from 0 to 1, not {share!r}")
-        check_function(self, "key", key)
+        key = picker(self, "key", key)
         self._share, self._seed, self._key = share, seed, key
 
     def opened(self) -> None:
@@ -151,16 +157,16 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
     def __init__(
         self,
         name: str,
-        key: Callable[[T], Hashable],
-        within: float,
+        key: Callable[[T], Hashable] | Names,
+        within: Duration,
         *,
         hold: int = 1_000_000,
-        expire_after: float | None = None,
+        expire_after: Duration | None = None,
     ) -> None:
         super().__init__(name)
-        check_function(self, "key", key, needed=True)
+        key = picker(self, "key", key, needed=True)
         self._forever = within == math.inf
-        check_seconds(self, "within", 1.0 if self._forever else within)
+        within = math.inf if self._forever else seconds_above_zero(self, "within", within)
         self._advance_every(1.0 if self._forever else within, hold)
         if self._forever:
             self.window_granularity = None

@@ -8,13 +8,17 @@ from collections.abc import Callable, Hashable, Iterator
 from heapq import heapify, heappop, heappush
 from typing import Any
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_above_zero,
+)
 from streamweave_lab.errors import HoldFullError, user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
 from streamweave_lab.operators.function import NOT_VALUES, check_value
-from streamweave_lab.operators.holding import check_at_least_one, check_seconds, do_in_turns
+from streamweave_lab.operators.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.timers import TICK, WallTime
 
@@ -22,9 +26,9 @@ from streamweave_lab.operators.timers import TICK, WallTime
 class _ClockStep(Step[T, T]):
     """A step that goes by the run's clock. It saves times of day, because another process may continue from them."""
 
-    def _set_rate(self, seconds: float, key: Callable[[T], Hashable] | None) -> None:
-        check_seconds(self, "seconds", seconds)
-        check_function(self, "key", key)
+    def _set_rate(self, seconds: Duration, key: Callable[[T], Hashable] | Names | None) -> None:
+        seconds = seconds_above_zero(self, "seconds", seconds)
+        key = picker(self, "key", key)
         self._seconds, self._key = seconds, key or no_key
 
     def opened(self) -> None:
@@ -49,7 +53,9 @@ class Throttle(_ClockStep[T]):
 
     excess: Out[T]
 
-    def __init__(self, name: str, items: int, seconds: float, *, key: Callable[[T], Hashable] | None = None) -> None:
+    def __init__(
+        self, name: str, items: int, seconds: Duration, *, key: Callable[[T], Hashable] | Names | None = None
+    ) -> None:
         super().__init__(name)
         check_at_least_one(self, "items", items)
         self._set_rate(seconds, key)
@@ -126,7 +132,7 @@ class Debounce(_ClockStep[T]):
     cut_short_at_end = True
 
     def __init__(
-        self, name: str, seconds: float, *, key: Callable[[T], Hashable] | None = None, hold: int = 1_000_000
+        self, name: str, seconds: Duration, *, key: Callable[[T], Hashable] | Names | None = None, hold: int = 1_000_000
     ) -> None:
         super().__init__(name)
         self._set_rate(seconds, key)

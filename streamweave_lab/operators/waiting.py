@@ -8,10 +8,14 @@ from heapq import heappop, heappush
 from itertools import repeat
 from typing import Any
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_above_zero,
+)
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, T
-from streamweave_lab.operators.holding import check_at_least_one, check_seconds, do_in_turns
+from streamweave_lab.operators.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.throttle import EarliestTime
 from streamweave_lab.operators.timers import Alarm
 
@@ -130,9 +134,9 @@ class Delay(PostponingStep[T, T]):
 
     spread = "anywhere"
 
-    def __init__(self, name: str, seconds: float, *, hold: int = 100_000) -> None:
+    def __init__(self, name: str, seconds: Duration, *, hold: int = 100_000) -> None:
         super().__init__(name, hold)
-        check_seconds(self, "seconds", seconds)
+        seconds = seconds_above_zero(self, "seconds", seconds)
         self._longest = seconds
 
     def on_batch(self, port: str, batch: Batch) -> None:

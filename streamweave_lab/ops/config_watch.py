@@ -12,6 +12,10 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import files_of
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.errors import ConfigError, IllegalMoveError
 from streamweave_lab.extras import needing
 from streamweave_lab.ops.config_files import QUIET, Contents, read_contents, same_texts, wait_until_complete
@@ -22,8 +26,9 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.reports import Reloaded
 
 
-def watch_config(run: OwnRun, *, verify: float = 5.0) -> Watch:
+def watch_config(run: OwnRun, *, verify: Duration = 5.0) -> Watch:
     """See `LocalRun.watch_config`."""
+    verify = seconds_if_duration("watch_config", "verify", verify)
     with needing("watching configuration files", "ops"):
         import watchfiles  # noqa: F401 - to report at once that it is missing
     files = files_of(run.config) if run.config is not None else ()

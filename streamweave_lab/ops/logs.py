@@ -11,6 +11,10 @@ from typing import Self
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.engine.events import observe_all
 from streamweave_lab.engine.loop import in_kernel
 from streamweave_lab.engine.registry import runs
@@ -119,16 +123,18 @@ class Log:
         """How many lines the sink refused, or had no room while the sink was slow."""
         return self._writer.lost
 
-    def flush(self, timeout: float = CLOSE_SECONDS) -> bool:
+    def flush(self, timeout: Duration = CLOSE_SECONDS) -> bool:
         """Wait until all events so far are written. Return False if that takes more than `timeout` seconds."""
+        timeout = seconds_if_duration("flush", "timeout", timeout)
         return self._writer.flush(timeout)
 
-    def close(self, timeout: float = CLOSE_SECONDS) -> None:
+    def close(self, timeout: Duration = CLOSE_SECONDS) -> None:
         """Write what is left, also events that were held back, and close the file if this log opened it.
 
         Waits at most `timeout` seconds; stderr says how many lines a stuck sink has not taken by then. The end of the
         process closes the log too. Safe to call twice.
         """
+        timeout = seconds_if_duration("close", "timeout", timeout)
         atexit.unregister(self.close)
         self._closed = True
         self._stop_observing()

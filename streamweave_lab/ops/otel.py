@@ -11,6 +11,10 @@ from typing import Any, Self
 from weakref import WeakSet
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.engine.protocol import Run
 from streamweave_lab.extras import needing
 from streamweave_lab.ops.events import emit_event
@@ -40,7 +44,7 @@ def export(
     run: Run,
     endpoint: str | None = None,
     *,
-    every: float | None = None,
+    every: Duration | None = None,
     headers: Mapping[str, str] | None = None,
     ports: int | None = None,
 ) -> Export:
@@ -54,6 +58,7 @@ def export(
     Raises: ValueError if the address or the interval is wrong; ConfigError if the environment asks for something that
     is not supported.
     """
+    every = seconds_if_duration("export", "every", every)
     if every is not None and not 0 < every < math.inf:
         raise ValueError(f"every= must be a number of seconds above 0, not {every!r}")
     to, limit = target(endpoint), port_limit() if ports is None else ports
@@ -100,8 +105,9 @@ class Export:
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
         self.close()
 
-    def push(self, timeout: float = 10.0) -> bool:
+    def push(self, timeout: Duration = 10.0) -> bool:
         """Push now, within `timeout` seconds. Return whether the collector took everything."""
+        timeout = seconds_if_duration("push", "timeout", timeout)
         if self._provider is None or self._closed:
             return False
         before = self.pushed
@@ -109,8 +115,9 @@ class Export:
             self._provider.force_flush(timeout * 1000)
         return self.pushed > before
 
-    def close(self, timeout: float = LAST_SECONDS) -> None:
+    def close(self, timeout: Duration = LAST_SECONDS) -> None:
         """Push once more and stop, within `timeout` seconds. The run continues. Safe to call twice."""
+        timeout = seconds_if_duration("close", "timeout", timeout)
         with self._closing:
             if self._closed or self._provider is None:
                 return

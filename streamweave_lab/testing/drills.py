@@ -15,6 +15,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Literal, TypeVar, get_args
 from weakref import WeakKeyDictionary
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.errors import DrillRefusedError, IllegalMoveError
 from streamweave_lab.testing.faults import FAULTS, Fault
 
@@ -80,9 +84,9 @@ def begin(
     kind: Kind,
     node: str | None = None,
     *,
-    seconds: float = 1.0,
+    seconds: Duration = 1.0,
     items: int = 1,
-    lasting: float = 60.0,
+    lasting: Duration = 60.0,
 ) -> Drill:
     """Begin a drill in `run`. It ends after `lasting` seconds, or earlier if it happens only once.
 
@@ -96,6 +100,8 @@ def begin(
     Works from any thread. Raises: DrillRefusedError if the graph does not allow drills, an argument is invalid, or the
     node already has a drill or cannot have this one; IllegalMoveError if the run is neither running nor paused.
     """
+    seconds = seconds_if_duration("drills.begin", "seconds", seconds)
+    lasting = seconds_if_duration("drills.begin", "lasting", lasting)
     return _on_loop(run, lambda: _begin(run, kind, node, seconds, items, lasting))
 
 

@@ -11,6 +11,10 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import VirtualClock
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import OwnNames
@@ -83,8 +87,9 @@ class Drive(OwnNames):
             self.promised = max(self.promised, self.node.frontier_out(frontier))
         return self
 
-    def sleep(self, seconds: float) -> Drive:
+    def sleep(self, seconds: Duration) -> Drive:
         """Move the node's clock forward by `seconds`, and wake the node whenever it has asked for that."""
+        seconds = seconds_if_duration("sleep", "seconds", seconds)
         clock, end = self.node.clock, self.node.clock.now() + seconds
         while self.alarms and self.alarms[0] <= end:
             clock.move_to(max(clock.now(), self.alarms.pop(0)))

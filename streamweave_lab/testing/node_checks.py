@@ -11,6 +11,10 @@ from operator import attrgetter
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.engine.core.watermarks import Watermarker
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.copying import IMMUTABLE_TYPES
@@ -31,7 +35,7 @@ def check_logic(
     *,
     ports: Sequence[str] | None = None,
     config: Config | None = None,
-    lag: float = 0.0,
+    lag: Duration = 0.0,
     rounds: int = 30,
     seed: int = 0,
     in_order: bool = True,
@@ -57,6 +61,7 @@ def check_logic(
     Returns: the Drive of the run without interruption, with everything in one batch. Raises: AssertionError that says
     which promise the node breaks.
     """
+    lag = seconds_if_duration("check_logic", "lag", lag)
     check = _Check(node, _rows(items, times, ports), config, lag, in_order)
     check.shared_items()
     whole = check.uninterrupted([])

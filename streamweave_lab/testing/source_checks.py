@@ -11,6 +11,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.splits.source import SplitSource
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.operators.copies import copy_state
@@ -38,7 +42,7 @@ def check_source(
     config: Config | None = None,
     *,
     most: int = 2000,
-    longest_poll: float = 1.0,
+    longest_poll: Duration = 1.0,
     resumable: bool = True,
 ) -> list[Any]:
     """Check what the engine relies on in a source; `make_source` must make an equal one each time.
@@ -57,6 +61,7 @@ def check_source(
 
     Returns: the items. Raises: AssertionError that says which promise the source breaks.
     """
+    longest_poll = seconds_if_duration("check_source", "longest_poll", longest_poll)
     if isinstance(source := make_source(), SplitSource):
         return _check_splits(make_source, config, most, longest_poll, resumable=resumable)
     whole = _Reading(source, config, most, longest_poll)

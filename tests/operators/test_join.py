@@ -196,5 +196,5 @@ def test_wrong_arguments_of_an_interval_join_are_refused_when_it_is_drawn(kwargs
 def test_wrong_arguments_of_a_window_join_are_refused_when_it_is_drawn():
     with pytest.raises(GraphError, match=wording("a window without a size")):
         WindowJoin("same", len, len, 60)
-    with pytest.raises(GraphError, match=wording("right_key= needs a function, not 'id'")):
-        WindowJoin("same", len, "id", Tumbling(seconds=60))
+    with pytest.raises(GraphError, match="right_key= needs a function, a field name or"):
+        WindowJoin("same", len, 0, Tumbling(seconds=60))

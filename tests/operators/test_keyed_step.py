@@ -208,8 +208,8 @@ def test_outside_of_a_call_and_in_a_drawing_there_is_no_key():
 
 
 def test_wrong_arguments_and_timers_are_refused():
-    with pytest.raises(GraphError, match=wording("key= needs a function, not 'carrier'")):
-        Silence("silence", key="carrier")  # type: ignore[arg-type]
+    with pytest.raises(GraphError, match="key= needs a function, a field name or"):
+        Silence("silence", key=0)  # type: ignore[arg-type]
     drive = Drive(Patience("patience", key=first_letter))
 
     class Forgetful(Patience):

@@ -96,7 +96,7 @@ def test_items_without_a_usable_key_or_time_leave_by_error():
         (lambda: Take("n", 0), wording("n of 0")),
         (lambda: Sample("n", 1.5), wording("share must be from 0 to 1, not 1.5")),
         (lambda: Deduplicate("n", str, 0.0), wording("0 seconds")),
-        (lambda: Deduplicate("n", "id", 1.0), wording("key= needs a function, not 'id'")),
+        (lambda: Deduplicate("n", 0, 1.0), "key= needs a function, a field name or"),
     ],
 )
 def test_arguments_out_of_range_are_refused_when_drawn(draw, message):

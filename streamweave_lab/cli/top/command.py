@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 import click
 from rich.text import Text
 
-from streamweave_lab.cli.options import process_options, remote_run
+from streamweave_lab.cli.options import Seconds, process_options, remote_run
 from streamweave_lab.cli.top.rates import RatedStatus
 from streamweave_lab.cli.top.view import frame
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -44,10 +44,10 @@ EPILOG = "Exit codes: 0 quit, 75 the run does not answer, 78 it refuses the toke
 
 @click.command(epilog=EPILOG)
 @process_options
-@click.option("--every", type=click.FloatRange(min=0.1), default=1.0, show_default=True, metavar="SECONDS",
+@click.option("--every", type=Seconds(min=0.1), default=1.0, show_default=True, metavar="SECONDS",
               help="How often to read the run's status.")  # fmt: skip
 @click.option("--once", is_flag=True, help="Print one frame, with rates over --every seconds, and exit. For scripts.")
-@click.option("--drain-timeout", type=click.FloatRange(min=0), default=30.0, show_default=True, metavar="SECONDS",
+@click.option("--drain-timeout", type=Seconds(min=0), default=30.0, show_default=True, metavar="SECONDS",
               help="How long a drain started here may take.")  # fmt: skip
 def top(
     url: str | None, token_file: Path | None, ca: Path | None, every: float, once: bool, drain_timeout: float

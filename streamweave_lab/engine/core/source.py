@@ -16,7 +16,7 @@ from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.event_time import UNITS
 from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.own_names import declares
-from streamweave_lab.graph.source import END, Source, Wait, ahead_of
+from streamweave_lab.graph.source import END, Source, Wait, ahead_of, written_options
 from streamweave_lab.showing import DATES_END, show
 
 _ITEMS = cast("tuple[type[list[Any]], ...]", (list, InColumns))
@@ -37,6 +37,8 @@ class SourceRunner(NodeRunner):
     def __init__(self, core: Turns, index: int, node: Source[Any]) -> None:
         super().__init__(core, index, node)
         self.source = node
+        for name, value in written_options(node).items():
+            setattr(node, name, value)
         if node.pauses:
             node.clock = core.held_clock
         self.watermarker = Watermarker(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import lru_cache
 from typing import Any, overload
 
 from streamweave_lab.errors import GraphError
@@ -15,7 +16,9 @@ Names = str | Sequence[str]
 
 
 @overload
-def picker(owner: object, argument: str, pick: Callable[..., Any] | Names) -> Callable[[Any], Any]: ...
+def picker(
+    owner: object, argument: str, pick: Callable[..., Any] | Names, *, needed: bool = False
+) -> Callable[[Any], Any]: ...
 @overload
 def picker(
     owner: object, argument: str, pick: Callable[..., Any] | Names | None, *, needed: bool = False
@@ -26,16 +29,32 @@ def picker(owner: object, argument: str, pick: Any, *, needed: bool = False) -> 
     Raises: GraphError that names the owner, the argument and the remedy.
     """
     if isinstance(pick, str):
-        return col(pick).function
+        return _reader(pick)
     if isinstance(pick, Expression):
         return pick.function
     if is_named(pick):
-        return Expression("tuple", *map(col, pick)).function
+        return _reader(tuple(pick))
     if not callable(pick) and (needed or pick is not None):
         raise GraphError(f"{owner}: {argument}= needs a function, a field name or a list of names, not {show(pick)}")
     check_function(owner, argument, pick)
     function: Callable[[Any], Any] | None = pick
     return function
+
+
+def predicate_of(owner: object, argument: str, pick: Callable[..., Any] | str) -> Callable[[Any], Any]:
+    """Return the function for an argument that says yes or no. Raises: GraphError, also for a list of names."""
+    if isinstance(pick, list | tuple):
+        raise GraphError(
+            f"{owner}: {argument}= needs a function, one field name or a condition, not {show(pick)}; "
+            f'join conditions as in sw.col("a") & sw.col("b")'
+        )
+    return picker(owner, argument, pick, needed=True)
+
+
+@lru_cache(maxsize=256)
+def _reader(names: str | tuple[str, ...]) -> Callable[[Any], Any]:
+    """Return one function for equal names, so that shards do not divide items by the same key twice."""
+    return (col(names) if isinstance(names, str) else Expression("tuple", *map(col, names))).function
 
 
 def is_named(pick: object) -> bool:

@@ -51,6 +51,7 @@ def time_function(
     function = _in_zone(read, known, has_parts=expression is not None and expression.symbol == "tuple")
     if expression is not None:
         vars(function)["named_time"] = NamedTime(expression, known)
+    function.__name__ = function_name(read)
     return function
 
 

@@ -16,8 +16,12 @@ from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.base.splits.reader_calls import MOST_SPLITS, ReaderCalls
 from streamweave_lab.connectors.base.splits.split import Split, Steps
 from streamweave_lab.connectors.base.splits.splits import LEAD, Splits
-from streamweave_lab.durations import Duration
-from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.durations import (
+    Duration,
+    Seconds,
+    seconds_if_duration,
+)
+from streamweave_lab.graph.names.picking import Names, is_named
 from streamweave_lab.graph.names.times import Zone, time_function
 from streamweave_lab.graph.source import lag_and_idle_after
 from streamweave_lab.state.committing import Committing
@@ -63,9 +67,9 @@ class SplitSource(InSplits[T], Committing):
 
     follow: bool = False
     """Whether to wait for new splits when all have ended."""
-    list_every: float = 1.0
+    list_every: Seconds = 1.0
     """After how many seconds `splits` is asked again."""
-    max_lead: float = LEAD
+    max_lead: Seconds = LEAD
     """A split waits once it is more than this many seconds of event time, and 10,000 items, ahead of the slowest."""
 
     _calls: ReaderCalls | None = None
@@ -85,6 +89,8 @@ class SplitSource(InSplits[T], Committing):
         for option, value in (("time", time), ("lag", lag), ("idle_after", idle_after)):
             if value is not None:
                 setattr(self, option, value)
+        if zone is None and is_named(self.time):
+            zone = getattr(self, "zone", None)
         if (function := time_function(self, own := self.time, zone)) is not own:  # it may be a method or a property
             self.time = function
         waits = lag_and_idle_after(self, self.lag, self.idle_after)
@@ -108,12 +114,16 @@ class SplitSource(InSplits[T], Committing):
 
     # --- In a run ---
 
+    @property
+    def _list_seconds(self) -> float:
+        return seconds_if_duration(self, "list_every", self.list_every)
+
     def opened(self) -> None:
         """Begin without a split. Nothing is asked before the first `poll`."""
         self._stop_steps()
         if self._calls is not None:
             self._calls.close()
-        splits = self._new_splits(self.max_lead)
+        splits = self._new_splits(seconds_if_duration(self, "max_lead", self.max_lead))
         self._places: dict[str, _Place] = {}
         self._listened, self._is_away, self._is_done, self.position = 0.0, False, False, 0
         self._calls = ReaderCalls(self, is_direct=isinstance(self.clock, VirtualClock))
@@ -180,14 +190,14 @@ class SplitSource(InSplits[T], Committing):
         coming: Future[list[Chunk]] | None = None
         while True:
             has_arrivals, began = False, self.clock.now()
-            if coming is None and began >= listed_at + self.list_every:
+            if coming is None and began >= listed_at + self._list_seconds:
                 heard, listed_at = splits.hear(), began
                 has_arrivals = self._take_names((yield from self._result_of(calls.names()))) and splits.has_looked
             chunks = yield from self._result_of(coming or self._ask(calls))
             now = self.clock.now()
             self._listened, read_at = self._listened + min(now - read_at, _LONGEST_LISTENING), now
             has_news = self._take_chunks(splits, chunks)
-            coming = self._ask(calls) if has_news and now < listed_at + self.list_every else None
+            coming = self._ask(calls) if has_news and now < listed_at + self._list_seconds else None
             splits.looked(heard, self._listened, has_arrivals=has_arrivals)
             yield from splits.merged()
             self._is_done = not splits.has_items and all(each.split.has_ended for each in self._places.values())

@@ -14,6 +14,10 @@ from streamweave_lab.connectors.base.output_paths import Mode, check_mode_and_li
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.write.file_names import check_no_lines, file_of_shard, files_by_shard, orphans
+from streamweave_lab.durations import (
+    Duration,
+    seconds_if_duration,
+)
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement
 
@@ -25,9 +29,10 @@ class FileSink(DestinationSink):
     _can_undo = True
 
     def __init__(
-        self, name: str, path: str | os.PathLike[str], mode: Mode, max_bytes: int | None, max_seconds: float | None
+        self, name: str, path: str | os.PathLike[str], mode: Mode, max_bytes: int | None, max_seconds: Duration | None
     ) -> None:
         super().__init__(name)
+        max_seconds = seconds_if_duration(self, "max_seconds", max_seconds)
         self.path, self.mode, self.max_bytes, self.max_seconds = local_path(self, path), mode, max_bytes, max_seconds
         check_mode_and_limits(self, mode, max_bytes=max_bytes, max_seconds=max_seconds)
         check_folder(self, self.path)

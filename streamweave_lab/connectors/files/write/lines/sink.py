@@ -18,6 +18,9 @@ from streamweave_lab.connectors.base.undoable import Undoable
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.lines.destination import LinesDestination
 from streamweave_lab.connectors.files.write.lines.journal import LinesJournal
+from streamweave_lab.durations import (
+    Duration,
+)
 from streamweave_lab.errors import GraphError
 
 _FEW = 4
@@ -63,7 +66,7 @@ class JSONLinesFile(FileSink):
         *,
         mode: Mode = "new",
         max_bytes: int | None = None,
-        max_seconds: float | None = None,
+        max_seconds: Duration | None = None,
         allow_nan: bool = True,
     ) -> None:
         super().__init__(name, path, mode, max_bytes, max_seconds)

@@ -6,8 +6,11 @@ import os
 from typing import Any, ClassVar
 
 from streamweave_lab.connectors.base.output_paths import Mode, check_suffix
-from streamweave_lab.connectors.files.write.spooled.spools import Limits, RowFormat
+from streamweave_lab.connectors.files.write.spooled.spools import RowFormat
 from streamweave_lab.connectors.files.write.spooled.table_file import TableFile
+from streamweave_lab.durations import (
+    Duration,
+)
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 
@@ -25,9 +28,9 @@ class _ColumnarFile(TableFile):
         mode: Mode = "new",
         max_rows: int | None = None,
         max_bytes: int | None = None,
-        max_seconds: float | None = None,
+        max_seconds: Duration | None = None,
     ) -> None:
-        super().__init__(name, path, mode, Limits(max_bytes, max_rows, max_seconds))
+        super().__init__(name, path, mode, max_bytes, max_rows, max_seconds)
         self.schema, self.compression = schema, compression
         check_suffix(self, self.path, (), "this format is compressed inside the file, as compression= says")
         if compression not in self._compressions:

@@ -21,8 +21,11 @@ from streamweave_lab.connectors.base.output_paths import Mode, check_suffix
 from streamweave_lab.connectors.base.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
 from streamweave_lab.connectors.base.row_fields import check_no_others, checked_names, names_in, row_fields
 from streamweave_lab.connectors.files.write.spooled.formulas import escaped, has_formula
-from streamweave_lab.connectors.files.write.spooled.spools import BLOCK, Limits, RowFormat
+from streamweave_lab.connectors.files.write.spooled.spools import BLOCK, RowFormat
 from streamweave_lab.connectors.files.write.spooled.table_file import TableFile
+from streamweave_lab.durations import (
+    Duration,
+)
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 
@@ -61,9 +64,9 @@ class CSVFile(TableFile):
         mode: Mode = "new",
         max_rows: int | None = None,
         max_bytes: int | None = None,
-        max_seconds: float | None = None,
+        max_seconds: Duration | None = None,
     ) -> None:
-        super().__init__(name, path, mode, Limits(max_bytes, max_rows, max_seconds))
+        super().__init__(name, path, mode, max_bytes, max_rows, max_seconds)
         check_suffix(self, self.path, (".gz", ".bz2", ".xz", ".zst"), "use .gz, .bz2, .xz or .zst")
         if delimiter is None:
             delimiter = "\t" if ".tsv" in map(str.lower, self.path.suffixes) else ","

@@ -12,16 +12,25 @@ from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.spooled.destination import SpoolDestination
 from streamweave_lab.connectors.files.write.spooled.journal import SpoolJournal
 from streamweave_lab.connectors.files.write.spooled.spools import Limits, RowFormat, Spools
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 
 
 class TableFile(FileSink):
     """Collects rows in a hidden spool, and makes a file of them at a limit or at the end. Define `_format`."""
 
-    def __init__(self, name: str, path: str | os.PathLike[str], mode: Mode, limits: Limits) -> None:
-        super().__init__(name, path, mode, limits.size, limits.seconds)
-        self.max_rows = limits.rows
-        check_mode_and_limits(self, mode, max_rows=limits.rows)
+    def __init__(
+        self,
+        name: str,
+        path: str | os.PathLike[str],
+        mode: Mode,
+        max_bytes: int | None,
+        max_rows: int | None,
+        max_seconds: Duration | None,
+    ) -> None:
+        super().__init__(name, path, mode, max_bytes, max_seconds)
+        self.max_rows = max_rows
+        check_mode_and_limits(self, mode, max_rows=max_rows)
         if self.path.is_dir() or (self.path.exists() and not self.path.is_file()) or os.fspath(path) == "-":
             raise GraphError(f"{self!r}: {self.path} is not a regular file; give the path of a file in a folder")
 
