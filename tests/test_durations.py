@@ -61,7 +61,11 @@ def test_what_is_no_duration_is_refused_with_its_place_and_the_remedy(duration, 
 
 INSTANTS = {"time", "times", "frontier", "now", "when", "instant", "until"}
 OTHER_NUMBERS = {"speed", "share", "shares", "ge", "gt", "le", "lt"}
-NO_DURATIONS = {"Retry.__init__ backoff", "SplitReader.read timeout"}  # a factor; what the package gives to a hook
+NO_DURATIONS = {
+    "Retry.__init__ backoff",  # a factor
+    "SplitReader.read timeout",  # the package gives it
+    "Export.__init__ every",  # the package gives it
+}
 TYPED_APART = (sw.Tumbling, sw.Sliding, sw.Session, sw.ProcessingTime, sw.Supervision)  # dataclasses; see DRAWN
 ROWS = (sw.WindowResult, sw.Pane, sw.Status)
 
@@ -160,8 +164,8 @@ def test_a_timeout_of_a_key_and_the_clock_of_a_drive_take_durations():
             self.emit(self.out, self.key)
 
     drive = Drive(Reminder("n", key="user")).batch([{"user": "ann"}])
-    assert drive.sleep("119s").out == []
-    assert drive.sleep(timedelta(seconds=2)).out == ["ann"]
+    assert drive.sleep("119s").out["out"] == []
+    assert drive.sleep(timedelta(seconds=2)).out["out"] == ["ann"]
 
 
 class Settings(sw.Config):

@@ -96,7 +96,7 @@ def test_names_and_expressions_reach_other_processes():
 
     async def on_workers():
         path = rows >> sw.Filter("warm", sw.col("temp") > 5) >> sw.Latest("last", ["sensor", "site"])
-        run = sw.Graph("spread", path).start(workers=2, shards=2, checkpoint_every="1min")
+        run = sw.Graph("spread", path).start(workers=2, shards=2, checkpoint_every="200ms")
         await run.tap("warm.out", seconds="100ms")
         await run.done()
         assert (await run.drain("1min")).complete
