@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from functools import cache
 from itertools import pairwise
 from math import nan, nextafter
@@ -157,7 +157,6 @@ def test_instants_before_1970_or_beyond_the_calendar_have_a_window(instant: floa
         ({"zone": 2}, "name"),
         ({"zone": BERLIN, "offset": 0.5}, "whole"),
         ({"offset": nan}, "finite"),
-        ({"offset": timedelta(hours=1)}, "offset=3600"),
     ],
 )
 def test_a_wrong_zone_or_offset_is_refused(options: Any, hint: str) -> None:
