@@ -137,7 +137,7 @@ def test_a_paced_replay_keeps_the_rules_of_sources_and_runs_to_its_end_without_w
         ({"speed": 1}, "add time="),
         ({"speed": 1, "every": 1, "time": float}, "not both"),
         ({"speed": 0, "time": float}, "speed= needs a finite number"),
-        *(({"every": bad}, "every= needs a finite") for bad in (0, -1, "1s", True, float("nan"), float("inf"))),
+        *(({"every": bad}, "every= needs a finite") for bad in (0, -1, "0s", True, float("nan"), float("inf"))),
     ],
 )
 def test_a_bad_pace_is_refused(pace: dict[str, Any], said: str) -> None:
