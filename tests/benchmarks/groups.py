@@ -26,6 +26,7 @@ MODULES = (
     "files",
     "files_memory",
     "folders",
+    "tables",
     "postgres_table",
     "keys",
     "windows",

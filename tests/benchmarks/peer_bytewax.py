@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from math import inf
+from pathlib import Path
 from typing import Any
 
 import bytewax.operators as op
+from bytewax.connectors.files import CSVSource
 from bytewax.dataflow import Dataflow
 from bytewax.operators import windowing
 from bytewax.outputs import DynamicSink, StatelessSinkPartition
@@ -87,6 +90,32 @@ def parity(items: Any, keep: bool = False) -> Any:
     split = op.branch("parity", op.input("in", flow, TestingSource(items, BATCH)), is_even)
     merged = op.merge("merge", op.map("half", split.trues, half), op.map("triple", split.falses, triple))
     return _run(flow, merged, keep)
+
+
+def sensors(path: Path) -> Any:
+    """The job of `table_jobs`."""
+
+    def valid(row: dict[str, str]) -> tuple[str, tuple[datetime, float]] | None:
+        if row["temp"] and (temp := float(row["temp"])) > -50:
+            return row["sensor"], (datetime.fromisoformat(row["at"]).replace(tzinfo=UTC), temp)
+        return None
+
+    def step(seen: tuple[float, float, int], reading: tuple[datetime, float]) -> tuple[float, float, int]:
+        return seen[0] + reading[1], max(seen[1], reading[1]), seen[2] + 1
+
+    def merge(one: tuple[float, float, int], other: tuple[float, float, int]) -> tuple[float, float, int]:
+        return one[0] + other[0], max(one[1], other[1]), one[2] + other[2]
+
+    def flat(pair: Any) -> tuple[str, float, float, float, int]:
+        sensor, (window, (total, most, n)) = pair
+        return sensor, EPOCH.timestamp() + 300 * window, total / n, most, n
+
+    flow = Dataflow("sensors")
+    s = op.filter_map("valid", op.input("in", flow, CSVSource(path, batch_size=BATCH)), valid)
+    clock = windowing.EventClock(lambda reading: reading[0], timedelta(minutes=2), now_getter=lambda: EPOCH)
+    windower = windowing.TumblingWindower(length=timedelta(minutes=5), align_to=EPOCH)
+    stats = windowing.fold_window("stats", s, clock, windower, lambda: (0.0, -inf, 0), step, merge, ordered=False)
+    return _run(flow, op.map("flat", stats.down, flat), True)
 
 
 def as_given(workload: str, items: Any) -> Any:

@@ -4,7 +4,7 @@ import tempfile
 
 import pytest
 
-from tests.benchmarks import aggregates, flights, keys, one
+from tests.benchmarks import aggregates, flights, keys, one, table_jobs, tables
 from tests.benchmarks.report import Result, table
 from tests.benchmarks.workloads import SIZES
 
@@ -55,6 +55,14 @@ def test_a_node_with_keys_is_driven_through_all_its_items(name):
     drive = keys.driven(name, 20)
     assert not drive.failures
     assert not drive.late_items
+
+
+def test_all_ways_to_do_the_job_on_tables_agree(tmp_path):
+    paths = table_jobs.write_tables(tmp_path, 20_000)
+    for ways in (tables.ways(*paths), tables.sparse_ways(*paths)):
+        found = {name: way() for name, way in ways.items()}
+        for name, rows in found.items():
+            tables.check_same(name, rows, next(iter(found.values())))
 
 
 def test_the_graph_of_the_quickstart_says_what_the_loop_written_by_hand_says():
