@@ -97,7 +97,7 @@ def sensors(path: Path) -> Any:
 
     def valid(row: dict[str, str]) -> tuple[str, tuple[datetime, float]] | None:
         if row["temp"] and (temp := float(row["temp"])) > -50:
-            return row["sensor"], (datetime.fromisoformat(row["at"]).replace(tzinfo=UTC), temp)
+            return row["sensor"], (datetime.fromisoformat(row["at"] + "Z"), temp)
         return None
 
     def step(seen: tuple[float, float, int], reading: tuple[datetime, float]) -> tuple[float, float, int]:

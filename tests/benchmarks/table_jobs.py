@@ -9,7 +9,7 @@ from __future__ import annotations
 import csv
 import os
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +18,7 @@ from streamweave_lab.connectors import CSV, Parquet
 
 SENSORS = 16
 _ROWS_AT_ONCE = 200_000
+_EPOCH = datetime(1970, 1, 1)
 
 Rows = list[tuple[str, float, float, float, int]]
 
@@ -64,43 +65,49 @@ def write_tables(folder: Path, rows: int) -> tuple[Path, Path]:
     return text, packed
 
 
-def _run(source: sw.Source[Any], is_valid: Any, temp: Any, sensor: Any, size: str = "5min", keep: int = 10**6) -> Rows:
-    stats = sw.Window(
-        "stats", {"mean": sw.mean(temp), "max": sw.max(temp), "n": sw.count()}, sw.Tumbling(size), key=sensor
-    )
-    run = sw.Graph(
-        "sensors", source >> sw.Filter("valid", is_valid) >> stats >> sw.Collect("out", keep=keep)
-    ).run_to_end()
-    key = sensor if isinstance(sensor, str) else "key"
-    return [(row[key], row["start"].timestamp(), row["mean"], row["max"], row["n"]) for row in run["out"].items]
+def _stats(source: sw.Source[Any], is_valid: Any, temp: Any, sensor: Any, size: str = "5min") -> Any:
+    aggregates = {"mean": sw.mean(temp), "max": sw.max(temp), "n": sw.count()}
+    return source >> sw.Filter("valid", is_valid) >> sw.Window("stats", aggregates, sw.Tumbling(size), key=sensor)
 
 
-def with_names(path: Path, size: str = "5min", *, as_rows: bool = False, keep: int = 10**6) -> Rows:
-    """Run the graph that is written with names, on columns unless `as_rows` says otherwise."""
+def _collected(stats: Any, key: str = "key") -> Rows:
+    rows = sw.Graph("sensors", stats >> sw.Collect("out")).run_to_end()["out"].items
+    return [(row[key], row["start"].timestamp(), row["mean"], row["max"], row["n"]) for row in rows]
+
+
+def stats_by_names(path: Path, size: str = "5min", *, as_rows: bool = False) -> Any:
+    """Return the job without a sink, written with names. It runs on columns unless `as_rows` says otherwise."""
     kind: Any = CSV if path.suffix == ".csv" else Parquet
     if as_rows:
         kind = type(kind.__name__, (kind,), {"_why_rows": lambda *_: "the benchmark wants them"})
     source = kind("rows", path, time="at", zone="UTC", lag="2min")
-    return _run(source, sw.col("temp") > -50, "temp", "sensor", size, keep)
+    return _stats(source, sw.col("temp") > -50, "temp", "sensor", size)
+
+
+def with_names(path: Path, size: str = "5min", *, as_rows: bool = False) -> Rows:
+    """Run the graph that is written with names."""
+    return _collected(stats_by_names(path, size, as_rows=as_rows), "sensor")
 
 
 def with_lambdas(path: Path) -> Rows:
     """Run the graph that is written with functions of dicts."""
     source = CSV("rows", path, types="guess", time=lambda row: row["at"], zone="UTC", lag="2min")
-    return _run(
+    stats = _stats(
         source,
         lambda row: row["temp"] is not None and row["temp"] > -50,
         lambda row: row["temp"],
         lambda row: row["sensor"],
     )
+    return _collected(stats)
 
 
 def with_dataclass(path: Path) -> Rows:
     """Run the graph that is written with functions of a dataclass."""
     source = CSV("rows", path, types=Reading, time=lambda row: row.at, zone="UTC", lag="2min")
-    return _run(
+    stats = _stats(
         source, lambda row: row.temp is not None and row.temp > -50, lambda row: row.temp, lambda row: row.sensor
     )
+    return _collected(stats)
 
 
 def by_hand(path: Path) -> Rows:
@@ -109,7 +116,7 @@ def by_hand(path: Path) -> Rows:
     with path.open(newline="") as file:
         for row in csv.DictReader(file):
             if row["temp"] and (temp := float(row["temp"])) > -50:
-                seconds = datetime.fromisoformat(row["at"]).replace(tzinfo=UTC).timestamp()
+                seconds = (datetime.fromisoformat(row["at"]) - _EPOCH).total_seconds()
                 key = row["sensor"], seconds // 300 * 300
                 if (pane := panes.get(key)) is None:
                     panes[key] = [temp, temp, 1]
@@ -128,7 +135,7 @@ def by_hand_with_lists(path: Path) -> Rows:
         next(rows := csv.reader(file))
         for row in rows:
             if row[2] and (temp := float(row[2])) > -50:
-                key = row[1], datetime.fromisoformat(row[0]).replace(tzinfo=UTC).timestamp() // 300 * 300
+                key = row[1], (datetime.fromisoformat(row[0]) - _EPOCH).total_seconds() // 300 * 300
                 if (pane := panes.get(key)) is None:
                     panes[key] = [temp, temp, 1]
                 else:

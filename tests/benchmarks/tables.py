@@ -1,7 +1,8 @@
-"""The job of `table_jobs` from CSV and Parquet, beside Polars on one thread, loops written by hand, Bytewax and Pathway.
+"""The job of `table_jobs` from CSV and Parquet, beside Polars on one thread, plain loops, Bytewax and Pathway.
 
 All times are processor time, and all results are checked against each other. Pathway brings many packages of its own,
-so install it in another environment, and set BENCHMARKS_PATHWAY to the path of that interpreter.
+so install it in another environment, and set BENCHMARKS_PATHWAY to the path of that interpreter. Pathway 0.33 also
+needs "opentelemetry-sdk<1.39" and "opentelemetry-exporter-otlp-proto-grpc<1.39" there.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import process_time
 
+import streamweave_lab as sw
 from tests.benchmarks import table_jobs as jobs
 from tests.benchmarks.report import Result, alone, answer, median, show, sized, told
 from tests.benchmarks.table_jobs import Rows
@@ -127,7 +129,7 @@ def _memory() -> list[Result]:
 
 def _peak(path: Path) -> float:
     """Run the job into a sink that keeps nothing. Return MiB; ru_maxrss would include the peak of the parent."""
-    jobs.with_names(path, keep=1)
+    sw.Graph("sensors", jobs.stats_by_names(path) >> sw.Count("out")).run_to_end()
     return int(Path("/proc/self/status").read_text().partition("VmHWM:")[2].split()[0]) / 1024
 
 

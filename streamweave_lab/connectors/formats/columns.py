@@ -105,8 +105,6 @@ class Column:
         texts = cells
         if self._has_words:
             texts = list(map(dict.fromkeys(self._absent, "null").get, cells, cells))
-        elif self._has_gaps:
-            texts = [cell or "null" for cell in cells]
         if spelling.decimal == ",":
             text = ";".join(texts)
             if "." in text:
@@ -118,6 +116,8 @@ class Column:
                 return None
         if spelling.missing and len(f"[{text}]".split()) > 1:  # " -999" may stand for a missing value
             return None
+        if self._has_gaps and not self._has_words:  # twice, because neighbouring gaps share a comma
+            text = f",{text},".replace(",,", ",null,").replace(",,", ",null,")[1:-1]
         try:
             numbers: list[Any] = self._array.decode(f"[{text}]")
         except msgspec.DecodeError:
