@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import date, datetime
+from datetime import UTC, date, datetime, timedelta
+from itertools import repeat
 from math import isfinite
 from numbers import Real
+from operator import sub
 from typing import Any, SupportsFloat
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -17,6 +19,8 @@ UNITS = {"milliseconds": 1_000, "microseconds": 1_000_000, "nanoseconds": 1_000_
 """The units that are mistaken for seconds, and how many of each make a second."""
 
 _ADD_ZONE = 'give the source the zone in which it was recorded, such as zone="UTC"'
+
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 _EARLIEST_LIKELY = 1e8
 """A day in 1973. Another unit is only suspected if it gives a later date."""
@@ -80,11 +84,29 @@ def event_times(
 def _all_times(time: Callable[[Any], Any], items: list[Any]) -> list[Any] | None:
     """Return the event times quickly, or None if one may be wrong."""
     try:
+        at_once = getattr(time, "__dict__", {}).get("event_times_at_once")  # of a function that `time_function` made
+        if at_once is not None and not hasattr(time, "__wrapped__"):
+            converted: list[Any] = at_once(items)
+            return converted
         times: list[Any] = [time(item) for item in items]
         if times and isinstance(times[0], datetime):
-            return list(map(to_seconds, times))
+            return seconds_since(_EPOCH, times) or list(map(to_seconds, times))
         return times if isfinite(sum(times, 0.0)) else None  # true only if all are finite and can be added to a float
     except user_failure():
+        return None
+
+
+def seconds_since(epoch: datetime, values: list[Any]) -> list[float] | None:
+    """Return the seconds since `epoch` at once; None unless all values are datetimes, with zones if it has one."""
+    if set(map(type, values)) != {datetime}:
+        return None
+    try:
+        if len(set(map(id, few := values[:32]))) > len(few) // 2:
+            return list(map(timedelta.total_seconds, map(sub, values, repeat(epoch))))
+        # Rows of a table often share their time with their neighbours.
+        last, seconds = None, 0.0
+        return [seconds if each is last else (seconds := ((last := each) - epoch).total_seconds()) for each in values]
+    except TypeError:
         return None
 
 
