@@ -81,9 +81,9 @@ class Tabular:
             run["out"].plot(x="start", y="mean", by="sensor", title="Temperature", height=400)
 
         `x`, `y` and `by` name columns of the node's table. Each `y` and each value of `by` is a series; `by=[]` gives
-        just one. What you leave out is chosen from the first rows. A histogram has at most `bins` bars. `options` go to
-        `bokeh.plotting.figure`, and `chart.figure` is that figure. The chart shows only what the graph's `redact`
-        allows.
+        just one. What you leave out is chosen from the first rows. A histogram has at most `bins` bars. `color` is a
+        colour or a list of them. Other `options` go to `bokeh.plotting.figure`, and `chart.figure` is that figure. The
+        chart shows only what the graph's `redact` allows.
 
         Raises: NotRunningError on a drawing; ValueError for an argument that does not fit the items;
         MissingExtraError without the extra `console`.

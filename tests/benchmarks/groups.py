@@ -20,6 +20,7 @@ MODULES = (
     "memory",
     "startup",
     "console",
+    "charts",
     "kernel",
     "browser",
     "checkpoints",

@@ -61,7 +61,7 @@ export class Marks {
       x: own.map((mark) => mark.x),
       y: own.map((mark) => mark.y),
       width: own.map((mark) => mark.width),
-      size: own.map((_, place) => (has(place - 1) || has(place + 1) ? 0 : DOT)),
+      size: own.map((_, place) => (!has(place) || has(place - 1) || has(place + 1) ? 0 : DOT)),
       label: own.map(label),
       text: own.map((mark) => written(mark.y)),
     };

@@ -102,6 +102,8 @@ class Drawer:
             notes.append(f"Left out: {how_many(rows, 'row')} without a {plan.scale} in {plan.x}.")
         if values := points.left_out["y"]:
             notes.append(f"Left out: {how_many(values, 'value')} of {', '.join(plan.y)} that cannot be drawn.")
+        if rows := len(points.replaced) // points.per_row:
+            notes.append(f"Newer results of their windows have replaced {how_many(rows, 'row')}.")
         if len(points.labels.values) > MOST_LABELS:
             notes.append(f"Only the {MOST_LABELS} largest of {len(points.labels.values):,} are drawn.")
         if isinstance(self._whole, LabelBars) and self._whole.hides_rows:

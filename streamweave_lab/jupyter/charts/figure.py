@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from difflib import get_close_matches
+from itertools import chain, cycle
 from typing import Any
 
+from bokeh.core.property.color import Color
 from bokeh.document import Document
 from bokeh.models import (
     BasicTicker,
@@ -17,8 +19,12 @@ from bokeh.models import (
     DatetimeTicker,
     DatetimeTickFormatter,
     FixedTicker,
+    GlyphRenderer,
     HoverTool,
+    Line,
     PlainText,
+    Scatter,
+    VBar,
 )
 from bokeh.models.annotations.legends import Legend, LegendItem
 from bokeh.plotting import figure
@@ -26,6 +32,7 @@ from bokeh.plotting import figure
 from streamweave_lab.jupyter.charts.drawing import Drawing
 from streamweave_lab.jupyter.charts.plan import MisfitError, Plan
 from streamweave_lab.jupyter.charts.values import natural_order
+from streamweave_lab.showing import show
 
 COLOURS = (
     "#2f8fdd", "#f28e2b", "#3aa655", "#e15759", "#9a77d1", "#17b0c4", "#e377c2", "#c9a400", "#a9745b", "#8a94a0",
@@ -33,6 +40,11 @@ COLOURS = (
 )  # fmt: skip
 """One for each series. All can be seen on white and on black."""
 
+_LEGEND: dict[str, Any] = {
+    "click_policy": "hide", "location": "top_left", "border_line_alpha": 0, "background_fill_alpha": 0, "padding": 0,
+    "margin": 6, "spacing": 1, "label_height": 18, "glyph_height": 18, "label_text_font_size": "12px",
+    "title_text_font_style": "normal", "title_text_font_size": "12px", "title_standoff": 2,
+}  # fmt: skip
 _LEGEND_ROW = 19
 _HVPLOT_NAMES = {"xlabel": "x_axis_label", "ylabel": "y_axis_label", "xlim": "x_range", "ylim": "y_range"}
 
@@ -41,16 +53,13 @@ class Figure:
     """Keeps a Bokeh figure in step with drawings, and leaves alone whatever its user has set."""
 
     def __init__(self, options: dict[str, Any], on_change: Callable[[], None]) -> None:
-        self.plot = _plot(options)
+        self._palette = _palette(options.get("color", COLOURS))
+        self.plot = _plot({name: value for name, value in options.items() if name != "color"})
         self.version = 0
         """Grows with each change of the figure, by whomever."""
         self._on_change = on_change
         self._hover = HoverTool(renderers=[], visible=False, line_policy="nearest", formatters={"@x": "datetime"})
-        self._legend = Legend(
-            click_policy="hide", location="top_left", border_line_alpha=0, background_fill_alpha=0, padding=0,
-            margin=6, spacing=1, label_height=18, glyph_height=18, label_text_font_size="12px", visible=False,
-        )  # fmt: skip
-        self._legend.update(title_text_font_style="normal", title_text_font_size="12px", title_standoff=2)
+        self._legend = Legend(**_LEGEND)
         self.plot.add_tools(self._hover)
         self.plot.add_layout(self._legend, "right")
         self._plan: Plan | None = None
@@ -64,13 +73,16 @@ class Figure:
     def follow(self, drawing: Drawing) -> None:
         """Give the figure the axes and the series of a drawing."""
         plan = drawing.plan
-        if plan is None or (plan == self._plan and drawing.series == tuple(self._renderers)):
-            return
+        if plan is not None and (plan != self._plan or drawing.series != tuple(self._renderers)):
+            with self._document.models.freeze():  # else Bokeh walks through all its models after each change
+                self._rebuild(plan, drawing)
+
+    def _rebuild(self, plan: Plan, drawing: Drawing) -> None:
         kept = self._renderers if self._plan is not None and self._plan.kind == plan.kind else {}
         old = [renderer for each in self._renderers.values() for renderer in each]
-        self._renderers = {
-            name: kept.get(name) or self._add(plan, name, COLOURS[place]) for place, name in enumerate(drawing.series)
-        }
+        taken = {kept[name][0].glyph.line_color for name in drawing.series if name in kept}
+        free = chain((colour for colour in self._palette if colour not in taken), cycle(self._palette))
+        self._renderers = {name: kept.get(name) or self._add(plan, name, next(free)) for name in drawing.series}
         own = [renderer for each in self._renderers.values() for renderer in each]
         self.plot.renderers = own + [each for each in self.plot.renderers if each not in old and each not in own]
         self._hover.renderers = own
@@ -99,23 +111,25 @@ class Figure:
 
     def _add(self, plan: Plan, name: str, colour: str) -> list[Any]:
         source = ColumnDataSource({column: [] for column in ("x", "y", "width", "size", "label", "text")})
-        plot, common = self.plot, {"source": source, "name": name, "color": colour}
+        look: dict[str, Any] = {"x": "x", "line_color": colour, "fill_color": colour}
         if plan.kind == "line":  # a point between two gaps has no line, so it gets a dot
-            line = plot.line("x", "y", line_width=1.75, line_join="round", **common)
-            return [line, plot.scatter("x", "y", size="size", line_width=0, **common)]
-        if plan.kind == "points":
-            return [plot.scatter("x", "y", size=5, fill_alpha=0.55, line_alpha=0.8, **common)]
-        overlap = plan.kind == "hist" and (bool(plan.by) or len(plan.y) > 1)
-        return [plot.vbar(x="x", top="y", width="width", fill_alpha=0.4 if overlap else 0.8, **common)]
+            line = Line(x="x", y="y", line_color=colour, line_width=1.75, line_join="round")
+            glyphs: list[Any] = [line, Scatter(y="y", size="size", line_width=0, **look)]
+        elif plan.kind == "points":
+            glyphs = [Scatter(y="y", size=5, fill_alpha=0.55, line_alpha=0.8, **look)]
+        else:
+            overlap = plan.kind == "hist" and (bool(plan.by) or len(plan.y) > 1)
+            glyphs = [VBar(top="y", width="width", fill_alpha=0.4 if overlap else 0.8, **look)]
+        return [GlyphRenderer(data_source=source, glyph=glyph, name=name) for glyph in glyphs]
 
     def _set_legend(self, plan: Plan) -> None:
         names = sorted(self._renderers, key=natural_order) if plan.by else list(self._renderers)
+        if not plan.by and len(names) == 1:  # the axis names it
+            names = []
         # A label that is a plain text would be read as the name of a column, if there is such a column.
         self._legend.items = [LegendItem(label={"value": name}, renderers=self._renderers[name]) for name in names]
         rows = max(1, ((self.plot.height or 300) - 90) // _LEGEND_ROW)
         self._choose(self._legend, ncols=-(-len(names) // rows) or 1)
-        if not self._chosen.get(("legend", "shown")) and (plan.by or len(names) > 1):
-            self._chosen["legend", "shown"] = self._legend.visible = True
 
     def _set_axes(self, plan: Plan, drawing: Drawing) -> None:
         plot = self.plot
@@ -149,6 +163,13 @@ class Figure:
             if is_ours:
                 setattr(model, name, value)
                 self._chosen[key] = getattr(model, name)
+
+
+def _palette(given: Any) -> list[str]:
+    colours = list(given) if isinstance(given, list | tuple) else [given]
+    if not colours or not all(isinstance(each, str) and Color().is_valid(each) for each in colours):
+        raise MisfitError(f"color must be a colour such as 'teal' or '#2f8fdd', or a list of them, not {show(given)}")
+    return colours
 
 
 def _plot(options: dict[str, Any]) -> Any:
@@ -185,6 +206,7 @@ def _refusal(options: dict[str, Any], error: Exception) -> str:
         "tools",
         "kind",
         "bins",
+        "color",
     ]
     for name in options:
         if isinstance(error, AttributeError) and repr(name) in str(error):

@@ -112,8 +112,9 @@ def choose(asked: Asked, rows: list[Values], *, history: bool, scores: list[Any]
         raise MisfitError(f"x={x!r} has neither numbers nor times; choose another column, or kind='bar'")
     sample.check_numbers("y", y, needed=scale != "label")
     by = _by(asked, sample, x, kind) if asked.by is None else asked.by
-    if asked.kind is None and kind == "line" and x and not (history and (scale == "time" or sample.rises(x, by))):
-        kind = "points"
+    if asked.kind is None and kind == "line" and x:
+        is_ordered = scale == "time" or x in ("start", "end") or sample.rises(x, by)
+        kind = "line" if history and is_ordered else "points"
     return Plan(kind, x, scale, y, by, sample.offset(x) if x and scale == "time" else None)
 
 

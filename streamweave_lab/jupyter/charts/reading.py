@@ -44,7 +44,7 @@ class Reader:
         self.only_grows = isinstance(node, Collect) and not origin.copied
         self._resent = isinstance(node, Collect) and origin.resent
         self._plan: Plan | None = None
-        self._planned_at = 0
+        self._planned_at = self._list = 0
         self.drawer: Drawer | None = None
         self.total = 0
         """How many rows the node had when it was last read."""
@@ -59,9 +59,10 @@ class Reader:
         plan = self._planned(node)
         if plan is None:
             return True
-        if self.drawer is None or not self.only_grows or plan != self.drawer.points.plan:
+        if not self._continues(node, plan):
             points, hide = Points(plan, self._origin.secrets), self._origin.secrets.hide
             self.drawer = Drawer(points, hide, bins=self._asked.bins, ranked=isinstance(node, TopK))
+        assert self.drawer is not None  # noqa: S101 - it was just made if there was none
         points = self.drawer.points
         for step, (items, rows) in enumerate(self._steps(node, points.rows)):
             if step:
@@ -71,6 +72,14 @@ class Reader:
             if self.only_grows and SYSTEM_CLOCK.now() > until:
                 return points.rows >= self.total
         return True
+
+    def _continues(self, node: Any, plan: Plan) -> bool:
+        """Return whether the points so far still hold. A node that was restarted has another list of items."""
+        if not self.only_grows:
+            return False
+        before, self._list = self._list, id(node.items)
+        points = None if self.drawer is None else self.drawer.points
+        return points is not None and before == self._list and points.plan == plan and points.rows <= self.total
 
     def _planned(self, node: Any) -> Plan | None:
         """Return the plan. It is made again as long as it rests on few rows, each time that they have doubled."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, date, datetime, timedelta
+from itertools import repeat
 from math import nan
 from typing import Any
 
@@ -12,7 +13,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.jupyter.tables.cells import EventTime, amount, is_number, order_of
+from streamweave_lab.jupyter.tables.cells import EventTime, amount, order_of
 from streamweave_lab.showing import DATES_BEGIN, DATES_END
 
 Floats = NDArray[np.float64]
@@ -26,9 +27,9 @@ _LARGEST = 1e300
 
 def is_missing(value: Any) -> bool:
     """Return whether a value is None, NaN, or one of the missing values of pandas."""
-    return (
-        value is None or type(value).__name__ in ("NAType", "NaTType") or (is_number(value) and amount(value) is None)
-    )
+    if isinstance(value, float | np.floating):
+        return bool(value != value)
+    return value is None or type(value).__name__ in ("NAType", "NaTType")
 
 
 def number_of(value: Any) -> float | None:
@@ -83,15 +84,26 @@ def numbers(column: Sequence[Any], secrets: Secrets) -> tuple[Floats, int]:
 def milliseconds(column: Sequence[Any], offset: timedelta) -> Floats:
     """Return times as BokehJS wants them: what a clock at `offset` from UTC shows, in milliseconds since 1970."""
     kinds, shift = set(map(type, column)), offset.total_seconds()
-    if kinds <= {datetime}:
+    if kinds <= {float, int, EventTime}:
+        with suppress(OverflowError):
+            seconds = np.array(column, dtype=np.float64)
+            seconds[np.abs(seconds) > DATES_END] = nan
+            return _scaled(seconds, shift)
+    if kinds == {str}:
+        with suppress(ValueError):
+            column, kinds = list(map(datetime.fromisoformat, column)), {datetime}
+    if all(issubclass(kind, datetime) and kind.__name__ != "NaTType" for kind in kinds):
         for epoch, ahead in ((_EPOCH, shift), (_WALL_EPOCH, 0.0)):
             with suppress(TypeError):  # these have a zone and the epoch has none, or the other way round
-                return 1000 * (np.array([(each - epoch).total_seconds() for each in column]) + ahead)
-    if kinds <= {float, EventTime}:
-        seconds = np.array(column, dtype=np.float64)
-        seconds[np.abs(seconds) > DATES_END] = nan
-        return 1000 * (seconds + shift)
-    return 1000 * np.array([_seconds(time_of(each), shift) for each in column], dtype=np.float64)
+                spans = map(datetime.__sub__, column, repeat(epoch))  # many times faster than that of pandas
+                return _scaled(np.fromiter(map(timedelta.total_seconds, spans), np.float64), ahead)
+    return _scaled(np.array([_seconds(time_of(each), shift) for each in column], dtype=np.float64), 0.0)
+
+
+def _scaled(seconds: Floats, ahead: float) -> Floats:
+    seconds += ahead
+    seconds *= 1000
+    return seconds
 
 
 def _seconds(time: datetime | None, shift: float) -> float:

@@ -8,11 +8,13 @@ from typing import Any
 from weakref import ref
 
 import anywidget
+import ipywidgets
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.loop import in_kernel
 from streamweave_lab.graph.redaction import redact_error
 from streamweave_lab.jupyter.display import keep_picture
+from streamweave_lab.jupyter.lab.kernel import add_widget
 from streamweave_lab.jupyter.static_view import WIDGET
 from streamweave_lab.operators.tabular import Origin
 
@@ -52,6 +54,7 @@ class SinkWidget(anywidget.AnyWidget):
         self._guard, self._woken = Lock(), Event()
         self._reader: Thread | None = None
         super().__init__(**traits)
+        self._metadata = keep_picture(self, type(self).picture)
         self.on_msg(self._on_message)
         if run is not None:
             run.on_end(self._wake)
@@ -83,7 +86,7 @@ class SinkWidget(anywidget.AnyWidget):
         if not in_kernel():
             return data, {}
         data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": self.model_id}
-        return data, keep_picture(self, type(self).picture)
+        return data, dict(self._metadata)
 
     def _present_node(self) -> Any:
         """Return the node as it is now, or None once the run has ended and its items were released."""
@@ -108,7 +111,15 @@ class SinkWidget(anywidget.AnyWidget):
                 view = self._views.setdefault(name, View(None, until))
                 is_new, view.query, view.until = view.query != query, query, until
             if is_new:
+                self._keep_pictures_of_boxes()
                 self._wake()
+
+    def _keep_pictures_of_boxes(self) -> None:
+        """Give each box around this widget a picture, because the output of a cell knows only the outermost."""
+        if self._metadata:
+            for widget in list(getattr(ipywidgets.widgets.widget, "_instances", {}).values()):
+                if isinstance(widget, ipywidgets.Box) and self in _within(widget):
+                    add_widget(widget, _picture_of_box)
 
     def _wake(self) -> None:
         with self._guard:
@@ -132,3 +143,13 @@ class SinkWidget(anywidget.AnyWidget):
             rest = self._answer(views, ended)
             if not ended:
                 self._woken.wait(rest)
+
+
+def _within(widget: Any) -> list[SinkWidget]:
+    if isinstance(widget, ipywidgets.Box):
+        return [found for child in widget.children for found in _within(child)]
+    return [widget] if isinstance(widget, SinkWidget) else []
+
+
+def _picture_of_box(box: Any) -> str:
+    return "".join(widget.picture() for widget in _within(box))

@@ -30,6 +30,9 @@ from streamweave_lab.showing import show
 _SALT = token_hex(16)
 """Goes into the id of each row, so that the id does not give away a redacted key."""
 
+_GONE = object()
+"""Stands for the item of a key that has expired while the rows were read."""
+
 
 @dataclass(frozen=True)
 class Query:
@@ -141,11 +144,11 @@ def entries_of(node: Any, backwards: bool, most: int | None) -> tuple[int, Itera
     if isinstance(node, Latest):
         latest = node._items or {}
         keys = _keys(latest, way, most)
-        return len(latest), ((key, key, latest[key], None) for key in keys)
+        return len(latest), ((key, key, item, None) for key in keys if (item := latest.get(key, _GONE)) is not _GONE)
     if isinstance(node, TopK):
         best = vars(node).get("_best", {})
-        ranked = (entry for key in _keys(best, way, most) for entry in way(_ranked(key, *best[key])))
-        return sum(len(best[key][1]) for key in list(best)), ranked
+        ranked = (entry for key in _keys(best, way, most) for entry in way(_ranked(key, *best.get(key, ((), ())))))
+        return sum(len(items) for _, items in list(best.values())), ranked
     return 1, [(None, None, node._count or 0, None)]
 
 
