@@ -57,7 +57,9 @@ class Histogram:
         self._seen, self._replaced = len(points), len(points.replaced)
         bins, series = np.nonzero(self._counts)
         middle = 0.0 if self._whole and self.width == 1 else 0.5  # the bar of the number 3 stands on 3
-        return Part(series, (self._first + bins + middle) * self.width, self._counts[bins, series].astype(np.float64))
+        return Part(
+            series, (self._first + bins + middle) * self.width, self._counts[bins, series].astype(np.float64), bins
+        )
 
     def _make_room(self) -> None:
         least = max((self._greatest - self._least) / self._bins, abs(self._least) * 1e-9, 1e-290)
@@ -119,7 +121,7 @@ class LabelBars:
             chosen.sort(key=lambda code: natural_order(known[code]))
         self.labels = [known[code] for code in chosen]
         places, series = np.nonzero(~np.isnan(values[chosen]))
-        return Part(series, places.astype(np.float64), values[chosen][places, series])
+        return Part(series, places.astype(np.float64), values[chosen][places, series], places)
 
     def _take_in(self) -> None:
         points = self._points

@@ -10,14 +10,13 @@ from typing import Any
 from weakref import finalize
 
 import bokeh
-import numpy as np
 import traitlets
-from numpy.typing import NDArray
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.jupyter import assets
-from streamweave_lab.jupyter.charts.drawing import Drawing, changes
+from streamweave_lab.jupyter.charts.changes import Shown
+from streamweave_lab.jupyter.charts.drawing import Drawing
 from streamweave_lab.jupyter.charts.figure import Figure
 from streamweave_lab.jupyter.charts.picture import picture, sentence
 from streamweave_lab.jupyter.charts.plan import Asked, MisfitError, checked
@@ -49,7 +48,7 @@ class _Sent:
     asked: int
     number: int = 0
     figure: int = -1
-    ids: NDArray[np.uint64] = field(default_factory=lambda: np.empty(0, np.uint64))
+    marks: Shown = field(default_factory=Shown)
     facts: dict[str, Any] = field(default_factory=dict)
 
 
@@ -191,7 +190,7 @@ class Chart(SinkWidget):
             "rows": drawing.rows, "labels": drawing.labels, "note": drawing.note, "problem": drawing.problem,
             "detail": drawer is not None,
         }  # fmt: skip
-        sent.ids, removed, added = changes(drawing.marks, sent.ids)
+        removed, added = sent.marks.change_to(drawing.marks)
         version, figure = self._figure.described()
         if facts != sent.facts or version != sent.figure or len(removed) or len(added):
             message = {"view": name, "number": sent.number, **facts}

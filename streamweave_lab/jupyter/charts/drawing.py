@@ -1,4 +1,4 @@
-"""Make the drawing of a chart from its points, and find what one drawing has that another lacks."""
+"""Make the drawing of a chart from its points."""
 
 from __future__ import annotations
 
@@ -8,19 +8,16 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from streamweave_lab.jupyter.charts.bars import MOST_LABELS, Histogram, LabelBars, side_by_side
 from streamweave_lab.jupyter.charts.plan import Plan
-from streamweave_lab.jupyter.charts.points import Part, Points
+from streamweave_lab.jupyter.charts.points import Part, Points, joined
 from streamweave_lab.jupyter.charts.thinning import Thinner, Zoom
 from streamweave_lab.jupyter.charts.values import Floats, is_missing
 from streamweave_lab.jupyter.tables.cells import text_of
 from streamweave_lab.showing import how_many
 
 _LONGEST_NAME = 40
-_MIXER = np.uint64(0x9E3779B97F4A7C15)
-"""An odd number whose bits have no pattern."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -76,7 +73,7 @@ class Drawer:
             part, widths = side_by_side(part, 1.0 if plan.scale == "label" else None)
         return Drawing(
             plan,
-            np.array([*part, widths], dtype=np.float64),
+            np.array([part.series, part.x, part.y, widths], dtype=np.float64),
             self._series_names(),
             tuple(map(self._name, whole.labels)) if isinstance(whole, LabelBars) else (),
             text_of(plan.x_label, self._hide),
@@ -91,7 +88,7 @@ class Drawer:
         if zoom not in self._zoomed:
             self._zoomed[zoom] = Thinner(self.points, zoom)
         outside = part.take((part.x < zoom[0]) | (zoom[1] < part.x))
-        return Part._make(map(np.concatenate, zip(outside, self._zoomed[zoom].part(), strict=True)))
+        return joined(outside, self._zoomed[zoom].part())
 
     def _left_out(self) -> list[str]:
         points, plan, notes = self.points, self.points.plan, []
@@ -124,27 +121,3 @@ class Drawer:
     def _name(self, value: Any) -> str:
         text = "(missing)" if is_missing(value) else text_of(value, self._hide) or "(empty)"
         return text if len(text) <= _LONGEST_NAME else f"{text[: _LONGEST_NAME - 1]}…"
-
-
-def changes(marks: Floats, had: NDArray[np.uint64]) -> tuple[NDArray[np.uint64], Floats, Floats]:
-    """Compare marks with the sorted ids of those that a view has.
-
-    Return the sorted ids of the marks, the ids to remove, and for each new mark its id, series, x, y and width. An id
-    is a hash of the mark, so it does not matter where in the node its item is.
-    """
-    ids = np.zeros(marks.shape[1], dtype=np.uint64)
-    for row in marks.view(np.uint64):
-        ids = (ids ^ row ^ (row >> np.uint64(32))) * _MIXER
-        ids ^= ids >> np.uint64(29)
-    ids = (ids * _MIXER) >> np.uint64(11)  # JavaScript's numbers have 53 bits
-    order = np.argsort(ids)
-    now = ids[order]
-    new = np.sort(order[~_among(now, had)])
-    return now, had[~_among(had, now)].astype(np.float64), np.vstack([ids[new], marks[:, new]]).T
-
-
-def _among(ids: NDArray[np.uint64], others: NDArray[np.uint64]) -> NDArray[np.bool_]:
-    if not len(others):
-        return np.zeros(len(ids), dtype=bool)
-    found: NDArray[np.bool_] = others[np.minimum(np.searchsorted(others, ids), len(others) - 1)] == ids
-    return found

@@ -223,6 +223,7 @@ def _ticks(plan: Plan) -> tuple[Any, Any]:
     if plan.scale == "number":
         return BasicTicker(), BasicTickFormatter(power_limit_high=9)
     above: dict[str, Any] = dict.fromkeys(("seconds", "minsec", "minutes", "hourmin", "hours"), "%F")
+    above["boundary_scaling"] = False  # else midnight would be named by its year alone
     day = DatetimeTickFormatter(
         microseconds="%F %H:%M", milliseconds="%F %H:%M", days="%Y", months="", years="", **above
     )

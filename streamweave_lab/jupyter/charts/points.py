@@ -28,10 +28,17 @@ class Part(NamedTuple):
     series: Indexes
     x: Floats
     y: Floats
+    place: Indexes
+    """Where each stands among all points."""
 
     def take(self, which: Any) -> Part:
         """Return the points at these places, or where a mask is true."""
-        return Part(self.series[which], self.x[which], self.y[which])
+        return Part(self.series[which], self.x[which], self.y[which], self.place[which])
+
+
+def joined(first: Part, second: Part) -> Part:
+    """Return the points of two parts."""
+    return Part._make(map(np.concatenate, zip(first, second, strict=True)))
 
 
 class Codes:
@@ -126,7 +133,7 @@ class Points:
     def at(self, places: Indexes) -> Part:
         """Return a copy of some points."""
         series = np.frombuffer(self._series, np.int8)[places].astype(np.intp)
-        return Part(series, np.frombuffer(self._x)[places], np.frombuffer(self._y)[places])
+        return Part(series, np.frombuffer(self._x)[places], np.frombuffer(self._y)[places], places)
 
     def first_from(self, x: float) -> int:
         """Return the place of the first point that is at `x` or to the right of it."""

@@ -10,8 +10,9 @@ from __future__ import annotations
 from math import ceil, log2
 
 import numpy as np
+from numpy.typing import NDArray
 
-from streamweave_lab.jupyter.charts.points import REPLACED, Indexes, Part, Points
+from streamweave_lab.jupyter.charts.points import REPLACED, Indexes, Part, Points, joined
 from streamweave_lab.jupyter.charts.values import Floats
 
 MOST_POINTS = 8000
@@ -26,12 +27,12 @@ _FINEST = 4096
 
 
 class Thinner:
-    """The places of the points to draw, of all points or of those within `zoom`."""
+    """The points to draw, of all points or of those within `zoom`."""
 
     def __init__(self, points: Points, zoom: Zoom | None = None) -> None:
         self._points, self._zoom = points, zoom
         self._is_cloud = points.plan.kind == "points"
-        self._kept: Indexes = np.empty(0, np.intp)
+        self._kept = points.at(np.empty(0, np.intp))
         self._seen = self._replaced = 0
         self._width = self._height = 0.0
         """The size of a cell; 0 as long as all points are kept."""
@@ -44,51 +45,65 @@ class Thinner:
     def part(self) -> Part:
         """Take in what has arrived since the last call, and return the points to draw."""
         points = self._points
-        gone = np.array([place for place, _ in points.replaced[self._replaced :]], dtype=np.intp)
-        self._replaced = len(points.replaced)
-        if len(gone := gone[np.isin(gone, self._kept)]):
-            self._kept = self._kept[~np.isin(self._kept, gone)]
-            if self.thinned:  # a point that was dropped may now be the highest of its cell
-                left = np.floor(points.at(gone).x.min() / self._width) * self._width
-                self._seen = min(self._seen, points.first_from(left))
+        if self._replaced < len(points.replaced):
+            self._forget([place for place, _ in points.replaced[self._replaced :]])
+            self._replaced = len(points.replaced)
         while self._seen < len(points):
-            begin, self._seen = self._seen, min(self._seen + _STEP, len(points))
-            before, after = self._kept[self._kept < begin], self._kept[self._kept >= self._seen]
-            self._kept = self._bounded(np.concatenate([before, self._wanted(begin, self._seen), after]))
-        return points.at(self._kept)
+            new = points.at(np.arange(self._seen, min(self._seen + _STEP, len(points))))
+            self._seen += len(new.x)
+            self._take_in(new.take(self._are_wanted(new)))
+        return self._kept
 
-    def _wanted(self, begin: int, end: int) -> Indexes:
-        new = self._points.at(np.arange(begin, end))
-        wanted = new.series != REPLACED
+    def _forget(self, replaced: list[int]) -> None:
+        gone = np.isin(self._kept.place, replaced)
+        if self.thinned and gone.any():  # a point that was dropped may now be the highest of its cell
+            self._seen = min(self._seen, self._points.first_from(self._left_edge(self._kept.x[gone])))
+        self._kept = self._kept.take(~gone & (self._kept.place < self._seen))
+
+    def _left_edge(self, x: Floats) -> float:
+        return float(np.floor(x.min() / self._width) * self._width)
+
+    def _are_wanted(self, new: Part) -> NDArray[np.bool_]:
+        wanted: NDArray[np.bool_] = new.series != REPLACED
         if self._zoom is not None:
             wanted &= (self._zoom[0] <= new.x) & (new.x <= self._zoom[1])
         if self._is_cloud:
             wanted &= ~np.isnan(new.y)
-        return begin + np.flatnonzero(wanted)
+        return wanted
 
-    def _bounded(self, places: Indexes) -> Indexes:
+    def _take_in(self, new: Part) -> None:
+        if not len(new.x):
+            return
         most = MOST_POINTS if self._is_cloud else min(MOST_POINTS, MOST_IN_A_LINE * self._points.series)
-        if not len(places) or (not self.thinned and len(places) <= most):
-            return places
-        part = self._points.at(places)
-        self._width = max(self._width, _finest(part.x, _FINEST // 8 if self._is_cloud else _FINEST))
-        self._height = max(self._height, _finest(part.y, _FINEST // 16)) if self._is_cloud else 0.0
-        while True:
-            chosen = _extremes(self._cells(part), part.y)
-            places, part = places[chosen], part.take(chosen)
-            if len(places) <= most:
-                return places
+        part = joined(self._kept, new)
+        if self.thinned or len(part.x) > most:
+            has_grown = self._grow_to_cover(part)
+            # The cells to the left of the new points stay as they are.
+            begin = 0 if has_grown else int((part.x >= self._left_edge(new.x)).argmax())
+            part = joined(part.take(slice(begin)), self._thin(part.take(slice(begin, None))))
+        while len(part.x) > most:
             if self._is_cloud and np.ptp(part.y) / self._height > np.ptp(part.x) / self._width / 2:
                 self._height *= 2
             else:
                 self._width *= 2
+            part = self._thin(part)
+        self._kept = part
 
-    def _cells(self, part: Part) -> Indexes:
+    def _grow_to_cover(self, part: Part) -> bool:
+        """Keep the number of cells small, and return whether they have grown."""
+        before = self._width, self._height
+        self._width = max(self._width, _finest(part.x, _FINEST // 8 if self._is_cloud else _FINEST))
+        self._height = max(self._height, _finest(part.y, _FINEST // 16)) if self._is_cloud else 0.0
+        return before != (self._width, self._height)
+
+    def _thin(self, part: Part) -> Part:
         cells = _steps(part.x, self._width) * self._points.series + part.series
-        if not self._is_cloud:
-            return cells
-        dense: Indexes = np.unique(cells * _FINEST + _steps(part.y, self._height), return_inverse=True)[1]
-        return dense
+        if self._is_cloud:
+            rows = _steps(part.y, self._height)
+            cells = cells * (rows.max() + 1) + rows
+        if cells.max() > 4 * len(cells):
+            cells = np.unique(cells, return_inverse=True)[1]
+        return part.take(_extremes(cells, part.y))
 
 
 def _finest(values: Floats, cells: int) -> float:

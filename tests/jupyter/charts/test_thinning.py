@@ -10,6 +10,7 @@ import pytest
 
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.jupyter.charts import thinning
+from streamweave_lab.jupyter.charts.changes import Shown
 from streamweave_lab.jupyter.charts.drawing import Drawer, Drawing
 from streamweave_lab.jupyter.charts.plan import Plan
 from streamweave_lab.jupyter.charts.points import Points
@@ -89,3 +90,14 @@ def test_odd_numbers_can_be_drawn(kind: str, values: list[Any]) -> None:
         drawing = drawer.draw(None)
     assert np.isfinite(drawing.marks).all()
     assert bool(drawing.marks.size) == (values != [None])
+
+
+def test_a_view_gets_exactly_the_marks_that_it_lacks() -> None:
+    chance, shown = np.random.default_rng(1), Shown()
+    had: dict[float, tuple[float, ...]] = {}
+    for count in (0, 5000, 5200, 3, 3, 0):
+        marks = np.vstack([chance.integers(0, 20, (3, count)), np.zeros(count)])
+        removed, added = shown.change_to(marks)
+        assert not {mark[0] for mark in added.tolist()} & set(had)
+        had = {key: had[key] for key in set(had) - set(removed.tolist())} | {m[0]: (*m[1:],) for m in added.tolist()}
+        assert set(had.values()) == set(map(tuple, marks.T.tolist()))
