@@ -1,4 +1,4 @@
-"""Find which marks a view must remove and add. The id of a mark is its hash, so its place in the node is of no matter."""
+"""Find which marks a view must remove and add. The id of a mark is its hash, wherever its item is in the node."""
 
 from __future__ import annotations
 
