@@ -9,6 +9,8 @@ from typing import Any
 from msgspec import UNSET, Struct
 from pydantic import BaseModel
 
+from streamweave_lab.graph.plain_values import PLAIN_TYPES
+
 MAPPINGS = (dict, Mapping)  # dict first, because checking for the abstract class is slow
 
 
@@ -27,3 +29,14 @@ def fields_of(item: Any) -> dict[str, Any]:
     raise TypeError(
         f"{type(item).__name__} has no named fields; send a dict, such as {{'value': item}}, or a dataclass"
     )
+
+
+def fields_or_none(item: Any) -> dict[str, Any] | None:
+    """Return the same with the extra fields of a pydantic model, and None for an item without named fields."""
+    if type(item) in PLAIN_TYPES:
+        return None
+    try:
+        named = fields_of(item)
+    except TypeError:
+        return None
+    return named | (item.model_extra or {}) if isinstance(item, BaseModel) else named

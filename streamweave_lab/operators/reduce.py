@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from copy import copy, deepcopy
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Self, overload
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import (
-    Duration,
-)
-from streamweave_lab.errors import user_failure
+from streamweave_lab.durations import Duration
+from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.copying import CONTAINER_TYPES
 from streamweave_lab.graph.functions import check_function
@@ -34,7 +32,10 @@ from streamweave_lab.operators.holding import check_at_least_one
 from streamweave_lab.operators.idle_keys import ExpiringNode
 from streamweave_lab.operators.tabular import Tabular
 from streamweave_lab.operators.value_shapes import SCALARS
+from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.operators.windows.ordering import UnorderedError, check_order, check_orders
+from streamweave_lab.operators.windows.result_rows import RowLayout, RowMaker
+from streamweave_lab.operators.windows.several import combined, refuse_uncalled
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
@@ -42,15 +43,25 @@ if TYPE_CHECKING:
 T = TypeVar("T", bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
 
+_NOT_GIVEN: Any = object()
+
+
+class _NoInitialError(GraphError, TypeError):
+    """A TypeError too, as for any argument that is missing."""
+
 
 class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     """Keeps a value for every key, and sends each new one: `value = f(value, item)`, beginning with `initial`.
 
         sw.Reduce("total", lambda total, n: total + n, initial=0)  # 1, 2, 3 → 1, 3, 6
+        sw.Reduce("so_far", {"mean": sw.mean("temp"), "n": sw.count()}, key="sensor")
 
-    `key(item)` must be hashable; without `key` there is one value for all items. Only the value is sent, with the
-    item's event time, so let `f` put the key into it if you need it there. An item on which `f` or `key` raises leaves
-    by `error`, and the value stays as it was.
+    `key` is a field name, a list of names, or a function whose results can be hashed; without it there is one value for
+    all items. Only the value is sent, with the item's event time, so let `f` put the key into it if you need it there.
+    An item on which `f` or `key` raises leaves by `error`, and the value stays as it was.
+
+    With a dict of folds in the place of `f` and `initial`, the node sends a flat row for each item: a dict with the
+    key's columns and the aggregates so far, as a `Window` does. The column of a single fold is `value`.
 
     `f` may change the value in place and return it. The node sends a copy of whatever can change in it, which takes
     longer the more it contains. Objects of ordinary classes are sent as they are. Above about 1,000 entries only an
@@ -63,6 +74,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
 
     keeps_times = True
     one_value = True
+    _fold: Fold[Any, Any] | None = None
+    _row_layout: RowLayout | None = None
 
     @overload
     def __init__(
@@ -71,8 +84,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         f: Callable[[O_co, I_contra], O_co],
         *,
         initial: O_co,
-        key: Callable[[I_contra], Hashable] | None = None,
-        expire_after: float | None = None,
+        key: Callable[[I_contra], Hashable] | Names | None = None,
+        expire_after: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -81,26 +94,46 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         f: Callable[[O_co, I_contra, C], O_co],
         *,
         initial: O_co,
-        key: Callable[[I_contra], Hashable] | None = None,
-        expire_after: float | None = None,
+        key: Callable[[I_contra], Hashable] | Names | None = None,
+        expire_after: Duration | None = None,
         config: type[C],
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: Reduce[T, dict[str, Any]],
+        name: str,
+        f: Mapping[str, Fold[T, Any]] | Fold[T, Any],
+        *,
+        key: Callable[[T], Hashable] | Names | None = None,
+        expire_after: Duration | None = None,
     ) -> None: ...
     def __init__(
         self,
         name: str,
-        f: Callable[..., Any],
+        f: Any,
         *,
-        initial: Any,
-        key: Callable[[Any], Hashable] | None = None,
-        expire_after: float | None = None,
+        initial: Any = _NOT_GIVEN,
+        key: Callable[[Any], Hashable] | Names | None = None,
+        expire_after: Duration | None = None,
         config: type[Config] | None = None,
     ) -> None:
         super().__init__(name)
-        check_function(self, "key", key)
+        self._key = picker(self, "key", key)
         self._set_key_expiry(expire_after)
+        if isinstance(f, Fold | Mapping) and not callable(f):
+            if initial is not _NOT_GIVEN or config is not None:
+                raise GraphError(f"{self!r}: initial= and config= are for a function; leave them out with folds")
+            parts = (f.parts or {"value": f}) if isinstance(f, Fold) else f
+            self._fold = combined(self, parts)
+            self._row_layout = RowLayout(self, dict(parts), self._key, timed=False)
+            self._set_logic(self._fold.step)
+            return
+        if initial is _NOT_GIVEN:
+            refuse_uncalled(self, f)
         self._set_function(f, config)
+        if initial is _NOT_GIVEN:
+            raise _NoInitialError(f"{self!r}: a function needs the value to begin with, such as initial=0")
         self._initial = initial
-        self._key = key
 
     def _bind(self, config: Any) -> Callable[..., Any]:
         f = self._f
@@ -110,14 +143,15 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         """Start without keys."""
         super().opened()
         self._values: dict[Any, Any] = {}  # Python looks up keys faster in a dict than in a subclass of it
-        self._first_values = Accumulators(self._initial)
+        self._first_values = Accumulators(self._fold.initial if self._fold else self._initial)
+        self._row_maker = self._row_layout and self._row_layout.maker(copies=True)
         self._has_warned_of_sharing = False
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved values their meaning; none while there are no values."""
         if vars(self).get("_values") == {}:
             return {}
-        return {"f": self._f, "key": self._key}
+        return {"f": self._fold or self._f, "key": self._key}
 
     def key_for(self, port: str) -> Callable[[Any], Any] | None:
         """Return the function that gives the key of an item."""
@@ -126,6 +160,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     @returns_copy
     def snapshot(self) -> Any:
         """Return the value of each key."""
+        if self._fold and (save := self._fold.save):
+            return self._save_key_ages({key: save(value) for key, value in self._values.items()})
         return self._save_key_ages(self._values)
 
     def _drop_idle_key(self, key: Any) -> bool:
@@ -135,10 +171,16 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
 
     def restore(self, state: Any) -> None:
         """Continue with these values. They are copied, because the function may change them in place."""
-        self._values.update(copy_state(self._load_key_ages(state)))
+        values = copy_state(self._load_key_ages(state))
+        if self._fold and (load := self._fold.load):
+            values = {key: load(value) for key, value in values.items()}
+        self._values.update(values)
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Update the value of each item's key, and send the new values."""
+        if self._row_maker:
+            self._send_rows(self._row_maker, batch)
+            return
         f, key, values = self._logic, self._touching_keys(self._key or no_key), self._values
         out: list[Any] = []
         failed: Failed = []
@@ -167,6 +209,21 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
                 failed.append((len(out) + len(failed), error))
         if out and type(out[-1]) in NOT_VALUES:  # a function that returns coroutines does so for every item
             check_value(self, "f", out[-1])
+        self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
+
+    def _send_rows(self, maker: RowMaker, batch: Batch) -> None:
+        maker.learn(batch.items)
+        step, make, key, values = self._logic, maker.make, self._touching_keys(self._key or no_key), self._values
+        out: list[Any] = []
+        failed: Failed = []
+        for item in batch.items:
+            try:
+                k = key(item)
+                seen = step(values.get(k) or self._first_values[k], item)
+                out.append(make(k, seen))
+                values[k] = seen
+            except user_failure() as error:
+                failed.append((len(out) + len(failed), error))
         self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
 
     def _copy_to_send(self, value: Any, before: Any) -> Any:

@@ -93,6 +93,24 @@ class Tabular:
 
         return chart_of(self, x=x, y=y, by=by, kind=kind, bins=bins, options=options)
 
+    def to_pandas(self) -> Any:
+        """Return what this node holds now as a new pandas DataFrame, with a column for each field of the items.
+
+        Window results have datetimes as `start` and `end`, a ranking has a row for each item, and an item without
+        fields is in the column `value`. Polars and DuckDB read the same table: `polars.DataFrame(run["out"])`.
+
+        Raises: NotRunningError on a drawing; ValueError for a window whose times no datetime can hold.
+        """
+        from streamweave_lab.operators.frames import data_frame_of  # it imports the subclasses
+
+        return data_frame_of(self)
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        """Return the table of `to_pandas` as an Arrow stream. A column whose values have no common type is text."""
+        from streamweave_lab.operators.frames import arrow_table_of  # it imports the subclasses
+
+        return arrow_table_of(self).__arrow_c_stream__(requested_schema)
+
     def _repr_mimebundle_(self, **_: Any) -> Any:
         if self._table_origin is None or hasattr(self, "_repr_html_"):  # a drawing, or a subclass with its own look
             return None

@@ -151,3 +151,11 @@ def test_the_deviation_of_large_values_that_are_close_together_is_exact():
     rows = [{"at": float(at), "temp": 1e9 + at % 7} for at in (0, 1, 10, 11, 5, 6)]  # the last two join two sessions
     [row] = resumed(lambda: sw.Window("stats", {"std": sw.std("temp")}, sw.Session(gap=6)), rows, seed=9)
     assert row["std"] == pytest.approx(pd.Series([0, 1, 3, 4, 5, 6]).std(), rel=1e-12)
+
+
+def test_running_values_are_what_pandas_gives_for_the_rows_so_far():
+    rows, aggregates = storable(readings(10, n=30)), ALL | MEDIAN
+    out, frame = resumed(lambda: sw.Reduce("totals", aggregates, key="sensor"), rows, seed=11), frame_of(rows)
+    for given, row in zip(rows, out, strict=True):
+        assert list(row) == ["sensor", *aggregates]
+        assert_same(row, by_pandas(frame[(frame.sensor == given["sensor"]) & (frame.id <= given["id"])], aggregates))

@@ -14,9 +14,9 @@ from msgspec import Struct
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
-from streamweave_lab.connectors.base.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.item_fields import MAPPINGS, fields_of
+from streamweave_lab.graph.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
 from streamweave_lab.showing import show
 
 _DEEPEST = 50

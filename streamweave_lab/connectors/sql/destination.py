@@ -16,8 +16,8 @@ from uuid import UUID, uuid4
 
 from streamweave_lab.connectors.base.destination import Pending, Written, begun_anew
 from streamweave_lab.connectors.base.json_values import fields_of, values_of, with_types
-from streamweave_lab.connectors.base.plain_values import PLAIN_TYPES
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.plain_values import PLAIN_TYPES
 from streamweave_lab.state.transactional_store import Database
 
 D = TypeVar("D", bound=Database)

@@ -145,13 +145,19 @@ def mean(f: Any) -> Fold[Any, Any]:
         value: Any = f(item)
         return seen[0] + 1, _plus(seen[1], float(value) if type(value) is Decimal else value)
 
+    def take(seen: tuple[int, float], values: list[Any]) -> tuple[int, float]:
+        try:
+            return seen[0] + len(values), _added(seen[1], values)
+        except TypeError:
+            return seen[0] + len(values), _added(seen[1], [float(v) if type(v) is Decimal else v for v in values])
+
     return Fold(
         (0, 0.0),
         step,
         lambda seen: seen[1] / seen[0],
         merge=merge,
         plain=True,
-        at_once=AtOnce(f, lambda seen, values: (seen[0] + len(values), _added(seen[1], values))),
+        at_once=AtOnce(f, take),
         name="mean",
         of=f,
     )

@@ -1,15 +1,17 @@
-"""The results of several aggregates as flat rows: the key's columns, the window's start and end, and the aggregates."""
+"""The results of aggregates as flat rows: the key's columns, a window's start and end, and the aggregates."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from copy import deepcopy
 from datetime import UTC, datetime, timedelta, tzinfo
+from decimal import Decimal
 from functools import lru_cache
 from typing import Any
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.item_fields import fields_of
+from streamweave_lab.graph.item_fields import fields_or_none
 from streamweave_lab.graph.names.picking import expression_of, names_of
 from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.operators.windows.several import Aggregates, compiled, listed
@@ -50,6 +52,8 @@ class RowLayout:
             if column in taken:
                 raise _clash(owner, column, taken[column], origin)
             taken[column] = origin
+        self.names = tuple(taken)
+        """The columns, without those of whole items, which only the items show."""
         for name in (name for name, part in parts.items() if part.columns == ()):
             for column in (column for column in taken if column.startswith(f"{name}_")):
                 raise _clash(owner, column, taken[column], f"a field of the item {show(name, 80)}")
@@ -61,10 +65,15 @@ class RowLayout:
         names |= {f"key{n}": name for n, name in enumerate(self._keys)}
         cells = [f"key{n}: key[{n}]" if self._splits_key else f"key{n}: key" for n in range(len(self._keys))]
         cells += ['"start": moment(start)', '"end": moment(end)'] if self._timed else []
-        lines, items = [f"{listed('a', len(self._parts))} = seen"], []
+        lines = [f"{listed('a', len(self._parts))} = seen"]
+        learners: list[_ItemColumns | _Sum] = []
         for n, (name, part) in enumerate(self._parts.items()):
-            names[f"result{n}"] = part.result
-            value = f"a{n}" if part.result is None else f"result{n}(a{n})"
+            result = part.result
+            if part.name == "sum" and (summed := expression_of(part.of)) is not None:
+                learners.append(total := _Sum(summed))
+                result = total.of
+            names[f"result{n}"] = result
+            value = f"a{n}" if result is None else f"result{n}(a{n})"
             if copies and not part.plain and part.check is None:
                 value = f"deepcopy({value})"
             columns = _columns(name, part)
@@ -75,23 +84,24 @@ class RowLayout:
                 lines.append(f"{listed(f'v{n}_', len(columns))} = {value} or {(None,) * len(columns)}")
                 cells += [f"name{n}_{m}: v{n}_{m}" for m in range(len(columns))]
             else:
-                items.append(spread := _ItemColumns(name))
+                learners.append(spread := _ItemColumns(name))
                 names[f"spread{n}"] = spread.of
                 cells.append(f"**spread{n}({value})")
         parameters = "key, start, end, seen" if self._timed else "key, seen"
-        return RowMaker(compiled(parameters, [*lines, f"return {{{', '.join(cells)}}}"], names), items)
+        return RowMaker(compiled(parameters, [*lines, f"return {{{', '.join(cells)}}}"], names), learners)
 
 
 class RowMaker:
     """Makes rows with `make(key, start, end, accumulator)`, or `make(key, accumulator)` if they have no times."""
 
-    def __init__(self, make: Callable[..., dict[str, Any]], items: list[_ItemColumns]) -> None:
-        self.make, self._items = make, items
+    def __init__(self, make: Callable[..., dict[str, Any]], learners: list[_ItemColumns | _Sum]) -> None:
+        self.make, self._learners = make, learners
 
     def learn(self, items: Sequence[Any]) -> None:
-        """Look at the first item of a run, so that a row has the columns of an item also if `max_by` has found none."""
-        while self._items and len(items):
-            self._items.pop().of(next(iter(items)))
+        """Look at the first item of a run, so that a row without values has the same columns and types as the rest."""
+        while self._learners and len(items):
+            with suppress(Exception):  # the fold fails for this item too, and reports it
+                self._learners.pop().learn(items[0])
 
 
 class _ItemColumns:
@@ -101,15 +111,36 @@ class _ItemColumns:
         self._name = name
         self._last: dict[str, Any] = {}
 
+    def learn(self, item: Any) -> None:
+        self.of(item)
+
     def of(self, item: Any) -> dict[str, Any]:
         if item is None:
             return dict.fromkeys(self._last)
-        try:
-            cells = {f"{self._name}_{field}": value for field, value in fields_of(item).items()}
-        except TypeError:
-            cells = {self._name: item}
-        self._last = cells
-        return cells
+        named = fields_or_none(item)
+        self._last = {self._name: item} if named is None else {f"{self._name}_{n}": v for n, v in named.items()}
+        return self._last
+
+
+class _Sum:
+    """Gives a sum of 0 the type of the sums before it, or else float.
+
+    The sum of no values is the integer 0. In the first row it would give a sink a column that refuses 2.5.
+    """
+
+    def __init__(self, read: Callable[[Any], Any]) -> None:
+        self._read = read
+        self._like: Any = 0.0
+
+    def learn(self, item: Any) -> None:
+        if (value := self._read(item)) is not None:
+            self._like = 0 + value
+
+    def of(self, total: Any) -> Any:
+        if type(total) is int and not total:
+            return type(self._like)(0) if isinstance(self._like, float | Decimal) else 0
+        self._like = total
+        return total
 
 
 def _columns(name: str, part: Fold[Any, Any]) -> list[str]:

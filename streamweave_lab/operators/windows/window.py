@@ -10,7 +10,7 @@ from typing import Any, overload
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import as_seconds
+from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import check_function
@@ -105,8 +105,8 @@ class Window(Step[I_contra, O_co], TakesColumns):
         size: Size,
         *,
         key: Callable[[I_contra], K],
-        allowed_lateness: float = 0.0,
-        early: float | None = None,
+        allowed_lateness: Duration = 0.0,
+        early: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -116,8 +116,8 @@ class Window(Step[I_contra, O_co], TakesColumns):
         size: Size,
         *,
         key: None = None,
-        allowed_lateness: float = 0.0,
-        early: float | None = None,
+        allowed_lateness: Duration = 0.0,
+        early: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -127,8 +127,8 @@ class Window(Step[I_contra, O_co], TakesColumns):
         size: Size,
         *,
         key: Callable[[J], K],
-        allowed_lateness: float = 0.0,
-        early: float | None = None,
+        allowed_lateness: Duration = 0.0,
+        early: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -138,8 +138,8 @@ class Window(Step[I_contra, O_co], TakesColumns):
         size: Size,
         *,
         key: None = None,
-        allowed_lateness: float = 0.0,
-        early: float | None = None,
+        allowed_lateness: Duration = 0.0,
+        early: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -149,8 +149,8 @@ class Window(Step[I_contra, O_co], TakesColumns):
         size: Size,
         *,
         key: Callable[[J], Any] | Names | None = None,
-        allowed_lateness: float = 0.0,
-        early: float | None = None,
+        allowed_lateness: Duration = 0.0,
+        early: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -160,8 +160,8 @@ class Window(Step[I_contra, O_co], TakesColumns):
         size: Size,
         *,
         key: Names,
-        allowed_lateness: float = 0.0,
-        early: float | None = None,
+        allowed_lateness: Duration = 0.0,
+        early: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -171,8 +171,8 @@ class Window(Step[I_contra, O_co], TakesColumns):
         size: Size,
         *,
         key: Names,
-        allowed_lateness: float = 0.0,
-        early: float | None = None,
+        allowed_lateness: Duration = 0.0,
+        early: Duration | None = None,
     ) -> None: ...
     def __init__(
         self,
@@ -181,8 +181,8 @@ class Window(Step[I_contra, O_co], TakesColumns):
         size: Size,
         *,
         key: Callable[[Any], Any] | Names | None = None,
-        allowed_lateness: float = 0.0,
-        early: float | None = None,
+        allowed_lateness: Duration = 0.0,
+        early: Duration | None = None,
     ) -> None:
         super().__init__(name)
         refuse_uncalled(self, how)
@@ -196,7 +196,7 @@ class Window(Step[I_contra, O_co], TakesColumns):
         layout = RowLayout(self, how.parts, key, timed=True) if isinstance(how, Fold) and how.parts else None
         if type(size) not in _STATES:
             raise GraphError(f"{self!r} needs a size such as Tumbling(seconds=60), not {show(size, 80)}")
-        allowed_lateness = self._seconds("allowed_lateness", allowed_lateness)
+        allowed_lateness = as_seconds(self, "allowed_lateness", allowed_lateness)
         if not 0 <= allowed_lateness < math.inf:
             raise GraphError(f"{self!r}: allowed_lateness must be 0 or more seconds, not {allowed_lateness}")
         if allowed_lateness and isinstance(size, Counting | ProcessingTime):
@@ -204,7 +204,7 @@ class Window(Step[I_contra, O_co], TakesColumns):
                 f"{self!r}: no item is late for {size!r}, which does not go by event time; leave out allowed_lateness"
             )
         if early is not None:
-            early = self._seconds("early", early)
+            early = as_seconds(self, "early", early)
             if not 0 < early < math.inf:
                 raise GraphError(f"{self!r}: early must be more than 0 seconds between early results, not {early}")
         if isinstance(size, Sliding) and size.overlap >= MANY:
@@ -214,7 +214,7 @@ class Window(Step[I_contra, O_co], TakesColumns):
                 stacklevel=2,
             )
         self._size, self._key = size, key
-        self._early = early
+        self._early, self._row_layout = early, layout
         self._options = WindowOptions(size, how, key or no_key, allowed_lateness, early is not None, layout)
         self.window_granularity = _granularity(size, allowed_lateness)
 
@@ -286,12 +286,6 @@ class Window(Step[I_contra, O_co], TakesColumns):
         if self._early_at is not None and now >= self._early_at:
             self._early_at = None
             self._state.send_early()
-
-    def _seconds(self, argument: str, value: float) -> float:
-        try:
-            return as_seconds(repr(self), argument, value)
-        except ValueError as error:
-            raise GraphError(str(error)) from None
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the open windows their meaning; none while there are no windows."""

@@ -6,15 +6,14 @@ from collections.abc import Mapping
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
-from pathlib import PurePath
 from types import NoneType, UnionType
 from typing import Any, Union, get_args, get_origin, get_type_hints
 from uuid import UUID
 
 import pyarrow as pa
 
-from streamweave_lab.connectors.base.plain_values import nanoseconds_of, to_plain
 from streamweave_lab.connectors.base.row_fields import checked_names, names_in, row_fields
+from streamweave_lab.graph.plain_values import nanoseconds_of, to_cell_value
 
 _TYPES = {
     bool: pa.bool_(), int: pa.int64(), float: pa.float64(), str: pa.string(), bytes: pa.binary(),
@@ -23,13 +22,6 @@ _TYPES = {
 }  # fmt: skip
 _DEEPEST = 20
 """Readers refuse files whose types are nested much deeper."""
-
-
-def to_cell_value(value: Any) -> Any:
-    """Return the value that stands for an Enum, a UUID, a path, or a value of NumPy or pandas."""
-    if isinstance(value, Enum):
-        value = value.value
-    return str(value) if isinstance(value, UUID | PurePath) else to_plain(value)
 
 
 def given_schema(schema: Any) -> Any:

@@ -13,7 +13,6 @@ from msgspec import Struct
 from streamweave_lab.connectors.base.destination import Destination
 from streamweave_lab.connectors.base.json_values import to_json_line
 from streamweave_lab.connectors.base.output_paths import COMPRESSED, Mode
-from streamweave_lab.connectors.base.plain_values import PLAIN_TYPES
 from streamweave_lab.connectors.base.undoable import Undoable
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.lines.destination import LinesDestination
@@ -22,6 +21,7 @@ from streamweave_lab.durations import (
     Duration,
 )
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.plain_values import PLAIN_TYPES
 
 _FEW = 4
 """Fewer items are written sooner one by one."""

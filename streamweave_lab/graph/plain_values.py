@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta
+from enum import Enum
 from importlib import import_module
+from pathlib import PurePath
 from typing import Any
+from uuid import UUID
 
 PLAIN_TYPES = frozenset({bool, int, float, str, type(None)})
 
@@ -27,6 +30,13 @@ def to_plain(value: Any) -> Any:
     if kind.__name__ in ("NAType", "NaTType"):
         return None
     return value.to_pydatetime() if issubclass(kind, datetime) else value
+
+
+def to_cell_value(value: Any) -> Any:
+    """Return the value that stands for an Enum, a UUID, a path, or a value of NumPy or pandas."""
+    if isinstance(value, Enum):
+        value = value.value
+    return str(value) if isinstance(value, UUID | PurePath) else to_plain(value)
 
 
 def nanoseconds_of(value: Any) -> int:

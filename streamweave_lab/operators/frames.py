@@ -1,0 +1,182 @@
+"""What a Collect, Latest, TopK or Count holds, as a pandas DataFrame or an Arrow table."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+from decimal import Decimal
+from functools import lru_cache
+from itertools import chain
+from math import nan
+from operator import itemgetter
+from types import NoneType
+from typing import Any
+
+from streamweave_lab.errors import NotRunningError
+from streamweave_lab.extras import needing
+from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.item_fields import fields_or_none
+from streamweave_lab.graph.names.picking import names_of
+from streamweave_lab.graph.plain_values import PLAIN_TYPES, to_cell_value
+from streamweave_lab.operators.reduce import Ranking, TopK, no_key
+from streamweave_lab.operators.sinks import Collect, Latest
+from streamweave_lab.operators.windows.folds import WindowResult
+from streamweave_lab.operators.windows.result_rows import as_datetime
+from streamweave_lab.operators.windows.window_state import Pane
+
+Table = dict[Any, list[Any]]
+"""The values of each column."""
+
+_DEEPEST = 20
+_NUMBERS = ({int, float}, {int, Decimal})
+"""The only types that may be mixed in an Arrow column. Of others, pyarrow would turn one into the other unasked."""
+
+
+def data_frame_of(node: Any) -> Any:
+    """Return a new DataFrame. Raises: NotRunningError on a drawing."""
+    import pandas
+
+    table = _table_of(node, "to_pandas()")
+    return pandas.DataFrame({name: _for_pandas(values) for name, values in table.items()})
+
+
+def arrow_table_of(node: Any) -> Any:
+    """Return an Arrow table. Raises: NotRunningError on a drawing; MissingExtraError."""
+    with needing("reading a sink as Arrow", "tables"):
+        import pyarrow as pa
+
+    table = _table_of(node, "items") or {"value": []}  # DuckDB refuses a table without columns
+    return pa.table([_arrow_array(pa, values) for values in table.values()], names=list(map(str, table)))
+
+
+# --- Items as columns ---
+
+
+def _table_of(node: Any, asked: str) -> Table:
+    """Return the columns. What the node holds is copied in one step, because its run may go on in another thread."""
+    if isinstance(node, Collect):
+        table = _columns(node.items.copy())
+    elif isinstance(node, Latest):
+        latest = node.items.copy()
+        table = _columns(list(latest.values()), list(latest) if _needs_key(node._key) else None)
+    elif isinstance(node, TopK):
+        if (best := getattr(node, "_best", None)) is None:
+            raise NotRunningError(node.name, asked)
+        has_key = _needs_key(node._key)
+        table = _columns([Ranking(key if has_key else None, kept[::-1]) for key, (_, kept) in best.copy().items()])
+    else:
+        table = {"count": [node.count]}
+    return table or {name: [] for name in _expected_columns(node)}
+
+
+def _needs_key(key: Callable[[Any], Any] | None) -> bool:
+    """Return whether keys need a column. Those given by name have theirs among the fields of the items."""
+    return key is not None and key is not no_key and names_of(key) is None
+
+
+def _expected_columns(node: Any) -> Sequence[str]:
+    """Return the columns that an empty sink will have, if several aggregates send their rows straight to it."""
+    run = node._table_origin and node._table_origin.run()
+    senders = [edge.source for edge in run.graph.edges if edge.target.node.name == node.name] if run else []
+    layouts = [getattr(port.node, "_row_layout", None) for port in senders if port.name == "out"]
+    return [name for layout in layouts if layout for name in layout.names]
+
+
+def _columns(items: list[Any], keys: list[Any] | None = None) -> Table:
+    """Return the columns of these items, after one for their keys. A Ranking has a row for each of its items."""
+    if items and all(type(item) is Ranking for item in items):
+        owners = [ranking.key for ranking in items for _ in ranking.items]
+        ranks = [rank for ranking in items for rank in range(1, len(ranking.items) + 1)]
+        table = _with_first("rank", ranks, _columns([item for ranking in items for item in ranking.items]))
+        return _with_keys(owners, table)
+    moment = lru_cache(maxsize=64)(as_datetime)
+    rows = [item if type(item) is dict else _row(item, moment) for item in items]
+    table = {}
+    for name in dict.fromkeys(chain.from_iterable(rows)):
+        try:
+            table[name] = list(map(itemgetter(name), rows))
+        except KeyError:
+            table[name] = [row.get(name) for row in rows]
+    return _with_keys(keys or [], table)
+
+
+def _with_keys(keys: list[Any], table: Table) -> Table:
+    if all(key is None for key in keys):
+        return table
+    with suppress(TypeError, ValueError):  # values such as arrays are neither equal nor unequal
+        if table.get("key") == keys:
+            return table
+    return _with_first("key", keys, table)
+
+
+def _with_first(name: str, values: list[Any], table: Table) -> Table:
+    while name in table:
+        name += "_"
+    return {name: values, **table}
+
+
+def _row(item: Any, moment: Callable[[float], datetime | None]) -> dict[Any, Any]:
+    if (row := fields_or_none(item)) is None:
+        return {str(place): each for place, each in enumerate(item)} if type(item) is tuple else {"value": item}
+    if isinstance(item, WindowResult | Pane):
+        row["start"], row["end"] = moment(item.start), moment(item.end)
+        if item.key is None:
+            del row["key"]
+    elif isinstance(item, Failure) and item.time is not None:
+        with suppress(ValueError):  # an item may have failed because of its time
+            row["time"] = moment(item.time)
+    return row
+
+
+# --- One column ---
+
+
+def _for_pandas(values: list[Any]) -> list[Any]:
+    kinds = set(map(type, values)) - {NoneType}
+    if not kinds:
+        return [nan] * len(values)  # so that a column without values can be calculated with
+    if kinds == {datetime}:
+        zones = {value.tzinfo for value in values if value is not None}
+        if len(zones) > 1 and None not in zones:  # a column of pandas has one zone
+            return [value and value.astimezone(UTC) for value in values]
+    return values
+
+
+def _arrow_array(pa: Any, values: list[Any]) -> Any:
+    """Return a column with the type of its values; as text, if no Arrow type holds them all."""
+    kinds = set(map(type, values)) - {NoneType}
+    with suppress(pa.ArrowException, OverflowError, TypeError, ValueError):
+        if not kinds <= PLAIN_TYPES | {datetime}:
+            values = [_plain(value, _DEEPEST) for value in values]
+            kinds = set(map(type, values)) - {NoneType}
+        if float in kinds and not kinds <= {int, float}:  # pandas has NaN for missing text
+            values = [None if type(value) is float and value != value else value for value in values]
+            kinds = set(map(type, values)) - {NoneType}
+        if _have_one_type(values, kinds):
+            return pa.array(values)
+    return pa.array([None if value is None else _text(value) for value in values], pa.string())
+
+
+def _have_one_type(values: list[Any], kinds: set[type]) -> bool:
+    if kinds and all(issubclass(kind, datetime) for kind in kinds):
+        return len({value.tzinfo is None for value in values if value is not None}) == 1
+    return len(kinds) <= 1 or kinds in _NUMBERS
+
+
+def _plain(value: Any, depth: int) -> Any:
+    """Return a value as pyarrow takes it: named fields as a dict, other collections as a list."""
+    if type(value) in PLAIN_TYPES:
+        return value
+    if not depth:
+        raise ValueError("the value is nested too deeply")
+    if (named := fields_or_none(value)) is not None:
+        return {str(name): _plain(each, depth - 1) for name, each in named.items()} or None  # a struct needs a field
+    if isinstance(value, list | tuple | set | frozenset):
+        return [_plain(each, depth - 1) for each in value]
+    return to_cell_value(value)
+
+
+def _text(value: Any) -> str:
+    text = repr(value) if isinstance(value, BaseException) else str(value)
+    return text.encode(errors="backslashreplace").decode()
