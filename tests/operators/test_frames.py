@@ -21,7 +21,8 @@ from pydantic import BaseModel
 import streamweave_lab as sw
 from streamweave_lab.errors import MissingExtraError, NotRunningError
 from streamweave_lab.operators import Ranking
-from streamweave_lab.testing import Drive, run_virtual
+from streamweave_lab.testing import Drive
+from streamweave_lab.testing.loop import run_virtual
 
 EPOCH, SECOND = datetime(1970, 1, 1, tzinfo=UTC), timedelta(seconds=1)
 READINGS = [{"sensor": "ab"[n % 2], "at": 30.0 * n, "temp": float(n)} for n in range(4)]
@@ -163,7 +164,7 @@ def test_a_frame_has_the_rows_so_far_and_their_columns_before_the_first():
         before = run["out"].to_pandas()
         await asyncio.sleep(70)
         during = run["out"].to_pandas()
-        await run
+        await run.done()
         return before, during, run["out"].to_pandas()
 
     frames = run_virtual(main())
