@@ -93,8 +93,8 @@ def test_changing_values_in_place_does_not_change_a_snapshot():
 
 
 def test_a_key_that_is_no_function_is_refused_when_it_is_drawn():
-    with pytest.raises(GraphError, match=wording("key= needs a function, not 'carrier'")):
-        Reduce("r", tally, initial=0, key="carrier")
+    with pytest.raises(GraphError, match=wording("key= needs a function, a field name or a list of names, not 3")):
+        Reduce("r", tally, initial=0, key=3)
 
 
 @given(st.lists(st.lists(st.sampled_from("abc"))))
