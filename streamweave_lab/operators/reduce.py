@@ -160,9 +160,11 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     @returns_copy
     def snapshot(self) -> Any:
         """Return the value of each key."""
-        if self._fold and (save := self._fold.save):
-            return self._save_key_ages({key: save(value) for key, value in self._values.items()})
-        return self._save_key_ages(self._values)
+        if not self._fold or not self._row_maker or not self._values:
+            return self._save_key_ages(self._values)
+        save = self._fold.save
+        values = {key: save(value) for key, value in self._values.items()} if save else self._values
+        return [self._save_key_ages(values), self._row_maker.snapshot()]
 
     def _drop_idle_key(self, key: Any) -> bool:
         known = key in self._values
@@ -171,6 +173,9 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
 
     def restore(self, state: Any) -> None:
         """Continue with these values. They are copied, because the function may change them in place."""
+        if self._row_maker and isinstance(state, list):
+            state, learned = state
+            self._row_maker.restore(learned)
         values = copy_state(self._load_key_ages(state))
         if self._fold and (load := self._fold.load):
             values = {key: load(value) for key, value in values.items()}

@@ -286,6 +286,17 @@ def test_running_aggregates_forget_idle_keys():
 
 # --- Checkpoints ---
 
+@pytest.mark.parametrize("kind", ["Window", "Reduce"])
+def test_a_resumed_row_without_values_has_the_columns_and_types_of_those_before(kind):
+    how = {"sum": sw.sum("temp"), "hot": sw.max_by("temp")}
+    node = sw.Window("x", how, MINUTE, key="sensor") if kind == "Window" else sw.Reduce("x", how, key="sensor")
+    state = Drive(node).batch([reading(1)], [1.0]).node.snapshot()
+    resumed = Drive(node)
+    resumed.node.restore(state)
+    row = resumed.batch([{"sensor": "b", "temp": None}], [2.0]).finish().out["out"][-1]
+    assert repr([*row.values()][-4:]) == "[0, None, None, None]"
+
+
 BEFORE = {"mean": sw.mean("temp"), "top": sw.max(lambda item: item["temp"])}
 
 

@@ -18,6 +18,7 @@ from streamweave_lab.operators.windows.several import Aggregates, compiled, list
 from streamweave_lab.showing import show
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_ZEROS: dict[type, Any] = {int: 0, bool: 0, Decimal: Decimal(0)}
 
 
 def as_datetime(seconds: float, zone: tzinfo = UTC) -> datetime | None:
@@ -66,11 +67,11 @@ class RowLayout:
         cells = [f"key{n}: key[{n}]" if self._splits_key else f"key{n}: key" for n in range(len(self._keys))]
         cells += ['"start": moment(start)', '"end": moment(end)'] if self._timed else []
         lines = [f"{listed('a', len(self._parts))} = seen"]
-        learners: list[_ItemColumns | _Sum] = []
+        learners: dict[str, _ItemColumns | _Sum] = {}
         for n, (name, part) in enumerate(self._parts.items()):
             result = part.result
             if part.name == "sum" and (summed := expression_of(part.of)) is not None:
-                learners.append(total := _Sum(summed))
+                total = learners[name] = _Sum(summed)
                 result = total.of
             names[f"result{n}"] = result
             value = f"a{n}" if result is None else f"result{n}(a{n})"
@@ -84,7 +85,7 @@ class RowLayout:
                 lines.append(f"{listed(f'v{n}_', len(columns))} = {value} or {(None,) * len(columns)}")
                 cells += [f"name{n}_{m}: v{n}_{m}" for m in range(len(columns))]
             else:
-                learners.append(spread := _ItemColumns(name))
+                spread = learners[name] = _ItemColumns(name)
                 names[f"spread{n}"] = spread.of
                 cells.append(f"**spread{n}({value})")
         parameters = "key, start, end, seen" if self._timed else "key, seen"
@@ -92,16 +93,34 @@ class RowLayout:
 
 
 class RowMaker:
-    """Makes rows with `make(key, start, end, accumulator)`, or `make(key, accumulator)` if they have no times."""
+    """Makes rows with `make(key, start, end, accumulator)`, or `make(key, accumulator)` if they have no times.
 
-    def __init__(self, make: Callable[..., dict[str, Any]], learners: list[_ItemColumns | _Sum]) -> None:
+    A row without values gets the same columns and types as the rows before it, because sinks insist on that.
+    """
+
+    def __init__(self, make: Callable[..., dict[str, Any]], learners: dict[str, _ItemColumns | _Sum]) -> None:
         self.make, self._learners = make, learners
+        self._is_new = True
 
     def learn(self, items: Sequence[Any]) -> None:
-        """Look at the first item of a run, so that a row without values has the same columns and types as the rest."""
-        while self._learners and len(items):
-            with suppress(Exception):  # the fold fails for this item too, and reports it
-                self._learners.pop().learn(items[0])
+        """Look at the very first item, which stands in for the rows before the first."""
+        if self._is_new and len(items):
+            self._is_new = False
+            for learner in self._learners.values():
+                with suppress(Exception):  # the fold fails for this item too, and reports it
+                    learner.learn(items[0])
+
+    def snapshot(self) -> dict[str, Any] | None:
+        """Return what was learned, as plain data."""
+        return None if self._is_new else {name: learner.known for name, learner in self._learners.items()}
+
+    def restore(self, state: dict[str, Any] | None) -> None:
+        """Continue with what was learned."""
+        self._is_new = state is None
+        for name, learner in self._learners.items():
+            known = (state or {}).get(name)
+            if known is not None and isinstance(known, tuple) == isinstance(learner.known, tuple):  # the same aggregate
+                learner.known = known
 
 
 class _ItemColumns:
@@ -109,17 +128,18 @@ class _ItemColumns:
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._last: dict[str, Any] = {}
+        self.known: tuple[str, ...] = ()
 
     def learn(self, item: Any) -> None:
         self.of(item)
 
     def of(self, item: Any) -> dict[str, Any]:
         if item is None:
-            return dict.fromkeys(self._last)
+            return dict.fromkeys(self.known)
         named = fields_or_none(item)
-        self._last = {self._name: item} if named is None else {f"{self._name}_{n}": v for n, v in named.items()}
-        return self._last
+        cells = {self._name: item} if named is None else {f"{self._name}_{n}": value for n, value in named.items()}
+        self.known = tuple(cells)
+        return cells
 
 
 class _Sum:
@@ -130,16 +150,16 @@ class _Sum:
 
     def __init__(self, read: Callable[[Any], Any]) -> None:
         self._read = read
-        self._like: Any = 0.0
+        self.known: Any = 0.0
 
     def learn(self, item: Any) -> None:
         if (value := self._read(item)) is not None:
-            self._like = 0 + value
+            self.known = _ZEROS.get(type(value), 0.0)
 
     def of(self, total: Any) -> Any:
         if type(total) is int and not total:
-            return type(self._like)(0) if isinstance(self._like, float | Decimal) else 0
-        self._like = total
+            return self.known
+        self.known = _ZEROS.get(type(total), 0.0)
         return total
 
 

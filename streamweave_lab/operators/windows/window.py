@@ -312,7 +312,8 @@ class Window(Step[I_contra, O_co], TakesColumns):
     @returns_copy
     def snapshot(self) -> Any:
         """Return the open windows, and how far event time has advanced."""
-        return {"size": self._saved_size, "open": self._state.snapshot()}
+        rows = {"rows": self._state.rows.snapshot()} if self._state.rows else {}
+        return {"size": self._saved_size, "open": self._state.snapshot(), **rows}
 
     def restore(self, state: Any) -> None:
         """Continue with these windows. Raises: StateError if they had another size."""
@@ -323,6 +324,8 @@ class Window(Step[I_contra, O_co], TakesColumns):
             )
         self._saved_size = state["size"]
         self._state.restore(copy_state(state["open"]))
+        if self._state.rows:
+            self._state.rows.restore(state.get("rows"))
         self._resumed = True
         if self._early is not None and self.holds:
             self._set_early_wakeup()
