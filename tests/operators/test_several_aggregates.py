@@ -286,6 +286,7 @@ def test_running_aggregates_forget_idle_keys():
 
 # --- Checkpoints ---
 
+
 @pytest.mark.parametrize("kind", ["Window", "Reduce"])
 def test_a_resumed_row_without_values_has_the_columns_and_types_of_those_before(kind):
     how = {"sum": sw.sum("temp"), "hot": sw.max_by("temp")}

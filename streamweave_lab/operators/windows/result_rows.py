@@ -18,7 +18,6 @@ from streamweave_lab.operators.windows.several import Aggregates, compiled, list
 from streamweave_lab.showing import show
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_ZEROS: dict[type, Any] = {int: 0, bool: 0, Decimal: Decimal(0)}
 
 
 def as_datetime(seconds: float, zone: tzinfo = UTC) -> datetime | None:
@@ -154,13 +153,17 @@ class _Sum:
 
     def learn(self, item: Any) -> None:
         if (value := self._read(item)) is not None:
-            self.known = _ZEROS.get(type(value), 0.0)
+            self.known = _zero_like(value)
 
     def of(self, total: Any) -> Any:
         if type(total) is int and not total:
             return self.known
-        self.known = _ZEROS.get(type(total), 0.0)
+        self.known = 0.0 if type(total) is float else _zero_like(total)
         return total
+
+
+def _zero_like(value: Any) -> Any:
+    return 0 if hasattr(value, "__index__") else Decimal(0) if isinstance(value, Decimal) else 0.0
 
 
 def _columns(name: str, part: Fold[Any, Any]) -> list[str]:
