@@ -26,14 +26,19 @@ class Block:
         self, length: int, column: Callable[[str], Any | None], rows: Callable[[Sequence[int]], list[Any]]
     ) -> None:
         self.length, self.rows, self._column = length, rows, column
-        self._vectors: dict[str, Vector] = {}
+        self._vectors: dict[str, Vector | str] = {}
+        """The columns that were asked for, or why they cannot be given."""
 
     def vector(self, name: str) -> Vector:
         """Return a whole column. Raises: NeedsRows."""
-        if (vector := self._vectors.get(name)) is None:
-            if (column := self._column(name)) is None:
-                raise NeedsRows(f"the table has no column {name!r}")
-            vector = self._vectors[name] = vector_of(name, column)
+        if name not in self._vectors:
+            try:
+                column = self._column(name)
+                self._vectors[name] = f"the table has no column {name!r}" if column is None else vector_of(name, column)
+            except NeedsRows as reason:
+                self._vectors[name] = str(reason)
+        if isinstance(vector := self._vectors[name], str):
+            raise NeedsRows(vector)
         return vector
 
 

@@ -1,6 +1,6 @@
 """How the built-in nodes that work on columns say so. This module imports neither NumPy nor pyarrow.
 
-Between such nodes, `Batch.items` may be a `Columns` instead of a list. Every other node gets lists.
+Between such nodes, `Batch.items` may be a `Columns` and `Batch.times` a `Times`. Every other node gets lists.
 """
 
 from __future__ import annotations
@@ -8,6 +8,8 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from streamweave_lab.graph.batch import Batch
+
+_FEW_ROWS, _PIECES = 256, 6
 
 
 class Wanted(NamedTuple):
@@ -52,7 +54,7 @@ class GivesColumns(OnColumns):
 
 
 class TakesColumns(OnColumns):
-    """A step whose `on_batch` may be given a `Columns` as the items of a batch."""
+    """A step that can take columns. Its `on_batch` still gets only lists."""
 
     _sends_columns = False
     """Whether its port `out` then has columns too."""
@@ -65,17 +67,17 @@ class TakesColumns(OnColumns):
         """Do with columns exactly what `on_batch` does with their rows. Raises: NeedsRows."""
         raise NotImplementedError
 
-    def _rows_left(self, batch: Batch) -> Batch | None:
-        """Take a batch if it has columns. Return the rows that `on_batch` must take instead; None if it is done."""
-        items: object = batch.items
-        if not isinstance(items, InColumns):
-            return batch
-        try:
-            self._take_columns(items, batch.times)
-        except NeedsRows as reason:
-            self._columns_problem = str(reason)
-            return as_rows(batch)
-        return None
+
+def smaller_pieces(batch: Batch) -> list[Batch]:
+    """Return the pieces in which to try a batch again that needs rows, so that one odd row makes only a few.
+
+    If it is small already, return its rows.
+    """
+    if len(batch) <= _FEW_ROWS:
+        return [as_rows(batch)]
+    size = max(_FEW_ROWS, -(-len(batch) // _PIECES))
+    parts = (slice(start, start + size) for start in range(0, len(batch), size))
+    return [Batch(batch.items[part], batch.times and batch.times[part]) for part in parts]
 
 
 def as_rows(batch: Batch) -> Batch:

@@ -188,14 +188,12 @@ class Filter(Step[T, T], FunctionNode, TakesColumns):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Call the function for each item, and send those for which it is true."""
-        if (rows := self._rows_left(batch)) is None:
-            return
-        if rows.times is not None:
-            self._with_times(rows.items, rows.times)
+        if batch.times is not None:
+            self._with_times(batch.items, batch.times)
             return
         f, unchecked = self._checked_logic, self._logic
         out: list[Any] = []
-        for item in rows.items:
+        for item in batch.items:
             try:
                 if f(item):
                     out.append(item)

@@ -134,10 +134,12 @@ class Replay(Source[O_co], GivesColumns):
         self._begin_pace()
         self._error: BaseException | None = None
         known = self._items
-        self._iterator: Iterator[Any] = known.rows_from(position) if self._is_table() else iter(known)
+        if isinstance(known, ReplayedTable):
+            known = known.rows_from(position) if self._columns_wanted is None else known.blocks_from(position)
+        self._iterator: Iterator[Any] = iter(known)
         self._columns: Sequence[Any] = ()
         """The rows of a table's current block that were not sent."""
-        if not isinstance(known, list | range | ReplayedTable):
+        if not isinstance(self._items, list | range | ReplayedTable):
             skipped = sum(1 for _ in islice(self._iterator, position))
             self._check_skipped(skipped)
         else:
@@ -164,7 +166,7 @@ class Replay(Source[O_co], GivesColumns):
         elif isinstance(known, range):
             items = list(known[here : here + limit])
         elif self._columns_wanted is not None:
-            block = self._columns or known.columns_from(here)
+            block = self._columns or next(self._iterator, ())
             items, self._columns = block[:limit], block[limit:]
         else:
             items = self._next_items(limit)

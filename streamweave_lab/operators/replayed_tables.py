@@ -1,4 +1,4 @@
-"""The tables that Replay reads: those of pandas, Polars and Arrow. None of these libraries is imported here."""
+"""The tables that Replay reads: those of pandas, Polars and Arrow. Only a program that has one imports its library."""
 
 from __future__ import annotations
 
@@ -15,8 +15,10 @@ from streamweave_lab.showing import show
 if TYPE_CHECKING:
     from streamweave_lab.columns.batch import Columns
 
-_AT_ONCE = 512
+_AT_ONCE = 256
 """How many rows become dicts at a time."""
+
+_Rows = slice | Sequence[int]
 
 
 class ReplayedTable(ABC):
@@ -33,93 +35,114 @@ class ReplayedTable(ABC):
 
     def rows_from(self, start: int) -> Iterator[dict[Any, Any]]:
         """Yield the rows after the first `start`."""
+        whole = self._opened()
         for first in range(start, len(self), _AT_ONCE):
-            yield from self._rows(self._part(first, first + _AT_ONCE))
+            yield from self._rows(whole, slice(first, min(first + _AT_ONCE, len(self))))
 
-    def columns_from(self, start: int) -> Columns:
-        """Return the next block of rows after the first `start`; an empty one at the end."""
+    def blocks_from(self, start: int) -> Iterator[Columns]:
+        """Yield the rows after the first `start` as columns."""
         from streamweave_lab.columns.batch import BLOCK_ROWS, Block, Columns
 
-        part = self._part(start, start + BLOCK_ROWS)
-        return Columns(Block(len(part), partial(self._column, part), partial(self._rows_at, part)))
+        whole = self._opened()
+        for first in range(start, len(self), BLOCK_ROWS):
+            part = slice(first, min(first + BLOCK_ROWS, len(self)))
+            column = partial(self._column, whole, part)
+            yield Columns(Block(part.stop - first, column, partial(self._rows_after, whole, first)))
 
-    def _rows_at(self, part: Any, indexes: Sequence[int]) -> list[Any]:
-        is_slice = isinstance(indexes, range)
-        return self._rows(part[indexes[0] : indexes[-1] + 1] if is_slice else self._take(part, indexes))
+    def _rows_after(self, whole: Any, first: int, indexes: Sequence[int]) -> list[Any]:
+        if isinstance(indexes, range):
+            return self._rows(whole, slice(first + indexes.start, first + indexes.stop))
+        return self._rows(whole, [first + index for index in indexes])
 
-    def _part(self, start: int, stop: int) -> Any:
-        return self._table[start:stop]
+    def _opened(self) -> Any:
+        """Return the table in the form that the two methods below take."""
+        return self._table
 
     @abstractmethod
-    def _take(self, part: Any, indexes: Sequence[int]) -> Any: ...
+    def _rows(self, whole: Any, rows: _Rows) -> list[Any]: ...
 
     @abstractmethod
-    def _rows(self, part: Any) -> list[Any]: ...
-
-    @abstractmethod
-    def _column(self, part: Any, name: str) -> Any: ...
+    def _column(self, whole: Any, rows: slice, name: str) -> Any: ...
 
 
 class _PandasTable(ReplayedTable):
-    def _part(self, start: int, stop: int) -> Any:
-        part = self._table.iloc[start:stop]
-        levels = [name for name in part.index.names if name is not None and name not in part.columns]
-        return (part.reset_index(levels) if levels else part).reset_index(drop=True)
+    """Works on the arrays of the columns, because each operation on a DataFrame costs as much as a hundred rows."""
 
-    def _take(self, part: Any, indexes: Sequence[int]) -> Any:
-        return part.take(indexes)
+    def _opened(self) -> dict[Any, Any]:
+        frame, index = self._table, self._table.index
+        levels = [name for name in index.names if name is not None and name not in frame.columns]
+        columns = {name: index.get_level_values(name) for name in levels} | dict(frame.items())
+        return {name: each.to_numpy() if _has_plain_numbers(each) else each.array for name, each in columns.items()}
 
-    def _rows(self, part: Any) -> list[Any]:
-        # pandas also writes NaN for a missing text, which no sink could tell from a number.
-        rows: list[Any] = part.astype(object).where(part.notna(), None).to_dict("records")
-        return rows
+    def _rows(self, whole: dict[Any, Any], rows: _Rows) -> list[Any]:
+        cells = [_cells(array[rows]) for array in whole.values()]
+        return [dict(zip(whole, row, strict=False)) for row in zip(*cells, strict=True)]
 
-    def _column(self, part: Any, name: str) -> Any:
+    def _column(self, whole: dict[Any, Any], rows: slice, name: str) -> Any:
         import pyarrow as pa
 
-        if name not in part.columns or part.columns.nlevels > 1:
+        if name not in whole:
             return None
-        series = part[name]
+        array = whole[name][rows]
+        is_object = (array.dtype.categories if _is_coded(array) else array).dtype.type is sys.modules["numpy"].object_
         try:
-            column = pa.array(series)
+            column = pa.array(array, from_pandas=not _has_plain_numbers(array))
         except (pa.ArrowException, ArithmeticError, TypeError, ValueError):
             raise NeedsRows(f"Arrow has no type for the values of {name!r}") from None
-        dtype = getattr(series.dtype, "categories", series).dtype
-        kind = column.type.value_type if pa.types.is_dictionary(column.type) else column.type
-        if str(dtype) == "object" and not (pa.types.is_string(kind) or pa.types.is_null(kind)):
+        kind = column.type.value_type if _is_coded(array) else column.type
+        if is_object and not (pa.types.is_string(kind) or pa.types.is_null(kind)):
             raise NeedsRows(f"{name!r} has the dtype object, and Arrow may change the types of its values")
         return column
 
 
+def _has_plain_numbers(column: Any) -> bool:
+    return isinstance(column.dtype, sys.modules["numpy"].dtype) and column.dtype.kind in "biuf"
+
+
+def _is_coded(array: Any) -> bool:
+    return hasattr(array.dtype, "categories")
+
+
+def _cells(array: Any) -> list[Any]:
+    """Return the values of a pandas column as Python's own, and None for each kind of missing value."""
+    import numpy as np
+    import pandas as pd
+
+    cells: list[Any] = (array if isinstance(array, np.ndarray) else np.asarray(array.astype(object))).tolist()
+    if not isinstance(array, np.ndarray) and any(issubclass(kind, np.generic) for kind in set(map(type, cells))):
+        cells = pd.DataFrame({0: pd.Series(cells, dtype=object)}).to_dict("list")[0]
+    # pandas also writes NaN for a missing text, which no sink could tell from a number.
+    for index in np.flatnonzero(pd.isna(array)).tolist():
+        cells[index] = None
+    return cells
+
+
 class _PolarsTable(ReplayedTable):
-    def _take(self, part: Any, indexes: Sequence[int]) -> Any:
-        return part[indexes]
+    def _rows(self, whole: Any, rows: _Rows) -> list[Any]:
+        dicts: list[Any] = whole[rows].to_dicts()
+        return dicts
 
-    def _rows(self, part: Any) -> list[Any]:
-        rows: list[Any] = part.to_dicts()
-        return rows
-
-    def _column(self, part: Any, name: str) -> Any:
-        if name not in part.columns:
+    def _column(self, whole: Any, rows: slice, name: str) -> Any:
+        if name not in whole.columns:
             return None
-        series = part[name]
-        if getattr(series.dtype, "time_unit", None) == "ns":  # as in its rows
-            series = series.dt.cast_time_unit("us")
+        series = whole[name][rows]
         if str(series.dtype) in ("Object", "Int128", "UInt128"):
             raise NeedsRows(f"{name!r} has the type {series.dtype}")
-        return series.to_arrow()
+        has_nanoseconds = getattr(series.dtype, "time_unit", None) == "ns"  # its rows have microseconds
+        return (series.dt.cast_time_unit("us") if has_nanoseconds else series).to_arrow()
 
 
 class _ArrowTable(ReplayedTable):
-    def _take(self, part: Any, indexes: Sequence[int]) -> Any:
-        return part.take(indexes)
+    def _rows(self, whole: Any, rows: _Rows) -> list[Any]:
+        if isinstance(rows, slice):
+            part = whole[rows]
+        else:  # `take` on the whole table would join all its chunks first
+            part = whole[rows[0] : rows[-1] + 1].take([index - rows[0] for index in rows])
+        dicts: list[Any] = part.to_pylist()
+        return dicts
 
-    def _rows(self, part: Any) -> list[Any]:
-        rows: list[Any] = part.to_pylist()
-        return rows
-
-    def _column(self, part: Any, name: str) -> Any:
-        return part[name] if name in part.schema.names else None
+    def _column(self, whole: Any, rows: slice, name: str) -> Any:
+        return whole[name][rows] if name in whole.schema.names else None
 
 
 def table_in(owner: object, items: Any) -> ReplayedTable | None:

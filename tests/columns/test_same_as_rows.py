@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core import column_plan
+from streamweave_lab.engine.core.columns import plan
 from streamweave_lab.testing.loop import run_virtual
 from tests.columns.jobs import random_graph
 from tests.examples import examples
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.filterwarnings("ignore:.*dropped:RuntimeWarning")
 
 def on_rows(call: Callable[[], Any]) -> Any:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(column_plan, "_missing_library", lambda: "the test wants them")
+        patch.setattr(plan, "_missing_library", lambda: "the test wants them")
         return call()
 
 

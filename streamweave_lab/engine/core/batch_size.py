@@ -5,6 +5,7 @@ from __future__ import annotations
 from math import sqrt
 
 LARGEST_BATCH = 4096
+LARGEST_OF_COLUMNS = 8192
 TURN_SECONDS = 0.001
 """How long the items of one turn may take, in addition to the fixed cost of a turn."""
 
@@ -29,9 +30,10 @@ class TurnCost:
     least squares line through the latest turns.
     """
 
-    __slots__ = ("_each", "_surprised", "_turns", "_x", "_xx", "_xy", "_y", "_yy", "fixed")
+    __slots__ = ("_each", "_surprised", "_turns", "_x", "_xx", "_xy", "_y", "_yy", "fixed", "largest")
 
-    def __init__(self) -> None:
+    def __init__(self, largest: int = LARGEST_BATCH) -> None:
+        self.largest = largest
         self._each: float | None = None
         """Seconds for an item; None until turns of different sizes were seen."""
         self.fixed = 0.0
@@ -44,22 +46,22 @@ class TurnCost:
 
         The items should take `TURN_SECONDS`, or the fixed cost if that is more. The limit at most doubles.
         """
-        if_all_for_items = int(TURN_SECONDS * taken / seconds) if seconds > 0 else LARGEST_BATCH
+        if_all_for_items = int(TURN_SECONDS * taken / seconds) if seconds > 0 else self.largest
         if self._is_surprise(taken, seconds):
             # One slow turn may be caused by another process. Two mean that the node's work has changed.
             if not self._surprised:
                 self._surprised = True
-                return max(1, min(LARGEST_BATCH, if_all_for_items if seconds > _LONG else taken // 2))
+                return max(1, min(self.largest, if_all_for_items if seconds > _LONG else taken // 2))
             self._forget()
         self._surprised = False
         told_apart = self._learn(taken, seconds)
-        if self._each is not None and (told_apart or taken == LARGEST_BATCH):
+        if self._each is not None and (told_apart or taken == self.largest):
             fits = int(max(TURN_SECONDS, self.fixed) / self._each)
         elif taken == 1:
             fits = 2
         else:
             fits = taken // 2  # After many similar turns, a shorter one tells the two parts apart without delay.
-        return max(1, min(LARGEST_BATCH, max(fits, if_all_for_items), limit * 2))
+        return max(1, min(self.largest, max(fits, if_all_for_items), limit * 2))
 
     def _is_surprise(self, taken: int, seconds: float) -> bool:
         each = self._each

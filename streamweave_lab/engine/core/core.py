@@ -14,7 +14,7 @@ from streamweave_lab.engine.core.admission import Admission
 from streamweave_lab.engine.core.async_node import AsyncRunner
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.clean_ups import CleanUps
-from streamweave_lab.engine.core.column_plan import ColumnPlan
+from streamweave_lab.engine.core.columns.plan import ColumnPlan
 from streamweave_lab.engine.core.error_kinds import ErrorKind
 from streamweave_lab.engine.core.failed_frames import FailedFrames
 from streamweave_lab.engine.core.fusion import chains
@@ -97,9 +97,10 @@ class Core:
         """The frontier of the run: the minimum over all sinks."""
         self.columns = ColumnPlan(ordered, graph.edges)
         self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]
-        for source in self.sources:
-            if source.node.name in self.columns.on_columns:
-                source.take_columns()
+        if self.columns.on_columns:
+            from streamweave_lab.engine.core.columns.runners import put_on_columns  # it imports NumPy
+
+            put_on_columns(self.states, self.columns.on_columns)
         for state in self.states:
             state.wired()
         for chain in chains(self):

@@ -17,7 +17,7 @@ from operator import length_hint
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
-from streamweave_lab.engine.core.column_plan import ColumnsChannel
+from streamweave_lab.engine.core.columns.plan import ColumnsChannel
 from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE, Turns
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.graph.batch import Batch

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from math import inf
 from typing import Any, cast
 
-from streamweave_lab.engine.core.batch_size import LARGEST_BATCH
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Timer, Turns
 from streamweave_lab.engine.core.node import NodeRunner
@@ -21,7 +20,6 @@ from streamweave_lab.showing import DATES_END, show
 
 _ITEMS = cast("tuple[type[list[Any]], ...]", (list, InColumns))
 """The classes in which a source returns items."""
-_LARGEST_POLL = LARGEST_BATCH
 _SHORTEST_WAIT = 1e-6
 """Seconds. If a shorter wait were rounded away, virtual time would not move."""
 _PLENTY = 8
@@ -69,12 +67,6 @@ class SourceRunner(NodeRunner):
         polled = next(cls for cls in type(node).__mro__ if "poll" in vars(cls))
         self._copies = not (declares(polled, "makes_lists") and node.makes_lists)
         """Whether to copy the lists that the source returns, because it may fill them again."""
-
-    def take_columns(self) -> None:
-        """Prepare for a source that gives columns. Call this before the first item."""
-        from streamweave_lab.engine.core.column_stamps import ColumnWatermarker
-
-        self.watermarker = ColumnWatermarker(self.source, self.core, self.reject)
 
     def grant(self, credit: float, edge: Channel | None) -> None:
         """Allow the source `credit` items; a fraction counts as one. The receiver of `edge` sets this limit."""
@@ -148,10 +140,10 @@ class SourceRunner(NodeRunner):
         if self.finished:
             self._end()
             return 0
-        room = min((channel.capacity - channel.queued for channel in self.out_channels), default=_LARGEST_POLL)
+        room = min((channel.capacity - channel.queued for channel in self.out_channels), default=self.limit)
         if self.credit < room:
             room = max(1, int(self.credit))
-        answer = self.source.poll(min(self.limit, room, _LARGEST_POLL))
+        answer = self.source.poll(min(self.limit, room, self.cost.largest))
         if isinstance(answer, _ITEMS) and len(answer):
             self.deliver(answer[:] if self._copies else answer)
             return len(answer)

@@ -250,13 +250,15 @@ class Window(Step[I_contra, O_co], TakesColumns):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Put each item into its panes."""
+        self._expect(batch.items)
+        self._state.take(batch)
+
+    def _expect(self, items: Sequence[Any]) -> None:
         if self._resumed:
             self._resumed = False
             self._state.keep_closed(getattr(self._outbox, "promised", -math.inf))
         if self._state.rows:
-            self._state.rows.learn(batch.items)
-        if (rows := self._rows_left(batch)) is not None:
-            self._state.take(rows)
+            self._state.rows.learn(items)
         if self._early is not None and self._early_at is None:
             self._set_early_wakeup()
 
@@ -266,6 +268,7 @@ class Window(Step[I_contra, O_co], TakesColumns):
     def _take_columns(self, columns: Any, times: Any) -> None:
         from streamweave_lab.operators.windows.on_columns.placing import take_columns
 
+        self._expect(columns)
         take_columns(self._state, columns, times)
 
     def advanced(self, frontier: float) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import chain
 from math import inf
 from typing import Any
 
@@ -14,7 +15,7 @@ from streamweave_lab.columns.vector import Array
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.engine.core.watermarks import Refuse, Watermarker
 from streamweave_lab.graph.batch import Batch, Watermark
-from streamweave_lab.graph.on_columns import NeedsRows, OnColumns
+from streamweave_lab.graph.on_columns import NeedsRows, OnColumns, smaller_pieces
 from streamweave_lab.graph.source import ahead_of
 from streamweave_lab.operators.exact_time import Grid
 
@@ -27,12 +28,14 @@ class ColumnWatermarker(Watermarker):
         self._source: OnColumns = source
 
     def stamp(self, items: Any, times: list[float] | None = None) -> Iterator[Batch | Watermark]:
-        """Yield the batches and watermarks to send for `items`. Columns with a wrong time become rows."""
+        """Yield the batches and watermarks to send for `items`. The rows around a wrong time become a list."""
         if isinstance(items, Columns) and self._time is not None:
             try:
                 return self._stamp_columns(items, event_seconds(items, self._time, self._ahead))
             except NeedsRows as reason:
-                self._source._columns_problem, items, times = str(reason), items.tolist(), None
+                self._source._columns_problem = str(reason)
+            unstamped: Any = items
+            return chain.from_iterable(self.stamp(piece.items) for piece in smaller_pieces(Batch(unstamped)))
         return super().stamp(items, times)
 
     def _stamp_columns(self, items: Any, seconds: Array) -> Iterator[Batch | Watermark]:

@@ -1,0 +1,138 @@
+"""Which nodes work on columns, and what the Status says about the others."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from typing import Any
+
+import numpy as np
+import pandas as pd
+import polars as pl
+import pyarrow as pa
+import pytest
+
+import streamweave_lab as sw
+from streamweave_lab.errors import GraphError, RunFailedError
+
+FRAME = pd.DataFrame({
+    "at": pd.date_range("2024-03-01", periods=600, freq="s"),
+    "sensor": ["a", "b"] * 300,
+    "temp": [20.0, None, -99.0] * 200,
+})  # fmt: skip
+
+
+def rows(table: Any = FRAME, **how: Any) -> Any:
+    return sw.Replay("rows", table, **{"time": "at", "zone": "UTC"} | how)
+
+
+def valid() -> Any:
+    return sw.Filter("valid", sw.col("temp") > -50)
+
+
+def stats(how: Any = None, size: Any = None, key: Any = "sensor") -> Any:
+    return sw.Window("stats", how or {"n": sw.count()}, size or sw.Tumbling("5min"), key=key)
+
+
+def notes(path: Any, **how: Any) -> dict[str, str]:
+    status = sw.Graph("g", path >> sw.Collect("out")).run_to_end(**how).status()
+    assert all(node.on_columns == (node.columns_note or "").startswith("It works on") for node in status.nodes)
+    return {node.name: node.columns_note for node in status.nodes if node.columns_note}
+
+
+@pytest.mark.parametrize("table", [FRAME, pl.from_pandas(FRAME), pa.table(FRAME), pa.record_batch(FRAME)])
+def test_a_graph_with_names_runs_on_columns_without_being_asked(table: Any) -> None:
+    run = sw.Graph("g", rows(table) >> valid() >> stats() >> sw.Collect("out")).run_to_end()
+    assert [row["n"] for row in run["out"].items] == [50] * 4
+    assert [node.on_columns for node in run.status().nodes] == [True, True, True, False]
+
+
+def test_rows_begin_at_the_first_node_that_needs_them_and_later_nodes_say_so() -> None:
+    said = "Rows begin at copy: Map takes only rows."
+    assert notes(rows() >> valid() >> sw.Map("copy", dict) >> stats()) == {
+        "rows": "It works on columns.",
+        "valid": f"It works on columns. {said}",
+        "copy": said,
+        "stats": said,
+    }
+
+
+@pytest.mark.parametrize(
+    ("window", "reason"),
+    [
+        (stats(key=lambda row: row["sensor"]), "key= is a function"),
+        (stats({"hot": sw.max(lambda row: row["temp"])}), "sw.max has a function"),
+        (stats(sw.fold(0, lambda n, _: n + 1)), "sw.fold takes only rows"),
+        (stats(lambda pane: len(pane.items)), "the items of each pane"),
+        (stats(size=sw.Session(gap="1min")), "Session windows"),
+    ],
+)
+def test_a_window_says_which_argument_needs_rows(window: Any, reason: str) -> None:
+    assert reason in notes(rows() >> valid() >> window)["stats"]
+
+
+@pytest.mark.parametrize(
+    ("source", "reason"),
+    [
+        (rows(time=lambda row: row["at"]), "time= is not the name of one column"),
+        (rows(speed=60), "speed= and every="),
+        (rows(FRAME.to_dict("records")), "single items, not a table"),
+        (type("Mine", (sw.Replay,), {})("rows", FRAME, time="at", zone="UTC"), "a subclass"),
+    ],
+)
+def test_a_source_says_why_it_gives_rows(source: Any, reason: str) -> None:
+    said = notes(source >> stats())
+    assert said["rows"] == said["stats"]
+    assert said["rows"].startswith("Rows begin at rows: ")
+    assert reason in said["rows"]
+
+
+def test_a_table_names_the_node_for_which_it_gives_rows_and_a_list_says_nothing() -> None:
+    assert notes(rows() >> sw.Filter("all", bool)) == {
+        "rows": "It gives rows, which all needs: it has a function instead of sw.col."
+    }
+    assert notes(sw.Replay("rows", [1]) >> sw.Filter("all", bool)) == {}
+
+
+def test_on_shards_rows_begin_where_items_go_to_the_shard_of_their_key() -> None:
+    said = notes(rows() >> valid() >> stats(), shards=2)
+    assert said["valid"].endswith("Rows begin after valid: items travel between shards as rows.")
+    assert said["stats"] == "Rows begin before stats: items travel between shards as rows."
+
+
+def test_one_odd_row_makes_only_its_neighbours_rows_and_is_refused_as_on_rows(monkeypatch: Any) -> None:
+    frame = pd.DataFrame({"n": np.ones(8000, int)})
+    frame.loc[5000, "n"] = 0
+    sizes: list[int] = []
+    on_batch = sw.Filter.on_batch
+    monkeypatch.setattr(sw.Filter, "on_batch", lambda *given: (sizes.append(len(given[2])), on_batch(*given))[1])
+    some = sw.Filter("some", 1 / sw.col("n") > 2)
+    run = sw.Graph("g", sw.Replay("rows", frame) >> some >> sw.Count("n"), some.error >> sw.Collect("bad")).run_to_end()
+    (failure,) = run["bad"].items
+    assert (failure.item, type(failure.error), failure.error.__context__) == ({"n": 0}, ZeroDivisionError, None)
+    assert sizes == [256]
+    note = run.status().node("some").columns_note or ""
+    assert "Some batches were rows: 1 / col('n') must be calculated row by row" in note
+
+
+def test_a_misspelt_column_gets_the_nearest_name() -> None:
+    with pytest.raises(RunFailedError, match="no field 'tmep'; did you mean 'temp'"):
+        notes(rows() >> stats({"mean": sw.mean("tmep")}))
+
+
+def test_a_table_with_two_columns_of_one_name_is_refused() -> None:
+    with pytest.raises(GraphError, match="the Table has several columns named 'a'; rename them"):
+        sw.Replay("rows", pa.table([[1], [2]], names=["a", "a"]))
+
+
+def test_without_pyarrow_the_same_graph_runs_on_rows() -> None:
+    program = """
+import sys
+sys.modules["pyarrow"] = None
+import pandas as pd, streamweave_lab as sw
+rows = sw.Replay("rows", pd.DataFrame({"temp": [1.0, None, -99.0]}))
+run = sw.Graph("g", rows >> sw.Filter("valid", sw.col("temp") > -50) >> sw.Collect("out")).run_to_end()
+print(run["out"].items, run.status().node("valid").columns_note)
+"""
+    said = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout
+    assert said.startswith("[{'temp': 1.0}] Rows begin at rows: pyarrow cannot be imported")
