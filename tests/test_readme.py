@@ -37,7 +37,7 @@ PAGES = sorted(path.relative_to(ROOT).as_posix() for path in (ROOT / "docs").glo
 
 
 WITH_EXAMPLES = (
-    "charts connectors csv feeding files formats mermaid operators runs slow-graphs tables "
+    "charts columns connectors csv feeding files formats mermaid operators runs slow-graphs tables "
     "time upgrades workers writing-files"
 )
 
