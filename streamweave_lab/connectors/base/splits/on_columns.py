@@ -12,6 +12,7 @@ import numpy as np
 
 from streamweave_lab.columns.batch import BLOCK_ROWS, Columns
 from streamweave_lab.columns.joined import JoinedBlock
+from streamweave_lab.columns.times import event_seconds
 from streamweave_lab.columns.vector import EXACT
 from streamweave_lab.connectors.base.splits.merge import Merge
 from streamweave_lab.connectors.base.splits.pieces import Pieces
@@ -26,11 +27,6 @@ _FEWEST_ROWS, _ENOUGH_ROWS = 16, 128
 """How many rows a step may always make, and from how many on the fixed cost of making them is small."""
 
 _Parts = Sequence[tuple[Split, int]]
-
-
-def event_seconds(*_: Any) -> Any:
-    """Return the event times of columns. Raises: NeedsRows."""
-    raise NeedsRows("its files are merged by event time")
 
 
 class ColumnWork:

@@ -39,18 +39,28 @@ def int96_values(values: Values, coarse: Any, fine: Any) -> list[Any]:
 
     The first loses nanoseconds. The second wraps around outside the years 1677 to 2262.
     """
-    pairs = [pair for pair in zip(_leaves(coarse), _leaves(fine), strict=True) if pair[0].type != pair[1].type]
-    if all(micro.cast(nano.type, safe=False).equals(nano) for micro, nano in pairs):
+    if not int96_has_nanoseconds(coarse, fine):
         return values(coarse)
     try:
-        for micro, nano in pairs:
+        for micro, nano in _int96_pairs(coarse, fine):
             micro.cast(nano.type)
     except pa.ArrowInvalid:
         raise ValueError("times with nanoseconds must be from the years 1677 to 2262") from None
     return values(fine)
 
 
+def int96_has_nanoseconds(coarse: Any, fine: Any) -> bool:
+    """Return whether the first of the two readings of INT96 times has lost something."""
+    return not all(micro.cast(nano.type, safe=False).equals(nano) for micro, nano in _int96_pairs(coarse, fine))
+
+
+def _int96_pairs(coarse: Any, fine: Any) -> list[tuple[Any, Any]]:
+    return [pair for pair in zip(leaves(coarse), leaves(fine), strict=True) if pair[0].type != pair[1].type]
+
+
 def _plain(column: Any) -> list[Any]:
+    if pa.types.is_dictionary(column.type) and pa.types.is_string(column.type.value_type):
+        column = column.dictionary_decode()  # several times as fast
     values: list[Any] = column.to_pylist()
     return values
 
@@ -70,25 +80,25 @@ def _moments(column: Any) -> list[Any]:
 
 
 def _with_times(column: Any) -> list[Any]:
-    for leaf in _leaves(column):
+    for leaf in leaves(column):
         if pa.types.is_time(leaf.type):
             leaf.validate(full=True)  # pyarrow would turn 24:00 into 00:00
             leaf.cast(pa.time64("us"))  # and cut off nanoseconds
     return _plain(column)
 
 
-def _leaves(column: Any) -> Iterator[Any]:
+def leaves(column: Any) -> Iterator[Any]:
     """Yield the arrays of the single values in a column."""
     kind = column.type
     if pa.types.is_map(kind):
         column = column.view(pa.list_(kind.field(0)))
     if pa.types.is_struct(kind):
         for each in column.flatten():
-            yield from _leaves(each)
+            yield from leaves(each)
     elif kind.num_fields and hasattr(column, "flatten"):
-        yield from _leaves(column.flatten())
+        yield from leaves(column.flatten())
     else:
         yield column
 
 
-__all__ = ["Values", "fields_in", "int96_values", "values_for"]
+__all__ = ["Values", "fields_in", "int96_has_nanoseconds", "int96_values", "leaves", "values_for"]

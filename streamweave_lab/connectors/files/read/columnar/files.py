@@ -23,6 +23,10 @@ from streamweave_lab.connectors.files.read.records.batches import identify
 _PARQUET_ROWS = 1024
 _PARQUET_BYTES = 512 * 1024
 """A batch of Parquet has fewer rows if these would have more bytes."""
+_GROWTH, _LARGE_BYTES = 32, 4 * 2**20
+"""How many times as many rows a batch may have if they stay columns, and how many bytes at most."""
+_DICTIONARY_ROWS = 4096
+"""From so many rows on, dictionaries save more than a second reader costs."""
 _COLUMN_BYTES = 2 * 2**20
 """What the decoder of a large column holds: a page and a dictionary, which writers keep to 1 MiB each."""
 _DECODER_BUDGET = 24 * 2**20
@@ -50,8 +54,11 @@ class ColumnarFile(NamedTuple):
     schema: Any
     count_rows: Callable[[], int | None]
     """Returns the number of rows, which may take long; None for a stream."""
-    batches: Callable[[list[str] | None, int], Generator[Batch, None, None]]
-    """Yields at least the given columns, by default all, and at least the rows after the given number."""
+    batches: Callable[[list[str] | None, int, bool], Generator[Batch, None, None]]
+    """Yields at least the given columns, by default all, and at least the rows after the given number.
+
+    With True as the third argument, batches may be large, and texts may come as dictionaries.
+    """
 
 
 @contextmanager
@@ -65,51 +72,81 @@ def open_parquet(content: Content, stop: Event) -> Iterator[ColumnarFile]:
                 opened = partial(parquet.ParquetFile, pa.BufferReader(file.read()), pre_buffer=False)
             else:
                 opened = partial(parquet.ParquetFile, file, buffer_size=PIECE, pre_buffer=False)
-            reader = opened(coerce_int96_timestamp_unit="us")
-            schema, stored, fine = reader.schema_arrow, reader.schema, None
-            if any(stored.column(index).physical_type == "INT96" for index in range(len(stored))):
-                fine = opened(metadata=reader.metadata)
-            content.records = rows = reader.metadata.num_rows
-        yield ColumnarFile(schema, lambda: rows, partial(_parquet_batches, content, reader, fine, checksum))
+            stored = _ParquetFile(content, opened, checksum)
+            content.records = stored.rows
+        yield ColumnarFile(stored.schema, lambda: stored.rows, stored.batches)
 
 
-def _parquet_batches(
-    content: Content, reader: Any, fine: Any, checksum: int, columns: list[str] | None, start: int
-) -> Generator[Batch, None, None]:
-    def decode(group: int, first: int, size: int, start: int) -> Iterator[Batch]:
-        finer = fine.iter_batches(size, [group], list(dict.fromkeys(twice)), use_threads=False) if twice else None
+class _ParquetFile:
+    def __init__(self, content: Content, opened: Callable[..., Any], checksum: int) -> None:
+        self._content, self._checksum = content, checksum
+        self._reader = reader = opened(coerce_int96_timestamp_unit="us")
+        self._again = partial(opened, metadata=reader.metadata)
+        self.schema, self.rows = reader.schema_arrow, reader.metadata.num_rows
+        self._leaves = list(map(reader.schema.column, range(len(reader.schema))))
+        self._fine = self._again() if any(each.physical_type == "INT96" for each in self._leaves) else None
+
+    def batches(self, columns: list[str] | None, start: int, may_grow: bool) -> Generator[Batch, None, None]:
+        first = 0
+        with _explain_damage(self._content):
+            for number in range(self._reader.num_row_groups):
+                group = self._reader.metadata.row_group(number)
+                if first + group.num_rows > start:
+                    size = max(8, min(_PARQUET_ROWS, _PARQUET_BYTES * group.num_rows // max(1, group.total_byte_size)))
+                    width = len(columns) if columns else group.num_columns
+                    held = min(group.total_byte_size + PIECE * width, _COLUMN_BYTES * width)
+                    part = max(4, group.num_rows // size // _MOST_PARTS)
+                    reader = self._with_dictionaries(group) if may_grow else self._reader
+                    decode = partial(self._decode, reader, columns, number, first, size)
+                    yield from _within_budget(decode, start, held, part, may_grow=may_grow)
+                first += group.num_rows
+
+    def _decode(
+        self, reader: Any, columns: list[str] | None, group: int, first: int, size: int, start: int, may_grow: bool
+    ) -> Iterator[Batch]:
+        twice = self._with_int96(columns)
+        readers = [reader, self._fine] if twice else [reader]
+        finer = readers[1].iter_batches(size, [group], twice, use_threads=False) if twice else None
         ahead: Any = None
         for rows in reader.iter_batches(size, [group], columns, use_threads=False):
             if finer and not ahead:
                 ahead = next(finer)
             if first + rows.num_rows > start:
-                yield Batch(first, rows, checksum, ahead and ahead[: rows.num_rows])
+                yield Batch(first, rows, self._checksum, ahead and ahead[: rows.num_rows])
             first, ahead = first + rows.num_rows, ahead and ahead[rows.num_rows :]  # other columns may cut it short
+            if may_grow and not ahead:
+                fitting = _LARGE_BYTES * rows.num_rows // max(1, rows.get_total_buffer_size())
+                for each in readers:
+                    each.reader.set_batch_size(max(size, min(_GROWTH * size, fitting, 2 * self._content.room)))
 
-    first, twice = 0, list[str]()
-    with _explain_damage(content):
-        if fine is not None:
-            pairs = zip(reader.schema_arrow, fine.schema_arrow, strict=True)
-            twice = [one.name for one, other in pairs if one != other and (columns is None or one.name in columns)]
-        for number in range(reader.num_row_groups):
-            group = reader.metadata.row_group(number)
-            if first + group.num_rows > start:
-                size = max(8, min(_PARQUET_ROWS, _PARQUET_BYTES * group.num_rows // max(1, group.total_byte_size)))
-                width = len(columns) if columns else group.num_columns
-                held = min(group.total_byte_size + PIECE * width, _COLUMN_BYTES * width)
-                part = max(4, group.num_rows // size // _MOST_PARTS)
-                yield from _within_budget(partial(decode, number, first, size), start, held, part)
-            first += group.num_rows
+    def _with_int96(self, columns: list[str] | None) -> list[str]:
+        pairs = () if self._fine is None else zip(self.schema, self._fine.schema_arrow, strict=True)
+        names = (one.name for one, other in pairs if one != other)
+        return list(dict.fromkeys(name for name in names if columns is None or name in columns))
+
+    def _with_dictionaries(self, group: Any) -> Any:
+        """Return a reader that leaves the texts of a row group as numbers where it has few different ones."""
+        if group.num_rows < _DICTIONARY_ROWS:
+            return self._reader
+        texts = {each.name for each in self.schema if each.type in (pa.string(), pa.large_string())}
+        stored = (index for index, leaf in enumerate(self._leaves) if leaf.name == leaf.path and leaf.name in texts)
+        chunks = ((index, group.column(index)) for index in stored)
+        few = [
+            i for i, each in chunks if each.has_dictionary_page and each.total_uncompressed_size < 2 * group.num_rows
+        ]
+        return self._again(coerce_int96_timestamp_unit="us", read_dictionary=few) if few else self._reader
 
 
-def _within_budget(decode: Callable[[int], Iterator[Batch]], start: int, held: int, part: int) -> Iterator[Batch]:
+def _within_budget(
+    decode: Callable[[int, bool], Iterator[Batch]], start: int, held: int, part: int, *, may_grow: bool
+) -> Iterator[Batch]:
     """Yield the batches of a row group from the row `start` on. Its decoder holds about `held` bytes.
 
     While other files have used up the budget, `part` batches are decoded at once and the decoder is dropped. That takes
     more time, because Parquet can only be decoded from the beginning of a row group.
     """
     while _decoders and sum(_decoders.copy().values()) + held > _DECODER_BUDGET:
-        if not (batches := list(islice(decode(start), part))):
+        if not (batches := list(islice(decode(start, False), part))):
             return
         start = batches[-1].first + batches[-1].rows.num_rows
         yield from batches
@@ -117,7 +154,7 @@ def _within_budget(decode: Callable[[int], Iterator[Batch]], start: int, held: i
             return
     _decoders[key := object()] = held
     try:
-        yield from decode(start)
+        yield from decode(start, may_grow)
     finally:
         del _decoders[key]
 
@@ -163,7 +200,7 @@ class _ArrowFile:
         with _explain_damage(self._content):
             return sum(map(self._rows_in, range(self._narrow.num_record_batches)))
 
-    def batches(self, columns: list[str] | None, start: int) -> Generator[Batch, None, None]:
+    def batches(self, columns: list[str] | None, start: int, _: bool) -> Generator[Batch, None, None]:
         with _explain_damage(self._content):
             reader = self._reader(None if columns is None else [*map(self.schema.get_field_index, columns)] or [0])
             first, rest, last = 0, 0, reader.num_record_batches - 1

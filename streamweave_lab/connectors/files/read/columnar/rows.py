@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.columnar.files import Batch, ColumnarFile
@@ -20,8 +20,20 @@ _FEWEST_ROWS = 16
 """So many rows come first, for a reader that only wants a look, and at least so many in each step."""
 
 
+class Column(NamedTuple):
+    """One column of a batch."""
+
+    name: str
+    values: Values
+    """Gives the values of equal slices of `arrays`."""
+    arrays: list[Any]
+    """Arrow arrays; or one range; or one list that repeats a value."""
+
+
 class ColumnarRows:
     """The rows of an open file."""
+
+    _in_large_batches = False
 
     def __init__(self, file: ColumnarFile, content: Content) -> None:
         self._file, self._content, self._name = file, content, content.name
@@ -32,6 +44,7 @@ class ColumnarRows:
         self._indexes = {name: numbers for name, numbers in indexes.items() if count in (None, len(numbers))}
         self.names = [*self._fields, *self._indexes]
         """The names of the columns. One that comes again has a number."""
+        self._step = _FEWEST_ROWS
 
     def keys(self) -> str:
         """Return all names, also the nested ones, each in double quotes."""
@@ -43,39 +56,35 @@ class ColumnarRows:
         stored = {name: values_for(self._fields[name]) for name in names if name in self._fields}
         has_repeats = len(set(self._file.schema.names)) < len(self._fields)
         wanted = None if has_repeats or len(stored) == len(self._fields) else list(stored)
-        step = _FEWEST_ROWS
-        with closing(self._file.batches(wanted, start)) as batches:
+        with closing(self._file.batches(wanted, start, self._in_large_batches)) as batches:
             for batch in batches:
-                if (at := max(0, start - batch.first)) >= batch.rows.num_rows:
-                    continue
-                columns = list(self._columns(batch, names, stored, same))
-                while count := min(step, batch.rows.num_rows - at):
-                    rows = self._rows(columns, batch.first, at, count)
-                    yield Records(batch.first + at, rows, [batch.checksum] * count, {})
-                    at, step = at + count, self._step(len(names))
+                if (at := max(0, start - batch.first)) < batch.rows.num_rows:
+                    yield from self._records(batch, list(self._columns(batch, names, stored, same)), at)
 
-    def _step(self, columns: int) -> int:
-        rows = _CELLS // max(4, columns)
-        return max(_FEWEST_ROWS, min(rows, self._content.room))
+    def _records(self, batch: Batch, columns: list[Column], at: int) -> Iterator[Records]:
+        """Yield the rows of a batch from the index `at` on."""
+        while count := min(self._step, batch.rows.num_rows - at):
+            yield Records(batch.first + at, self._rows(columns, batch.first, at, count), [batch.checksum] * count, {})
+            at += count
+            self._step = max(_FEWEST_ROWS, min(_CELLS // max(4, len(columns)), self._content.room))
 
     def _columns(
         self, batch: Batch, names: Sequence[str], stored: Mapping[str, Values], same: Mapping[str, Any]
-    ) -> Iterator[tuple[str, Values, list[Any]]]:
-        """Yield for each column its name, a function that gives values, and the sequences that this takes."""
+    ) -> Iterator[Column]:
         arrays, finer = _by_name(batch.rows), {} if batch.finer is None else _by_name(batch.finer)
         count = batch.rows.num_rows
         for name in names:
             if name in same:
-                yield name, list, [[same[name]] * count]
+                yield Column(name, list, [[same[name]] * count])
             elif name in self._indexes:
                 if len(numbers := self._indexes[name][batch.first : batch.first + count]) == count:
-                    yield name, list, [numbers]
+                    yield Column(name, list, [numbers])
             elif name in finer:
-                yield name, partial(int96_values, stored[name]), [arrays[name], finer[name]]
+                yield Column(name, partial(int96_values, stored[name]), [arrays[name], finer[name]])
             else:
-                yield name, stored[name], [arrays[name]]
+                yield Column(name, stored[name], [arrays[name]])
 
-    def _rows(self, columns: list[tuple[str, Values, list[Any]]], first: int, at: int, count: int) -> list[Any]:
+    def _rows(self, columns: list[Column], first: int, at: int, count: int) -> list[Any]:
         """Return rows as dicts. A row with a value that Python cannot hold, such as the year 10000, is refused."""
         cells, problems = {}, {}
         for name, values, arrays in columns:
@@ -88,15 +97,20 @@ class ColumnarRows:
                         [cells[name][index]] = values(*(array[at + index : at + index + 1] for array in arrays))
                     except (ValueError, OverflowError) as error:
                         problems[index] = f"the value of {name!r} cannot be read ({error}); leave it out with columns="
-        rows: list[Any] = [dict(zip(cells, row, strict=False)) for row in zip(*cells.values(), strict=True)]
-        rows = rows or [{} for _ in range(count)]
+        rows = as_dicts(cells, count)
         for index, problem in problems.items():
             rows[index] = bad_record(rows[index], f"{self._name}, row {first + at + index + 1}: {problem}")
         return rows
+
+
+def as_dicts(cells: Mapping[str, list[Any]], count: int) -> list[Any]:
+    """Return `count` rows from the values of each column."""
+    rows = [dict(zip(cells, row, strict=False)) for row in zip(*cells.values(), strict=True)]
+    return rows or [{} for _ in range(count)]
 
 
 def _by_name(batch: Any) -> dict[str, Any]:
     return dict(zip(unique_names(batch.schema.names), batch.columns, strict=True))
 
 
-__all__ = ["ColumnarRows"]
+__all__ = ["Column", "ColumnarRows", "as_dicts"]

@@ -17,6 +17,7 @@ from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
+from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone
 
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
 _NAMES_SHOWN = 50
 
 
-class _ColumnarSource(RecordSource):
+class _ColumnarSource(RecordSource, GivesColumns):
     _reads_subfolders = True
 
     def __init__(
@@ -71,9 +72,19 @@ class _ColumnarSource(RecordSource):
     def _open(self, content: Content, stop: Event) -> AbstractContextManager[ColumnarFile]:
         raise NotImplementedError
 
+    def _why_rows(self, wanted: Wanted) -> str | None:
+        return None if self.types is None else "types= makes an object of each row"
+
+    def _rows_or_blocks(self, file: ColumnarFile, content: Content) -> ColumnarRows:
+        if self._columns_wanted is None:
+            return _rows_of(file, content)
+        from streamweave_lab.connectors.files.read.columnar.blocks import ColumnarBlocks
+
+        return ColumnarBlocks(file, content, self)
+
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
         with self._open(content, stop) as file:
-            rows = _rows_of(file, content)
+            rows = self._rows_or_blocks(file, content)
             own, every_added = dict.fromkeys(rows.names), content.added
             self._check_columns(content, name, [*own, *every_added], stop)
             listed = dict.fromkeys(self.columns or [*own, *every_added])

@@ -21,7 +21,8 @@ class Records(NamedTuple):
 
     first: int
     """How many records of the file are before them."""
-    items: list[Any]
+    items: Any
+    """A list, or a Columns."""
     checksums: list[int]
     """For each record, a number that differs if the file is another one up to there."""
     detected: Mapping[str, str]

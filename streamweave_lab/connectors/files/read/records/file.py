@@ -77,9 +77,9 @@ class RecordFile:
         if not batches:
             return Glance(piece)
         head = batches[0]
-        first = Piece([head._replace(items=head.items[:1], checksums=head.checksums[:1])], has_ended=False)
+        first = Piece([head._replace(items=list(head.items[:1]), checksums=head.checksums[:1])], has_ended=False)
         with suppress(Exception):  # a user's class may refuse it
-            if records > 1 and piece.error is None:
+            if records > 1 and piece.error is None and all(isinstance(each.items, list) for each in batches):
                 return Glance(first, pickle.dumps(piece._replace(batches=[head.after(1), *batches[1:]]), -1))
         return Glance(first)
 

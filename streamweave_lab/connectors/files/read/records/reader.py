@@ -276,11 +276,13 @@ class RecordReader(Reader):
     def _put(self, known: _Known, piece: Piece) -> None:
         for batch in piece.batches:
             if items := batch.items:
-                has_refused = Refused in map(type, items)
+                is_list = isinstance(items, list)
+                has_refused = is_list and Refused in map(type, items)
                 known.split.put(items, (known.progress, batch.first, batch.checksums), has_refused=has_refused)
                 known.progress = Progress(batch.first + len(items), batch.checksums[len(items) - 1])
                 self._detected = dict(batch.detected)
-                batch.items.clear()  # or the waiting generators of hundreds of files would keep them
+                if is_list:
+                    items.clear()  # or the waiting generators of hundreds of files would keep them
         self._note_size(known, has_ended=piece.has_ended)
 
     def _note_size(self, known: _Known, *, has_ended: bool) -> None:

@@ -1,0 +1,94 @@
+"""Tell whether all values of an Arrow column can become Python values, without making them."""
+
+from __future__ import annotations
+
+from datetime import date
+from typing import Any
+
+import pyarrow as pa
+from pyarrow import compute
+
+from streamweave_lab.connectors.formats.arrow.pandas_metadata import period_frequency
+from streamweave_lab.connectors.formats.arrow.values import fields_in, leaves, values_for
+
+_DAY = 86_400
+_DAYS = range((date(2, 1, 1) - date(1970, 1, 1)).days, (date(9999, 1, 1) - date(1970, 1, 1)).days)
+"""Python holds these days since 1970 in every zone."""
+_NANOSECOND_DAYS = range(-106_000, 106_000)
+_IN_A_SECOND = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
+_PLAIN_EXTENSIONS = ("arrow.json", "arrow.uuid")
+
+_types = pa.types
+_ALWAYS = (_types.is_integer, _types.is_floating, _types.is_boolean, _types.is_null, _types.is_interval)
+_IF_VALID = (
+    _types.is_string, _types.is_large_string, _types.is_string_view, _types.is_binary, _types.is_large_binary,
+    _types.is_binary_view, _types.is_fixed_size_binary, _types.is_decimal,
+)  # fmt: skip
+
+
+class _UnknownTypeError(Exception):
+    pass
+
+
+def doubt_about(field: Any, column: Any) -> str | None:
+    """Return None if `values_for(field)` certainly reads a column; else why it may not, as "has …"."""
+    try:
+        if period_frequency(field):
+            return "has periods"
+        if field.type.num_fields and any(map(_repeats_names, fields_in(field))):
+            raise _UnknownTypeError
+        _check(column)
+    except _UnknownTypeError:
+        return f"has the type {field.type}"
+    except (ValueError, OverflowError, pa.ArrowException):
+        return "has a value that Python may not be able to hold"
+    return None
+
+
+def _repeats_names(field: Any) -> bool:
+    return _types.is_struct(field.type) and len({each.name for each in field.type}) < field.type.num_fields
+
+
+def _check(column: Any) -> None:
+    for leaf in leaves(column):
+        kind = leaf.type
+        if any(test(kind) for test in _ALWAYS):
+            continue
+        if _types.is_dictionary(kind):
+            _check(leaf.dictionary if len(leaf.dictionary) <= len(leaf) else leaf.dictionary_decode())
+            leaf.validate(full=len(leaf.dictionary) <= len(leaf))
+        elif any(test(kind) for test in _IF_VALID):
+            leaf.validate(full=True)
+        elif _types.is_time(kind):
+            leaf.validate(full=True)
+            leaf.cast(pa.time64("us"))
+        elif _types.is_temporal(kind):
+            _check_times(leaf)
+        elif getattr(kind, "extension_name", None) in _PLAIN_EXTENSIONS:
+            _check(leaf.storage)
+        else:
+            raise _UnknownTypeError
+
+
+def _check_times(column: Any) -> None:
+    """Check timestamps, dates or durations."""
+    kind = column.type
+    unit = getattr(kind, "unit", "ms")
+    a_day = 1 if _types.is_date32(kind) else _DAY * _IN_A_SECOND[unit]
+    for ticks in compute.min_max(column.view(pa.int32() if a_day == 1 else pa.int64())).as_py().values():
+        if ticks is not None and ticks // a_day not in (_NANOSECOND_DAYS if unit == "ns" else _DAYS):
+            raise OverflowError
+    needs_pandas = unit == "ns" and _has_nanoseconds(column)
+    if needs_pandas or getattr(kind, "tz", None) not in (None, "UTC"):  # the zone may be unknown
+        values_for(pa.field("", kind))(pa.array([int(needs_pandas)], pa.int64()).view(kind))
+
+
+def _has_nanoseconds(column: Any) -> bool:
+    try:
+        column.view(pa.duration("ns")).cast(pa.duration("us"))
+    except pa.ArrowInvalid:
+        return True
+    return False
+
+
+__all__ = ["doubt_about"]
