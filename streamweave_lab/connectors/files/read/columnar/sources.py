@@ -17,9 +17,9 @@ from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.files.read.columnar.files import ColumnarFile
