@@ -28,6 +28,8 @@ class Block:
         self.length, self.rows, self._column = length, rows, column
         self._vectors: dict[str, Vector | str] = {}
         """The columns that were asked for, or why they cannot be given."""
+        self.seconds: Array | None = None
+        """The event times of all rows, once they are known. A source that merges files needs them before the engine."""
 
     def vector(self, name: str) -> Vector:
         """Return a whole column. Raises: NeedsRows."""
@@ -88,8 +90,11 @@ class Columns(InColumns, Sequence[Any]):
 
     def vector(self, name: str) -> Vector:
         """Return a field of these rows. Raises: NeedsRows."""
+        return self.block.vector(name).at(self.places)
+
+    @property
+    def places(self) -> slice | Array:
+        """Where these rows are in their Block."""
         at = self._at
         is_slice = isinstance(at, range) and at.step == 1
-        return self.block.vector(name).at(
-            slice(at[0], at[0] + len(at)) if is_slice and len(at) else np.asarray(at, int)
-        )
+        return slice(at[0], at[0] + len(at)) if is_slice and len(at) else np.asarray(at, int)

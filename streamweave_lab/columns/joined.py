@@ -19,6 +19,9 @@ class JoinedBlock(Block):
     def __init__(self, parts: Sequence[Columns], on_rows: Callable[[int], None]) -> None:
         joined = _Joined(parts, on_rows)  # an object of its own, so that no cycle keeps the columns alive
         super().__init__(sum(map(len, parts)), joined.column, joined.rows)
+        known = [part.block.seconds[part.places] for part in parts if part.block.seconds is not None]
+        if len(known) == len(parts):
+            self.seconds = np.concatenate(known)
 
 
 class _Joined:
@@ -31,7 +34,7 @@ class _Joined:
         for part in self._parts:
             if (whole := part.block._column(name)) is None:
                 return None
-            array = whole.slice(part._at[0], len(part))
+            array = whole[part.places]
             arrays.append(array.combine_chunks() if isinstance(array, pa.ChunkedArray) else array)
         if len({each.type for each in arrays}) > 1 or not all(map(_is_quick_to_join, arrays)):
             arrays = [each.dictionary_decode() if pa.types.is_dictionary(each.type) else each for each in arrays]
@@ -42,14 +45,15 @@ class _Joined:
 
     def rows(self, indexes: Sequence[int]) -> list[Any]:
         self._on_rows(len(indexes))
-        order = np.argsort(indexes)
-        ascending = np.asarray(indexes)[order]
+        ascending = np.asarray(indexes)
         made: list[Any] = []
         cuts = pairwise(ascending.searchsorted(self._starts).tolist())
         for part, start, (first, end) in zip(self._parts, self._starts, cuts, strict=False):
             if first < end:
-                made += part.at(ascending[first:end] - start).tolist()
-        return [made[index] for index in order.argsort().tolist()]
+                low, high = ascending[[first, end - 1]] - start
+                is_slice = high - low == end - 1 - first
+                made += (part[low : high + 1] if is_slice else part.at(ascending[first:end] - start)).tolist()
+        return made
 
 
 def _is_quick_to_join(array: Any) -> bool:

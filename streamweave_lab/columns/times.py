@@ -62,6 +62,8 @@ class Times(Sequence[float]):
 
 def event_seconds(columns: Columns, time: Callable[[Any], Any], ahead: float | None) -> Array:
     """Return what `event_times` returns for the rows. Raises: NeedsRows if it would refuse one of them."""
+    if (known := columns.block.seconds) is not None:
+        return known[columns.places]
     named = named_time_of(time)
     if named is None:
         raise NeedsRows("time= is a function")
@@ -80,6 +82,14 @@ def event_seconds(columns: Columns, time: Callable[[Any], Any], ahead: float | N
         raise NeedsRows(_REFUSED)
     if ahead is not None and len(seconds) and seconds.max() > SYSTEM_CLOCK.wall() + ahead:
         raise NeedsRows("an event time is too far in the future")
+    return seconds
+
+
+def keep_event_seconds(columns: Columns, time: Callable[[Any], Any], ahead: float | None) -> Array:
+    """Return `event_seconds`. If these are all rows of their Block, it keeps them, so that they are found only once."""
+    seconds = event_seconds(columns, time, ahead)
+    if isinstance(places := columns.places, slice) and places == slice(0, columns.block.length):
+        columns.block.seconds = seconds
     return seconds
 
 

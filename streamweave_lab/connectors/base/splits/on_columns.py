@@ -12,7 +12,7 @@ import numpy as np
 
 from streamweave_lab.columns.batch import BLOCK_ROWS, Columns
 from streamweave_lab.columns.joined import JoinedBlock
-from streamweave_lab.columns.times import event_seconds
+from streamweave_lab.columns.times import keep_event_seconds
 from streamweave_lab.columns.vector import EXACT
 from streamweave_lab.connectors.base.splits.merge import Merge
 from streamweave_lab.connectors.base.splits.pieces import Pieces
@@ -46,7 +46,7 @@ class ColumnWork:
         Return None if only rows can tell.
         """
         try:
-            times = event_seconds(columns, self._time, self._ahead)
+            times = keep_event_seconds(columns, self._time, self._ahead)
             if before >= EXACT:
                 raise NeedsRows("an event time is too large for a float")
         except NeedsRows as problem:

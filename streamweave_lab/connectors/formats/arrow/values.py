@@ -72,10 +72,11 @@ def _moments(column: Any) -> list[Any]:
         with suppress(pa.ArrowInvalid):  # only times that do have nanoseconds need pandas
             return _moments(column.cast(pa.timestamp("us", kind.tz)))
         return _plain(column)
-    zone, tick, ticks = pa.scalar(0, kind).as_py().tzinfo, _TICKS[kind.unit], column.view(pa.int64()).to_pylist()
+    tick, ticks = _TICKS[kind.unit], column.view(pa.int64()).to_pylist()
     if kind.tz in (None, "UTC"):
-        epoch = _EPOCH.replace(tzinfo=zone)
+        epoch = _EPOCH.replace(tzinfo=kind.tz and pa.lib.string_to_tzinfo(kind.tz))  # `as_py` would import pandas
         return [None if each is None else epoch + tick * each for each in ticks]
+    zone = pa.scalar(0, kind).as_py().tzinfo
     return [None if each is None else (_EPOCH + tick * each).astimezone(zone) for each in ticks]
 
 

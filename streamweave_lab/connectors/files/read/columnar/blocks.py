@@ -10,7 +10,7 @@ import numpy as np
 import pyarrow as pa
 
 from streamweave_lab.columns.batch import BLOCK_ROWS, Block, Columns
-from streamweave_lab.columns.times import event_seconds
+from streamweave_lab.columns.times import keep_event_seconds
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.columnar.files import Batch, ColumnarFile
 from streamweave_lab.connectors.files.read.columnar.rows import Column, ColumnarRows, as_dicts
@@ -23,8 +23,8 @@ from streamweave_lab.graph.source import ahead_of
 if TYPE_CHECKING:
     from streamweave_lab.connectors.files.read.columnar.sources import _ColumnarSource
 
-_FEWEST_ROWS = 200
-"""Smaller batches are quicker as rows."""
+_FEWEST_ROWS = 500
+"""Smaller batches are quicker as rows. As columns, each of very many such files would be opened twice."""
 _BLOCK_BYTES = 4 * 2**20
 _LEAST_ROOM = 1024
 """A Block may have so many rows however many files are open. Their batches are in memory anyway."""
@@ -76,7 +76,7 @@ class ColumnarBlocks(ColumnarRows):
         source = self._source
         if source.time is not None and source._has_several:
             try:
-                event_seconds(items, source.time, ahead_of(source))
+                keep_event_seconds(items, source.time, ahead_of(source))
             except NeedsRows as problem:
                 return str(problem)
         return None
@@ -98,9 +98,11 @@ def _column(columns: Mapping[str, Column], rows: slice, name: str) -> Any | None
     if values[0] is None:
         return pa.nulls(len(values))
     try:
-        return pa.DictionaryArray.from_arrays(_integers(np.zeros(len(values))), pa.array(values[:1]))
+        text = values[0].encode()
     except UnicodeError:
         raise NeedsRows(f"{name!r} is not valid text") from None
+    only = pa.LargeStringArray.from_buffers(1, _integers([0, len(text)]).buffers()[1], pa.py_buffer(text))
+    return pa.DictionaryArray.from_arrays(_integers(np.zeros(len(values))), only)
 
 
 def _rows(columns: list[Column], at: int, indexes: Sequence[int]) -> list[Any]:

@@ -60,6 +60,7 @@ class ColumnarRows:
             for batch in batches:
                 if (at := max(0, start - batch.first)) < batch.rows.num_rows:
                     yield from self._records(batch, list(self._columns(batch, names, stored, same)), at)
+                    start = batch.first + batch.rows.num_rows  # a decoder that begins again may cut them elsewhere
 
     def _records(self, batch: Batch, columns: list[Column], at: int) -> Iterator[Records]:
         """Yield the rows of a batch from the index `at` on."""
