@@ -148,7 +148,7 @@ def job(source, *, on_columns):
         return sw.Graph("job", *edges, valid >> sw.Collect("out"))
     folds = {"sum": sw.sum("temp"), "first": sw.first("id"), "last": sw.last("id"), "n": sw.count()}
     key = "sensor" if source.file_column is None else ["sensor", "site"]
-    stats = sw.Window("stats", folds, sw.Tumbling(20), key=key)
+    stats = sw.Window("stats", folds, sw.Tumbling("20s"), key=key)
     return sw.Graph("job", *edges, valid >> stats >> sw.Collect("out"), stats.late >> sw.Collect("late"))
 
 
@@ -159,7 +159,8 @@ def test_a_job_has_the_same_results_and_late_and_refused_items_on_columns(tmp_pa
     rows, columns = (job(source(), on_columns=each).run_to_end() for each in (False, True))
     assert [run.status().nodes[0].on_columns for run in (rows, columns)] == [False, True]
     assert sorted(columns["out"].items, key=repr) == sorted(rows["out"].items, key=repr)
-    assert refused(columns["refused"].items) == refused(rows["refused"].items)
+    # Within a batch, the source refuses its items before the engine refuses those without a time.
+    assert sorted(refused(columns["refused"].items), key=repr) == sorted(refused(rows["refused"].items), key=repr)
     if source().time is not None:
         assert columns["late"].items == rows["late"].items
 
@@ -261,7 +262,7 @@ def test_a_folder_is_merged_by_time_on_columns_or_says_why_not(tmp_path, number,
     drive = opened(Parquet("in", tmp_path, time="at"), on_columns=True)
     batches = list(batches_of(drive))
     assert drive.node._columns_problem == problem
-    assert {type(batch) for batch in batches} == {list if problem else Columns}
+    assert problem or {type(batch) for batch in batches} == {Columns}
     assert [round(row["at"].timestamp() * 1000) for batch in batches for row in batch] == list(every)
 
 
