@@ -16,6 +16,10 @@ Values = Callable[..., list[Any]]
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _TICKS = {"s": timedelta(seconds=1), "ms": timedelta(milliseconds=1), "us": timedelta(microseconds=1)}
+_MOST_TICKS = {unit: timedelta(days=4_000_000) // tick for unit, tick in _TICKS.items()}
+"""More than any datetime needs. Far beyond this, NumPy gives a number or None in the place of a timedelta."""
+_FEW = 32
+"""Up to so many times are converted more quickly without NumPy."""
 
 
 def values_for(field: Any) -> Values:
@@ -72,12 +76,24 @@ def _moments(column: Any) -> list[Any]:
         with suppress(pa.ArrowInvalid):  # only times that do have nanoseconds need pandas
             return _moments(column.cast(pa.timestamp("us", kind.tz)))
         return _plain(column)
-    tick, ticks = _TICKS[kind.unit], column.view(pa.int64()).to_pylist()
     if kind.tz in (None, "UTC"):
         epoch = _EPOCH.replace(tzinfo=kind.tz and pa.lib.string_to_tzinfo(kind.tz))  # `as_py` would import pandas
-        return [None if each is None else epoch + tick * each for each in ticks]
+        return [None if each is None else epoch + each for each in _since_epoch(column)]
     zone = pa.scalar(0, kind).as_py().tzinfo
-    return [None if each is None else (_EPOCH + tick * each).astimezone(zone) for each in ticks]
+    return [None if each is None else (_EPOCH + each).astimezone(zone) for each in _since_epoch(column)]
+
+
+def _since_epoch(column: Any) -> list[timedelta | None]:
+    unit = column.type.unit
+    if len(column) > _FEW and not column.null_count:
+        with suppress(ImportError):
+            import numpy as np
+
+            ticks = np.frombuffer(column.buffers()[1], np.int64, len(column), 8 * column.offset)
+            if -_MOST_TICKS[unit] < ticks.min() and ticks.max() < _MOST_TICKS[unit]:
+                spans: list[timedelta | None] = ticks.view(f"timedelta64[{unit}]").tolist()
+                return spans
+    return [None if each is None else _TICKS[unit] * each for each in column.view(pa.int64()).to_pylist()]
 
 
 def _with_times(column: Any) -> list[Any]:
