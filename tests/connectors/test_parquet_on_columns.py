@@ -111,9 +111,9 @@ def small(monkeypatch):
     def small(dice):
         for owner, name, values in (
             (blocks, "_FEWEST_ROWS", [0, 5]), (blocks, "BLOCK_ROWS", [33, 500]), (files, "_PARQUET_ROWS", [8, 1024]),
-            (files, "_DICTIONARY_ROWS", [0]), (files, "_DECODER_BUDGET", [1, 2**30]), (reader, "_MOST_WAITING", [2, 99]),
+            (files, "_DICTIONARY_ROWS", [0]), (files, "_DECODER_BUDGET", [1, 2**30]),
             (on_columns, "_MOST_JOINED", [2, 32, 32]), (on_columns.ColumnWork, "merged", [50, 8192]),
-            (split, "_IN_TURNS_BYTES", [50_000, 2**26]),
+            (split, "_IN_TURNS_BYTES", [50_000, 2**26]), (reader, "_MOST_WAITING", [2, 99]),
         ):  # fmt: skip
             monkeypatch.setattr(owner, name, dice.choice(values))
 
@@ -171,8 +171,8 @@ def test_items_keep_their_order_through_checkpoints_of_columns_and_of_rows(tmp_p
     source = random_input(dice, tmp_path)
     whole = opened(source(), on_columns=False)
     expected, items, failures, state = whole.to_end(), [], [], None
-    for on_columns in cycle([True, False, True]):
-        drive = opened(source(), on_columns=on_columns, state=state)
+    for is_on_columns in cycle([True, False, True]):
+        drive = opened(source(), on_columns=is_on_columns, state=state)
         taken = [*zip(range(dice.randint(1, 6)), batches_of(drive, dice.choice([1, 30, 200])), strict=False)]
         items += [item for _, batch in taken for item in batch]
         failures += drive.failures
