@@ -46,7 +46,8 @@ def doubt_about(field: Any, column: Any) -> str | None:
 
 
 def _repeats_names(field: Any) -> bool:
-    return _types.is_struct(field.type) and len({each.name for each in field.type}) < field.type.num_fields
+    names = [each.name for each in field.type] if _types.is_struct(field.type) else []
+    return len(set(names)) < len(names)
 
 
 def _check(column: Any) -> None:

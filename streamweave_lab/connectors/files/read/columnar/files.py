@@ -84,9 +84,9 @@ class _ParquetFile:
         self._again = partial(opened, metadata=reader.metadata)
         self.schema, self.rows = reader.schema_arrow, reader.metadata.num_rows
         self._leaves = list(map(reader.schema.column, range(len(reader.schema))))
-        self._fine = self._again() if any(each.physical_type == "INT96" for each in self._leaves) else None
+        self._fine: Any = self._again() if any(each.physical_type == "INT96" for each in self._leaves) else None
 
-    def batches(self, columns: list[str] | None, start: int, may_grow: bool) -> Generator[Batch, None, None]:
+    def batches(self, columns: list[str] | None, start: int, may_grow: bool = False) -> Generator[Batch, None, None]:
         first = 0
         with _explain_damage(self._content):
             for number in range(self._reader.num_row_groups):
