@@ -14,7 +14,10 @@ from streamweave_lab.graph.batch import Failure
 from streamweave_lab.status.document import RefusalStatus, RefusedItem
 from streamweave_lab.status.refusals import EXAMPLES, merged
 
-_CALLERS = ("<chain>", *(str(PurePath(__file__).parents[1] / package) for package in ("engine", "operators")))
+_CALLERS = (
+    "<chain>",
+    *(str(PurePath(__file__).parents[1] / package) for package in ("engine", "operators", "graph/names")),
+)
 """A built-in function such as `int` has no line, so its errors seem to come from whichever loop here has called it."""
 
 

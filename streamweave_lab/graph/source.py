@@ -115,7 +115,7 @@ class Source(Node, Outlet[O_co]):
         """
         if self.time is None:
             raise GraphError(f"{self!r}: advance_when_silent needs event times; add time=")
-        seconds = seconds_if_duration(self, "after", after)
+        seconds = seconds_if_duration(self, "after=", after)
         if not _is_number(seconds) or not 0 < seconds < inf:
             raise GraphError(f"{self!r}: after= must be a number of seconds above 0, not {show(after, 80)}")
         self._advances_after = float(seconds)

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from datetime import date, datetime
 from difflib import get_close_matches
+from functools import lru_cache
 from itertools import islice
 from types import BuiltinMethodType, MethodType
 from typing import Any
@@ -58,9 +59,19 @@ def nearest_names(name: str, known: list[str]) -> str:
     return f"it has {', '.join(show(each, 40) for each in known[:_MOST_LISTED])}{more}"
 
 
+@lru_cache(maxsize=256)
+def _has_keys(kind: type) -> bool:
+    """Return whether `dict(item)` would go by keys, as for a mapping, a pandas Series or a row of sqlite3."""
+    return not issubclass(kind, tuple) and callable(getattr(kind, "keys", None)) and hasattr(kind, "__getitem__")
+
+
 def _field(item: Any, name: str) -> Any:
-    if not isinstance(item, tuple) and isinstance(item, Mapping):
-        return item[name]
+    kind: type = type(item)
+    if _has_keys(kind):
+        try:
+            return item[name]
+        except IndexError:  # a row of sqlite3
+            raise KeyError(name) from None
     try:
         value = getattr(item, name)
     except AttributeError as error:
@@ -73,10 +84,10 @@ def _field(item: Any, name: str) -> Any:
 
 
 def _no_field(item: Any, name: str) -> NoSuchFieldError:
-    if isinstance(item, Mapping):
-        known = [each for each in islice(item, _MOST_SEARCHED) if isinstance(each, str)]
+    kind: type = type(item)
+    if _has_keys(kind):
+        known = [each for each in islice(item.keys(), _MOST_SEARCHED) if isinstance(each, str)]
     else:
-        kind = type(item)
         public = (each for each in dir(item) if not each.startswith("_"))
         known = [] if kind.__module__ == "builtins" else [n for n in public if not callable(getattr(kind, n, None))]
-    return NoSuchFieldError(f"the {type(item).__name__} has no field {show(name, 80)}; {nearest_names(name, known)}")
+    return NoSuchFieldError(f"the {kind.__name__} has no field {show(name, 80)}; {nearest_names(name, known)}")

@@ -61,10 +61,18 @@ def test_a_filter_keeps_what_is_true_and_refuses_what_cannot_be_compared():
     assert 'types="guess"' in str(failure.error)
 
 
+def row_of_sqlite():
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.row_factory = sqlite3.Row
+        return database.execute("SELECT 's' AS sensor, 21.5 AS temp").fetchone()
+
+
 ITEMS = [
     {"sensor": "s", "temp": 21.5},
     MappingProxyType({"sensor": "s", "temp": 21.5}),
     Reading("s", 21.5),
+    pd.Series({"sensor": "s", "temp": 21.5}),
+    row_of_sqlite(),
     namedtuple("Row", "sensor temp")("s", 21.5),
 ]
 
