@@ -52,7 +52,7 @@ class Source(Node, Outlet[O_co]):
     """A function that returns the event time of an item in seconds, or None if items have no event time.
 
     It may also return a datetime or ISO text that has a time zone. If it fails for an item, the item leaves by the port
-    `error`. In the place of the function you may name a field; an attribute `zone` is then for times without a zone.
+    `error`. In the place of the function you may name a field.
     """
 
     lag: Seconds = 0.0
@@ -184,7 +184,7 @@ def written_options(source: Source[Any]) -> dict[str, Any]:
     """
     found: dict[str, Any] = {}
     if is_named(time := getattr_static(source, "time")):
-        found["time"] = time_function(source, time, getattr(source, "zone", None))
+        found["time"] = time_function(source, time, None)
     for name in ("lag", "idle_after"):
         if seconds_if_duration(source, name, value := getattr_static(source, name)) is not value:
             found[name] = seconds_from_zero(source, name, value)

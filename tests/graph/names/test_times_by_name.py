@@ -130,11 +130,11 @@ def test_a_csv_file_gives_numbers_if_its_time_is_named(options, temp, tmp_path):
     assert run["out"].items[0]["temp"] == temp
 
 
-ROWS = [{"at": f"2024-03-01 13:0{minute}"} for minute in (0, 2, 1)]
+ROWS = [{"at": f"2024-03-01 12:0{minute}Z"} for minute in (0, 2, 1)]
 
 
 class Own(sw.Source):
-    time, zone, lag, idle_after = "at", "Europe/Berlin", "2min", timedelta(hours=1)
+    time, lag, idle_after = "at", "2min", timedelta(hours=1)
     checks_ahead, ahead = True, "1d"
 
     def poll(self, limit):
@@ -151,7 +151,7 @@ class OwnReader(sw.SplitReader):
 
 
 class OwnSplits(sw.SplitSource):
-    time, zone, lag, list_every, max_lead = "at", "Europe/Berlin", "2min", "1min", "1h"
+    time, lag, list_every, max_lead = "at", "2min", "1min", "1h"
 
     def splits(self):
         return ["one"]
@@ -165,6 +165,10 @@ def test_a_source_of_your_own_may_set_names_and_durations(kind):
     path = kind("rows") >> sw.Window("minutes", sw.count(), sw.Tumbling("1min")) >> sw.Collect("out")
     run = sw.Graph("own", path).run_to_end()
     assert [result.start - NOON for result in run["out"].items] == [0, 60, 120]
+
+
+def test_a_source_in_splits_takes_a_zone_for_the_name_in_its_class():
+    assert OwnSplits("rows", zone="Europe/Berlin").time({"at": "2024-03-01 13:00"}) == NOON
 
 
 def test_a_wrong_duration_of_your_own_source_is_refused_when_the_graph_is_drawn():

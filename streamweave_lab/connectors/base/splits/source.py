@@ -21,7 +21,7 @@ from streamweave_lab.durations import (
     Seconds,
     seconds_if_duration,
 )
-from streamweave_lab.graph.names.picking import Names, is_named
+from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, time_function
 from streamweave_lab.graph.source import lag_and_idle_after
 from streamweave_lab.state.committing import Committing
@@ -89,8 +89,6 @@ class SplitSource(InSplits[T], Committing):
         for option, value in (("time", time), ("lag", lag), ("idle_after", idle_after)):
             if value is not None:
                 setattr(self, option, value)
-        if zone is None and is_named(self.time):
-            zone = getattr(self, "zone", None)
         if (function := time_function(self, own := self.time, zone)) is not own:  # it may be a method or a property
             self.time = function
         waits = lag_and_idle_after(self, self.lag, self.idle_after)
