@@ -38,6 +38,9 @@ def outcome(run: Any) -> dict[str, Any]:
     counted = {"items_in", "items_out", "errors", "late", "partly_late", "dropped_by", "held"}
     counts = {node.name: node.model_dump(include=counted) for node in status.nodes}
     sinks = {node.name: written(run[node.name].items) for node in status.nodes if node.kind == "Collect"}
+    for node in run.graph:
+        if node.kind == "Window" and node._options.allowed_lateness:  # also on rows, its batches decide this order
+            sinks[f"{node.name}_errors"].sort()
     return {"counts": counts, "edges": [(edge.sent, edge.received) for edge in status.edges], **sinks}
 
 
