@@ -233,7 +233,7 @@ class TextFile:
         if not length or self._format is None or (as_columns and not self._tries_columns):
             return False
         self._move_place()
-        data = bytes(self._unparsed[:length])
+        data = bytes(memoryview(self._unparsed)[:length])
         block = self._format.block(data, is_first=not self._offset)
         if self._after_cr and data[:4].lstrip(b"\0").startswith(b"\n"):
             block = block.removeprefix(b"\n")

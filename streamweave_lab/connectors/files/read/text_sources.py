@@ -196,8 +196,6 @@ class CSV(FileSource[Row], GivesColumns):
         return CSVParser(self._csv_options, guess=not self.encoding, wanted=None if wanted is None else wanted.fields)
 
     def _why_rows(self, wanted: Wanted) -> str | None:
-        if type(self)._new_parser is not CSV._new_parser:
-            return "it has a parser of its own"
         if self._files.is_pipe:
             return "it reads a pipe"
         if wanted.becomes_rows:
