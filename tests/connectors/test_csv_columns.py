@@ -11,6 +11,7 @@ import pandas as pd
 import pydantic
 import pytest
 
+import streamweave_lab as sw
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.connectors import CSV
 from streamweave_lab.connectors.base.splits.split import Refused
@@ -19,6 +20,7 @@ from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.connectors.formats.csv import blocks
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.on_columns import NeedsRows, Wanted
+from tests.connectors.following import Following, append
 
 NAMES = ["at", "name", "temp", "n", "ok", "day"]
 
@@ -313,3 +315,50 @@ class Money(TypedDict):
 def test_a_class_that_may_check_or_change_values_gives_rows(tmp_path, types):
     (path := tmp_path / "rows.csv").write_text("n\n1\n")
     assert types.__name__ in CSV("rows", path, types=types)._why_rows(Wanted(frozenset("n"), False))
+
+
+class OnRows(CSV):
+    """The engine gives a subclass no columns."""
+
+
+def write_folder(folder):
+    """Write three files of the same period. One has a bad row, and one is compressed."""
+    for name in ("a.csv", "b.csv", "c.csv.gz"):
+        table = frame(2500).assign(name=name).astype({"n": object})
+        table.loc[2400, "n"] = "many" if name == "b.csv" else 1
+        table.to_csv(folder / name, index=False)
+
+
+def results_of(source):
+    stats = sw.Window("stats", {"max": sw.max("temp"), "n": sw.count()}, sw.Tumbling("5min"), key=["name", "file"])
+    path = source >> sw.Filter("valid", sw.col("ok")) >> stats >> sw.Collect("out")
+    run = sw.Graph("g", path, source.error >> sw.Collect("bad"), stats.late >> sw.Collect("late")).run_to_end()
+    return run.status().node("rows"), (run["out"].items, [each.item for each in run["bad"].items], run["late"].items)
+
+
+def test_a_folder_gives_the_same_windows_and_refusals_on_columns_and_the_status_names_the_line(tmp_path):
+    write_folder(tmp_path)
+    options = {"time": "at", "zone": "UTC", "file_column": "file"}
+    status, found = results_of(CSV("rows", tmp_path, **options))
+    assert status.on_columns
+    assert "line 2,402 has an unusual cell in the column 'n'" in status.columns_note
+    assert found == results_of(OnRows("rows", tmp_path, **options))[1]
+    assert [len(each) for each in found] == [27, 1, 0]
+
+
+def test_a_followed_file_gives_columns_when_much_has_come_and_resumes_with_each_row_once(tmp_path):
+    (path := tmp_path / "rows.csv").write_text("n,text\n" + "".join(f"{n},a\n" for n in range(500)))
+    source = CSV("rows", path, types="guess", follow=True)
+    source._columns_wanted = Wanted(frozenset("n"), False)
+    following = Following(source)
+    following.read()
+    append(path, "".join(f"{n},b\n" for n in range(500, 40_000)) + '40000,"two\n')
+    while not isinstance(polled := following.drive.node.poll(7), Columns):
+        following.drive.sleep(0.1)
+    following.items += polled
+    following.suspend()
+    following.resume()
+    following.read()
+    append(path, 'lines"\n')
+    assert [row["n"] for row in following.read(1)] == list(range(40_001))
+    following.close()
