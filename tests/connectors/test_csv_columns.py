@@ -341,9 +341,10 @@ def test_a_folder_gives_the_same_windows_and_refusals_on_columns_and_the_status_
     options = {"time": "at", "zone": "UTC", "file_column": "file"}
     status, found = results_of(CSV("rows", tmp_path, **options))
     assert status.on_columns
-    assert "line 2,402 has an unusual cell in the column 'n'" in status.columns_note
     assert found == results_of(OnRows("rows", tmp_path, **options))[1]
     assert [len(each) for each in found] == [27, 1, 0]
+    status, _ = results_of(CSV("rows", tmp_path / "b.csv", **options))
+    assert "line 2,402 has an unusual cell in the column 'n'" in status.columns_note
 
 
 def test_a_followed_file_gives_columns_when_much_has_come_and_resumes_with_each_row_once(tmp_path):
