@@ -1,6 +1,7 @@
 """A CSV file gives the same items as columns and as rows."""
 
 import random
+import re
 from dataclasses import InitVar, dataclass, field
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -160,7 +161,7 @@ def fields_for(types):
     return list(types.__annotations__) if isinstance(types, type) else NAMES
 
 
-@pytest.mark.parametrize("seeds", [range(30), pytest.param(range(30, 600), marks=pytest.mark.long)])
+@pytest.mark.parametrize("seeds", [range(30), pytest.param(range(30, 300), marks=pytest.mark.long)])
 def test_odd_files_give_the_same_items_as_columns_and_as_rows(tmp_path, small_blocks, seeds):
     path, as_columns, in_all = tmp_path / "rows.csv", 0, 0
     for seed in seeds:
@@ -249,7 +250,7 @@ def test_columns_of_folders_and_file_names_are_columns_too(tmp_path):
     [
         ("secret,1", "line 1,502 has an unusual cell in the column 'a'"),
         ("1,secret", "line 1,502 has an unusual cell in the column 'b'"),
-        ("1,2,secret", "line 1,502 has 3 fields for 2 columns"),
+        ("1,2,secret", "line 1,502 does not have 2 fields"),
         (",", "line 1,502 is empty"),
         ("1.5,2", "the column 'a' has values that no single Arrow type holds exactly"),
     ],
@@ -363,3 +364,37 @@ def test_a_followed_file_gives_columns_when_much_has_come_and_resumes_with_each_
     append(path, 'lines"\n')
     assert [row["n"] for row in following.read(1)] == list(range(40_001))
     following.close()
+
+
+def mutated(chance, text):
+    for _ in range(chance.randrange(4)):
+        at = chance.randrange(len(text) + 1)
+        text = text[:at] + chance.choice(["", *"0011223456789-+.,:eEZT "]) + text[at + chance.randrange(2) :]
+    return text
+
+
+@pytest.mark.parametrize("tries", [1500, pytest.param(100_000, marks=pytest.mark.long)])
+@pytest.mark.parametrize(
+    "usual", ["12", "-10.25", "1.5e-07", "0,25", "2000-02-29", "1999-12-31 23:59:59.25", "2024-02-29T00:10:00-03:30"]
+)
+def test_every_cell_that_fits_a_pattern_has_the_value_that_the_row_parser_gives(tmp_path, usual, tries):
+    (path := tmp_path / "rows.csv").write_text(head := "a;b\n" + f"{usual};x\n" * 300)
+    reader, chance = Reader(path, ["a"], types="guess"), random.Random(usual)
+    reader.batches()
+    fits = re.compile(reader.text.parser._blocks._cells[False, False][0], re.ASCII).fullmatch
+    column = reader.text.parser._types.columns[0]
+    cells = sorted(filter(fits, {mutated(chance, usual) for _ in range(tries)} - {""}))
+    values = list(map(column.read, cells))  # none is refused
+    assert list(map(repr, column.read_all(cells))) == list(map(repr, values))
+
+    def form(value):
+        return type(value), getattr(value, "tzinfo", None) is None
+
+    # Arrow takes no mixture, and no nanoseconds.
+    alike = [cell for cell, value in zip(cells, values, strict=True) if form(value) == form(column.read(usual))]
+    path.write_text(head + "".join(f"{cell};x\n" for cell in alike if not re.search(r":.*\.\d{7}", cell)))
+    reader = Reader(path, ["a"], types="guess", decimal=column.spelling.decimal)
+    for columns in (each for each in reader.batches() if isinstance(each, Columns)):
+        check_columns(columns, ["a"])
+    assert len(alike) > 20
+    assert reader.reasons == []

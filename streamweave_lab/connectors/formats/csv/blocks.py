@@ -31,8 +31,8 @@ if TYPE_CHECKING:
 
 FEWEST_ROWS = 200
 """Fewer lines are parsed sooner as rows."""
-_MOST_COLUMNS = 200
-"""With more, RE2 takes longer to prepare the pattern than the row parser takes for the block."""
+_MOST_COLUMNS = 100
+"""With more, RE2 would hold up the loop while it prepares the pattern."""
 
 _LOCAL, _ZONED = pa.timestamp("us"), pa.timestamp("us", "UTC")
 _TYPES = {int: pa.int64(), float: pa.float64(), bool: pa.bool_(), date: pa.date32(), datetime: _LOCAL}
@@ -49,7 +49,9 @@ class CSVBlocks:
         if problem := plain_cells.dialect_problem(dialect) or self._fields_problem(wanted):
             raise NeedsRows(problem)
         self._wanted = [column for column in self._own.values() if column.field.name in wanted]
-        self._cells = {has_quotes: self._patterns(has_quotes=has_quotes) for has_quotes in (False, True)}
+        self._cells = {(a, b): self._patterns(has_quotes=a, is_short=b) for a in (False, True) for b in (False, True)}
+        self._is_short = True
+        """Whether the short patterns have been enough so far."""
         self._zoned: set[int] = set()
         """The columns whose times had zones when they were last looked at."""
 
@@ -65,10 +67,12 @@ class CSVBlocks:
         lacking = sorted(name for name in wanted if name not in self._fields)
         return f"the file has no column {lacking[0]!r}" if lacking else None
 
-    def _patterns(self, *, has_quotes: bool) -> list[str]:
+    def _patterns(self, *, has_quotes: bool, is_short: bool) -> list[str]:
         patterns = []
         for index, name in enumerate(self._names):
-            pattern = plain_cells.cell_pattern(self._own.get(index), self._dialect, has_quotes=has_quotes)
+            pattern = plain_cells.cell_pattern(
+                self._own.get(index), self._dialect, has_quotes=has_quotes, is_short=is_short
+            )
             if pattern is None:
                 raise NeedsRows(f"a word of missing= could be a value of {name!r}")
             patterns.append(pattern)
@@ -101,18 +105,21 @@ class CSVBlocks:
             if not data[starts[index] : starts[index + 1]].strip(f"{dialect.delimiter}\r\n".encode()):
                 raise NeedsRows(f"line {line + index:,} is empty")
         has_quotes = bool(dialect.quote) and dialect.quote.encode() in data
-        row = plain_cells.literal(dialect.delimiter).join(self._cells[has_quotes]) + r"\r?\n"
-        if not pc.match_substring_regex(_texts(data, starts[[0, -1]]), f"^(?:{row})*$")[0].as_py():
-            index = pc.match_substring_regex(_texts(data, starts), f"^{row}$").to_pylist().index(False)
-            raise NeedsRows(f"line {line + index:,} {self._oddity(data[starts[index] : starts[index + 1]])}")
+        for is_short in (True, False) if self._is_short else (False,):
+            row = plain_cells.literal(dialect.delimiter).join(self._cells[has_quotes, is_short]) + r"\r?\n"
+            if pc.match_substring_regex(_texts(data, starts[[0, -1]]), f"^(?:{row})*$")[0].as_py():
+                self._is_short = is_short
+                return
+        index = pc.match_substring_regex(_texts(data, starts), f"^{row}$").to_pylist().index(False)
+        raise NeedsRows(f"line {line + index:,} {self._oddity(data[starts[index] : starts[index + 1]])}")
 
     def _oddity(self, line: bytes) -> str:
         """Return what keeps a line from matching. The words go into the Status, so they have none of its values."""
         between, at = plain_cells.literal(self._dialect.delimiter), 0
         cells = self._dialect.columns(line.decode())
         if cells is not None and len(cells) != len(self._names):
-            return f"has {len(cells)} fields for {len(self._names)} columns"
-        for name, pattern in zip(self._names, self._cells[bool(self._dialect.quote)], strict=True):
+            return f"does not have {len(self._names)} fields"
+        for name, pattern in zip(self._names, self._cells[bool(self._dialect.quote), False], strict=True):
             if (found := re.compile(rf"{pattern}(?:{between}|\r?\n)".encode()).match(line, at)) is None:
                 return f"has an unusual cell in the column {name!r}"
             at = found.end()

@@ -63,8 +63,11 @@ def missing_words(column: Column, dialect: Dialect) -> list[str]:
     return sorted(word for word in column.spelling.absent if word == word.strip() and special.isdisjoint(word))
 
 
-def cell_pattern(column: Column | None, dialect: Dialect, *, has_quotes: bool) -> str | None:
-    """Return the pattern for the cells of a column, which is None if no field reads it; None if there is none."""
+def cell_pattern(column: Column | None, dialect: Dialect, *, has_quotes: bool, is_short: bool) -> str | None:
+    """Return the pattern for the cells of a column, or None if there is none. `column` is None if no field reads it.
+
+    A pattern that `is_short` has no words for missing values, and quotes only around texts.
+    """
     quote, ends = literal(dialect.quote), rf"{literal(dialect.delimiter)}\r\n\x00"
     if column is None or column.kind in (str, Any):
         if column is not None and column.is_optional and any(column.spelling.missing or ()):
@@ -73,10 +76,10 @@ def cell_pattern(column: Column | None, dialect: Dialect, *, has_quotes: bool) -
         return f"(?:[^{quote}{ends}][^{ends}]*|{quoted}|)" if has_quotes else f"[^{ends}]*"
     value, words = _value_pattern(column, dialect), missing_words(column, dialect)
     if column.is_optional:
-        value = "|".join([value, *map(literal, words)])
+        value = "|".join([value, *map(literal, [""] if is_short else words)])
     elif any(re.fullmatch(value, word, re.ASCII) for word in words):  # such as -999, which is refused here
         return None
-    return f"(?:{value}|{quote}(?:{value}){quote})" if has_quotes else f"(?:{value})"
+    return f"(?:{value}|{quote}(?:{value}){quote})" if has_quotes and not is_short else f"(?:{value})"
 
 
 def has_huge_number(data: bytes) -> bool:
