@@ -242,8 +242,8 @@ def test_blocks_grow_to_their_full_size_unless_rows_are_large(tmp_path, is_int96
         path = write(tmp_path / "a.parquet", table, use_deprecated_int96_timestamps=is_int96)
         return max(batch.block.length for batch in batches_of(opened(Parquet("in", path), on_columns=True)))
 
-    assert largest(table := readings(range(12_000))) == BLOCK_ROWS
-    assert largest(table.append_column("blob", pa.repeat(bytes(2000), 12_000))) < 2200
+    assert largest(table := readings(range(40_000))) == 4 * BLOCK_ROWS
+    assert largest(table[:12_000].append_column("blob", pa.repeat(bytes(2000), 12_000))) < 2200
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from streamweave_lab.columns.times import keep_event_seconds
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.columnar.files import Batch, ColumnarFile
 from streamweave_lab.connectors.files.read.columnar.rows import Column, ColumnarRows, as_dicts
-from streamweave_lab.connectors.files.read.records.batches import Records
+from streamweave_lab.connectors.files.read.records.batches import Records, Repeated
 from streamweave_lab.connectors.formats.arrow.readable import doubt_about
 from streamweave_lab.connectors.formats.arrow.values import int96_has_nanoseconds
 from streamweave_lab.graph.on_columns import NeedsRows
@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 _FEWEST_ROWS = 500
 """Smaller batches are quicker as rows. As columns, each of very many such files would be opened twice."""
 _BLOCK_BYTES = 4 * 2**20
+_LARGER = 4
+"""A Block is so many times larger if the event loop has little to do for each of its rows."""
 _LEAST_ROOM = 1024
 """A Block may have so many rows however many files are open. Their batches are in memory anyway."""
 
@@ -38,6 +40,7 @@ class ColumnarBlocks(ColumnarRows):
     def __init__(self, file: ColumnarFile, content: Content, source: _ColumnarSource) -> None:
         super().__init__(file, content)
         self._source = source
+        self._is_merged = source.time is not None and source._has_several
         self._is_small = source._has_several
         """Whether the last batch was small. A small single file and the rest of a large batch stay columns."""
 
@@ -49,7 +52,8 @@ class ColumnarBlocks(ColumnarRows):
             yield from super()._records(batch, columns, at)
             return
         is_readable = self._doubt(columns, 0, count) is None
-        most = max(1, min(BLOCK_ROWS, _BLOCK_BYTES * count // max(1, batch.rows.get_total_buffer_size())))
+        most = BLOCK_ROWS * (_LARGER if is_readable and self._are_quick(columns) else 1)
+        most = max(1, min(most, _BLOCK_BYTES * count // max(1, batch.rows.get_total_buffer_size())))
         while at < count:
             end = min(count, at + min(most, max(_LEAST_ROOM, 2 * self._content.room)))
             items = _columns_of(columns, at, end - at)
@@ -57,8 +61,14 @@ class ColumnarBlocks(ColumnarRows):
                 self._source._columns_problem = problem
                 yield from super()._records(batch._replace(rows=batch.rows[:end]), columns, at)
             else:
-                yield Records(batch.first + at, items, [batch.checksum] * (end - at), {})
+                yield Records(batch.first + at, items, Repeated(batch.checksum, end - at), {})
             at = end
+
+    def _are_quick(self, columns: list[Column]) -> bool:
+        """Return whether the rows need no keys for a merge, and the graph reads no column with many texts."""
+        wanted = self._source._columns_wanted
+        read = (each.arrays[0] for each in columns if wanted is None or each.name in wanted.fields)
+        return not self._is_merged and all(map(_is_quick, read))
 
     def _doubt(self, columns: list[Column], at: int, end: int) -> str | None:
         """Return why one of these rows might be refused; None if none is."""
@@ -74,12 +84,18 @@ class ColumnarBlocks(ColumnarRows):
     def _odd_time(self, items: Columns) -> str | None:
         """Return why these columns cannot be merged with other files. Their split would make the rows on the loop."""
         source = self._source
-        if source.time is not None and source._has_several:
+        if source.time is not None and self._is_merged:
             try:
                 keep_event_seconds(items, source.time, ahead_of(source))
             except NeedsRows as problem:
                 return str(problem)
         return None
+
+
+def _is_quick(values: Any) -> bool:
+    if isinstance(values, pa.DictionaryArray):
+        return len(values.dictionary) <= BLOCK_ROWS
+    return not isinstance(values, pa.Array) or bool(pa.types.is_primitive(values.type))
 
 
 def _columns_of(columns: list[Column], at: int, count: int) -> Columns:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from itertools import islice
+from math import inf
 from pathlib import Path
 from threading import Event
 from typing import IO, Any, NamedTuple
@@ -85,6 +86,8 @@ class _ParquetFile:
         self.schema, self.rows = reader.schema_arrow, reader.metadata.num_rows
         self._leaves = list(map(reader.schema.column, range(len(reader.schema))))
         self._fine: Any = self._again() if any(each.physical_type == "INT96" for each in self._leaves) else None
+        self._row_bytes = inf
+        """What a row of the last batch took in memory. The file tells only its encoded size."""
 
     def batches(self, columns: list[str] | None, start: int, may_grow: bool = False) -> Generator[Batch, None, None]:
         first = 0
@@ -102,9 +105,9 @@ class _ParquetFile:
                 first += group.num_rows
 
     def _decode(
-        self, reader: Any, columns: list[str] | None, group: int, first: int, size: int, start: int, may_grow: bool
+        self, reader: Any, columns: list[str] | None, group: int, first: int, least: int, start: int, may_grow: bool
     ) -> Iterator[Batch]:
-        twice = self._with_int96(columns)
+        twice, size = self._with_int96(columns), self._grown(least) if may_grow else least
         readers = [reader, self._fine] if twice else [reader]
         finer = readers[1].iter_batches(size, [group], twice, use_threads=False) if twice else None
         ahead: Any = None
@@ -115,9 +118,12 @@ class _ParquetFile:
                 yield Batch(first, rows, self._checksum, ahead and ahead[: rows.num_rows])
             first, ahead = first + rows.num_rows, ahead and ahead[rows.num_rows :]  # other columns may cut it short
             if may_grow and not ahead:
-                fitting = _LARGE_BYTES * rows.num_rows // max(1, rows.get_total_buffer_size())
+                self._row_bytes = (1 + rows.get_total_buffer_size()) / max(1, rows.num_rows)
                 for each in readers:
-                    each.reader.set_batch_size(max(size, min(_GROWTH * size, fitting, 2 * self._content.room)))
+                    each.reader.set_batch_size(self._grown(least))
+
+    def _grown(self, least: int) -> int:
+        return max(least, min(_GROWTH * least, int(_LARGE_BYTES / self._row_bytes), 2 * self._content.room))
 
     def _with_int96(self, columns: list[str] | None) -> list[str]:
         pairs = () if self._fine is None else zip(self.schema, self._fine.schema_arrow, strict=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import zlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import IO, Any, NamedTuple
 
 from streamweave_lab.connectors.base.splits.split import Refused
@@ -16,6 +16,20 @@ def bad_record(raw: Any, reason: str) -> Refused:
     return Refused(raw, ValueError(reason))
 
 
+class Repeated(Sequence[int]):
+    """One checksum for many records."""
+
+    def __init__(self, checksum: int, count: int) -> None:
+        self._checksum, self._indexes = checksum, range(count)
+
+    def __len__(self) -> int:
+        return len(self._indexes)
+
+    def __getitem__(self, index: Any) -> Any:
+        found = self._indexes[index]
+        return Repeated(self._checksum, len(found)) if isinstance(found, range) else self._checksum
+
+
 class Records(NamedTuple):
     """Some records that follow each other in a file."""
 
@@ -23,7 +37,7 @@ class Records(NamedTuple):
     """How many records of the file are before them."""
     items: Any
     """A list, or a Columns."""
-    checksums: list[int]
+    checksums: Sequence[int]
     """For each record, a number that differs if the file is another one up to there."""
     detected: Mapping[str, str]
 
