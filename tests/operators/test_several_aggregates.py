@@ -146,12 +146,14 @@ def test_every_kind_of_sink_writes_the_rows_also_if_the_first_has_no_values(tmp_
     how = {"sum": sw.sum("temp"), "mean": sw.mean("temp"), "t": sw.quantiles("temp", 0, 1), "hot": sw.max_by("temp")}
     source = sw.Replay("rows", [reading(None), reading(2.5, at=61.0)], time="at")
     stats = sw.Window("stats", how, MINUTE, key="sensor")
+    # Without a type, PostgreSQL makes a column TEXT, with a warning, if it has only None in the first write.
+    columns = {"sensor": "", "start": "", "sum": "", "mean": "FLOAT", "hot_sensor": "TEXT"}
     sinks = [
         sw.connectors.CSVFile("csv", tmp_path / "out.csv"),
         sw.connectors.JSONLinesFile("json", tmp_path / "out.jsonl"),
         sw.connectors.ParquetFile("parquet", tmp_path / "out.parquet"),
         sw.connectors.SQLiteTable("sqlite", tmp_path / "out.db", "stats"),
-        sw.connectors.PostgresTable("postgres", postgres, "stats"),
+        sw.connectors.PostgresTable("postgres", postgres, "stats", columns),
         sw.Collect("out"),
     ]
     rows = sw.Graph("g", source >> stats, *(stats >> sink for sink in sinks)).run_to_end()["out"].items
@@ -161,9 +163,7 @@ def test_every_kind_of_sink_writes_the_rows_also_if_the_first_has_no_values(tmp_
     assert [json.loads(line)["t_p100"] for line in (tmp_path / "out.jsonl").read_text().splitlines()] == [None, 2.5]
     for connection in (sqlite3.connect(tmp_path / "out.db"), psycopg.connect(postgres)):
         with closing(connection):
-            # PostgreSQL makes a column TEXT, with a warning, if it has only None in the first write.
-            query = "SELECT sum, CAST(mean AS FLOAT), hot_sensor FROM stats ORDER BY start"
-            found = connection.execute(query).fetchall()
+            found = connection.execute("SELECT sum, mean, hot_sensor FROM stats ORDER BY start").fetchall()
         assert found == [(0, None, None), (2.5, 2.5, "a")]
 
 
