@@ -130,6 +130,18 @@ def test_a_zoom_into_many_rows_shows_them_all_also_after_a_reload(lab: Lab) -> N
 
 
 @pytest.mark.long
+def test_a_chart_and_a_table_work_in_a_page_that_was_too_busy_for_anywidget(lab: Lab) -> None:
+    book = lab.open([START, "give(range(9))", BOX], fresh=True)
+    book.page.evaluate(
+        "() => { const real = AbortSignal.timeout; AbortSignal.timeout = () => real.call(AbortSignal, 0) }"
+    )
+    book.run_all()
+    expect(book.cell(0).locator(".sw-chart")).to_contain_text("18 rows")
+    expect(book.cell(2).locator("tbody tr")).to_have_count(5)
+    book.close()
+
+
+@pytest.mark.long
 def test_a_chart_and_a_table_are_live_in_voila(lab: Lab) -> None:
     more = 'button = ipywidgets.Button(description="More")\nbutton.on_click(lambda _: later(give, range(50)))\nbutton'
     file, port = lab.root / "dashboard.ipynb", _free_port()

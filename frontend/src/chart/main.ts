@@ -3,6 +3,7 @@
 import "../shared/theme.css";
 import "../sink/frame.css";
 import "./chart.css";
+import { keepHearing, type Managed } from "../sink/hearing.js";
 import { Lease, type Model } from "../sink/lease.js";
 import { library } from "./bokeh.js";
 import { type About, type Answer, View } from "./view.js";
@@ -11,7 +12,8 @@ interface ChartModel extends Model<Answer> {
   get(name: "_about"): About;
 }
 
-function render({ model, el }: { model: ChartModel; el: HTMLElement }): () => void {
+async function render({ model, el }: { model: ChartModel & Managed; el: HTMLElement }): Promise<() => void> {
+  await keepHearing(model);
   const about = model.get("_about");
   const view = new View(
     about,

@@ -3,6 +3,7 @@
 import "../shared/theme.css";
 import "./frame.css";
 import "./sink.css";
+import { keepHearing, type Managed } from "./hearing.js";
 import { Lease, type Model } from "./lease.js";
 import type { Answer } from "./query.js";
 import { type About, View } from "./view.js";
@@ -12,7 +13,8 @@ interface TableModel extends Model<Answer> {
   get(name: "last"): Answer;
 }
 
-function render({ model, el }: { model: TableModel; el: HTMLElement }): () => void {
+async function render({ model, el }: { model: TableModel & Managed; el: HTMLElement }): Promise<() => void> {
+  await keepHearing(model);
   const view = new View(model.get("about"), () => lease.ask());
   const lease: Lease<Answer> = new Lease(model, {
     element: view.element,

@@ -66,7 +66,7 @@ class Drawer:
         if thinned and zoom is not None:
             part = self._with_detail(part, zoom)
         if thinned and (zoom is None or self._zoomed[zoom].thinned):
-            kept = "Points that overlap are left out" if plan.kind == "points" else "Only highs and lows are drawn"
+            kept = "Points close to others are left out" if plan.kind == "points" else "Only highs and lows are drawn"
             notes.append(f"{kept}.")
         widths = np.full(len(part.x), whole.width if isinstance(whole, Histogram) else 0.0)
         if plan.kind == "bar":

@@ -1,8 +1,9 @@
 """Choose a bounded number of points that look like all of them.
 
-The plane is cut into cells, and each series keeps its lowest and its highest point in each cell, so no spike is lost.
-A cell of a line is a strip from top to bottom. When there are too many points, cells become twice as large. Two small
-cells then make up one large cell exactly, so the points that were dropped are never needed again.
+A line is cut into strips, and keeps its lowest and its highest point in each, so no spike is lost. A cloud of points
+is cut into a grid, and each series keeps its first point in each cell, so no outlier is lost. When there are too many
+points, cells become twice as large. Two small cells then make up one large cell exactly, so the points that were
+dropped are never needed again.
 """
 
 from __future__ import annotations
@@ -78,8 +79,8 @@ class Thinner:
         part = joined(self._kept, new)
         if self.thinned or len(part.x) > most:
             has_grown = self._grow_to_cover(part)
-            # The cells to the left of the new points stay as they are.
-            begin = 0 if has_grown else int((part.x >= self._left_edge(new.x)).argmax())
+            # The strips to the left of the new points stay as they are.
+            begin = 0 if has_grown or self._is_cloud else int((part.x >= self._left_edge(new.x)).argmax())
             part = joined(part.take(slice(begin)), self._thin(part.take(slice(begin, None))))
         while len(part.x) > most:
             if self._is_cloud and np.ptp(part.y) / self._height > np.ptp(part.x) / self._width / 2:
@@ -98,12 +99,10 @@ class Thinner:
 
     def _thin(self, part: Part) -> Part:
         cells = _steps(part.x, self._width) * self._points.series + part.series
-        if self._is_cloud:
-            rows = _steps(part.y, self._height)
-            cells = cells * (rows.max() + 1) + rows
-        if cells.max() > 4 * len(cells):
-            cells = np.unique(cells, return_inverse=True)[1]
-        return part.take(_extremes(cells, part.y))
+        if not self._is_cloud:
+            return part.take(_extremes(cells, part.y))
+        rows = _steps(part.y, self._height)
+        return part.take(_firsts(cells * (rows.max() + 1) + rows, part.y))
 
 
 def _finest(values: Floats, cells: int) -> float:
@@ -132,3 +131,13 @@ def _extremes(cells: Indexes, y: Floats) -> Indexes:
         np.minimum.at(first, cells[best], best)
         chosen[first] = True
     return np.flatnonzero(chosen[:-1])
+
+
+def _firsts(cells: Indexes, y: Floats) -> Indexes:
+    """Return the places of the first point of each cell, and of the lowest and the highest of all, in order."""
+    bits = len(cells).bit_length()
+    ordered = np.sort(cells << bits | np.arange(len(cells)))  # several times faster than np.unique
+    chosen = np.zeros(len(cells), dtype=bool)
+    chosen[ordered[np.diff(ordered >> bits, prepend=-1) > 0] & ((1 << bits) - 1)] = True
+    chosen[[y.argmin(), y.argmax()]] = True
+    return np.flatnonzero(chosen)

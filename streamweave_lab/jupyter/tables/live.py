@@ -5,10 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from threading import Event, Lock, Thread
 from typing import Any
+from uuid import uuid4
 from weakref import ref
 
 import anywidget
 import ipywidgets
+import traitlets
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.loop import in_kernel
@@ -43,6 +45,9 @@ class SinkWidget(anywidget.AnyWidget):
     A subclass sets its own attributes first, because `__init__` may start the thread.
     """
 
+    _id = traitlets.Unicode().tag(sync=True)
+    """The widget's `model_id`, which anywidget does not tell the page."""
+
     def __init__(self, node: Any, origin: Origin, *, finished: bool, **traits: Any) -> None:
         """`finished` says that the last items were already read."""
         self._name, self._origin = node.name, origin
@@ -53,7 +58,8 @@ class SinkWidget(anywidget.AnyWidget):
         self._views: dict[str, View] = {}
         self._guard, self._woken = Lock(), Event()
         self._reader: Thread | None = None
-        super().__init__(**traits)
+        own = uuid4().hex
+        super().__init__(model_id=own, _id=own, **traits)
         self._metadata = keep_picture(self, type(self).picture)
         self.on_msg(self._on_message)
         if run is not None:

@@ -43,14 +43,17 @@ def fed(kind: str, seed: int, scale: Any = "number") -> tuple[Any, Drawing, dict
 
 @pytest.mark.parametrize("kind", ["line", "points"])
 @pytest.mark.parametrize("seed", range(5))
-def test_each_cell_keeps_its_lowest_and_highest_point_and_nothing_that_was_replaced(kind: str, seed: int) -> None:
+def test_each_cell_keeps_its_points_and_nothing_that_was_replaced(kind: str, seed: int) -> None:
     drawer, drawing, newest = fed(kind, seed)
     width, height = drawer._whole._width, drawer._whole._height or np.inf
     cells: dict[Any, list[Any]] = {}
     for (k, x), y in newest.items():
         cells.setdefault((k, floor(x / width), floor(y / height)), []).append((y, x, k))
     drawn = {(y, x, k) for k, x, y, _ in drawing.marks.T.tolist()}
-    assert drawn == {pick(cell) for cell in cells.values() for pick in (min, max)}
+    if kind == "line":
+        assert drawn == {pick(cell) for cell in cells.values() for pick in (min, max)}
+    assert all(drawn & set(cell) for cell in cells.values())
+    assert drawn <= {point for cell in cells.values() for point in cell}
     assert MOST / 4 < len(drawn) <= MOST
 
 

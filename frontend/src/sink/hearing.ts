@@ -1,0 +1,26 @@
+// If a busy page needs more than 2 s to load a widget's module, anywidget 0.11 still draws the widget, but drops every
+// message to it from then on. A few charts on a slow machine are enough for that.
+
+type Handler = (message: unknown) => unknown;
+
+interface WidgetModel {
+  comm?: { on_msg(handler: Handler): void };
+  _handle_comm_msg?: Handler;
+}
+
+export interface Managed {
+  get(name: "_id"): string;
+  widget_manager?: { get_model(id: string): Promise<WidgetModel> };
+}
+
+/** Hand messages straight to the class that anywidget builds on. On a page that is made otherwise, do nothing. */
+export async function keepHearing(model: Managed): Promise<void> {
+  try {
+    const whole = await model.widget_manager?.get_model(model.get("_id"));
+    const own = whole && Object.getPrototypeOf(whole);
+    const plain: Handler | undefined = own && Object.getPrototypeOf(own)._handle_comm_msg;
+    if (plain && Object.hasOwn(own, "_handle_comm_msg")) whole?.comm?.on_msg(plain.bind(whole));
+  } catch {
+    // The messages take their usual way.
+  }
+}
