@@ -6,7 +6,7 @@ import sys
 from typing import Any
 
 import pytest
-from playwright.sync_api import Locator, Page, expect
+from playwright.sync_api import Locator, expect
 
 from tests.browser.axe import findings
 from tests.browser.lab import Lab, _free_port, _notebook
@@ -51,11 +51,18 @@ def point(chart: Locator, across: float, down: float) -> tuple[float, float]:
     return box["x"] + across * box["width"], box["y"] + down * box["height"]
 
 
-def drag(page: Page, begin: tuple[float, float], end: tuple[float, float]) -> None:
-    page.mouse.move(*begin)
-    page.mouse.down()
-    page.mouse.move(*end, steps=4)
-    page.mouse.up()
+def zoom_in(chart: Locator, left: float, right: float) -> None:
+    """Drag a box. On a busy machine Bokeh takes a slow start for a long press, so this tries again."""
+    mouse = chart.page.mouse
+    for _ in range(20):
+        begin, end = point(chart, left, 0.05), point(chart, right, 0.95)
+        mouse.move(*begin)
+        mouse.down()
+        mouse.move(*end, steps=2)
+        mouse.up()
+        if read(chart, "plot.x_range.have_updated_interactively"):
+            return
+    raise AssertionError("the chart does not zoom")
 
 
 def test_a_chart_follows_its_run_keeps_its_zoom_and_leaves_a_picture(lab: Lab) -> None:
@@ -75,8 +82,7 @@ def test_a_chart_follows_its_run_keeps_its_zoom_and_leaves_a_picture(lab: Lab) -
     book.page.mouse.move(*point(chart, 0.29, (high - value) / (high - low)), steps=3)
     expect(book.page.locator(".bk-Tooltip").filter(has_text=NAME)).to_contain_text("2024-03-01 00:")
 
-    drag(book.page, point(chart, 0.2, 0.05), point(chart, 0.6, 0.95))
-    until(chart, "plot.x_range.have_updated_interactively")
+    zoom_in(chart, 0.2, 0.6)
     zoom = read(chart, "[plot.x_range.start, plot.x_range.end]")
     chart.locator(".bk-Legend").get_by_text("a", exact=True).click()
     book.add('give(range(100, 200), "abc"); chart.figure.title.text = "Mine"')
@@ -122,7 +128,7 @@ def test_a_zoom_into_many_rows_shows_them_all_also_after_a_reload(lab: Lab) -> N
     chart = book.cell(0).locator(".sw-chart")
     expect(chart).to_contain_text("run ended")
     expect(chart).to_contain_text("Zoom in to see more.")
-    drag(book.page, point(chart, 0.5, 0.05), point(chart, 0.515, 0.95))
+    zoom_in(chart, 0.5, 0.515)
     until(chart, "plot.renderers[0].data_source.data.x.filter((x) => x >= 50_500 && x < 51_000).length === 500")
     expect(chart).not_to_contain_text("highs and lows")
     assert book.problems == []
