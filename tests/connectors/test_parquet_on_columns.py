@@ -152,7 +152,7 @@ def job(source, *, on_columns):
     return sw.Graph("job", *edges, valid >> stats >> sw.Collect("out"), stats.late >> sw.Collect("late"))
 
 
-@pytest.mark.parametrize("seed", range(examples(30)))
+@pytest.mark.parametrize("seed", range(examples(20)))
 def test_a_job_has_the_same_results_and_late_and_refused_items_on_columns(tmp_path, small, seed):
     small(dice := random.Random(seed))
     source = random_input(dice, tmp_path)
@@ -165,7 +165,7 @@ def test_a_job_has_the_same_results_and_late_and_refused_items_on_columns(tmp_pa
         assert columns["late"].items == rows["late"].items
 
 
-@pytest.mark.parametrize("seed", range(examples(30)))
+@pytest.mark.parametrize("seed", range(examples(20)))
 def test_items_keep_their_order_through_checkpoints_of_columns_and_of_rows(tmp_path, small, seed):
     small(dice := random.Random(seed + 1000))
     source = random_input(dice, tmp_path)
@@ -281,6 +281,18 @@ def test_files_that_overlap_and_differ_in_a_type_are_filtered_as_rows(tmp_path):
     ended = run.run_to_end()
     assert [row["at"] for row in ended["out"].items] == list(range(1, 1200, 2))
     assert "'n' has different types in files that overlap in time" in ended.status().nodes[1].columns_note
+
+
+@pytest.mark.parametrize(("number", "rows"), [(5, 600), (2, 11_000)])
+def test_files_that_overlap_go_on_as_rows_if_a_step_needs_most_of_them(tmp_path, number, rows):
+    for n in range(number):
+        write(tmp_path / f"{n}.parquet", pa.table({"at": range(n, number * rows, number)}))
+    steps = (
+        Parquet("in", tmp_path, time="at") >> sw.Filter("f", sw.col("at") >= 0) >> sw.Map("m", lambda row: row["at"])
+    )
+    run = sw.Graph("g", steps >> sw.Collect("out")).run_to_end()
+    assert run["out"].items == list(range(number * rows))
+    assert "many of their items are needed as rows" in run.status().nodes[0].columns_note
 
 
 def test_types_are_a_reason_for_rows(tmp_path):

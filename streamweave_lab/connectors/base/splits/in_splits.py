@@ -23,6 +23,8 @@ T = TypeVar("T")
 
 STEPS_IN_A_POLL = 12
 """How many steps a poll may take while they bring no items."""
+_STEPS_OF_MERGED_COLUMNS = 4
+"""The same where a step may find the keys of thousands of rows."""
 
 
 def part_of(name: str, number: int) -> int:
@@ -73,7 +75,7 @@ class InSplits(Source[T]):
 
     def _step(self, splits: Splits, steps: Steps[None]) -> float | None:
         """Take steps until there are items. Return how many seconds to wait; None at the end."""
-        for _ in range(STEPS_IN_A_POLL):
+        for _ in range(_STEPS_OF_MERGED_COLUMNS if splits.merges_columns else STEPS_IN_A_POLL):
             seconds = 0 if splits.merge.left else next(steps, None)
             while self._skip and splits.merge.left:
                 self._skip -= len(splits.take(self._skip))

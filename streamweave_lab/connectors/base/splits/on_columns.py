@@ -21,6 +21,8 @@ from streamweave_lab.graph.on_columns import GivesColumns, NeedsRows
 
 _MOST_JOINED = 32
 """The columns of up to so many splits are interleaved. With more, each has too few rows in a merge."""
+_MOST_JOINED_FOR_ROWS = 4
+"""The same if some node needs rows, which are slow to collect from many splits."""
 _ROWS_BYTES = 256 * 1024
 """How much memory the rows take that are made in one step."""
 _FEWEST_ROWS, _ENOUGH_ROWS = 16, 128
@@ -72,7 +74,7 @@ class ColumnWork:
         columns = [piece for piece in pieces if isinstance(piece, Columns)]
         if len(filled) > _MOST_JOINED:
             self._source._columns_problem = f"more than {_MOST_JOINED} files overlap in time"
-        elif self._asked > BLOCK_ROWS + self._joined // 4:
+        elif self._are_rows_needed(len(filled)):
             self._source._columns_problem = "the files overlap in time, and many of their items are needed as rows"
         elif len(columns) == len(pieces) and all(split.keys[count - 1] < EXACT for split, count in filled):
             self._joined += sum(map(len, columns))
@@ -84,6 +86,11 @@ class ColumnWork:
             while isinstance(split.items, Pieces) and split.items.make_rows(count, step, most):
                 yield 0
         return Merge(parts)
+
+    def _are_rows_needed(self, splits: int) -> bool:
+        wanted = self._source._columns_wanted
+        is_planned = wanted is not None and wanted.becomes_rows and splits > _MOST_JOINED_FOR_ROWS
+        return is_planned or self._asked > BLOCK_ROWS + self._joined // 4
 
     def _note_asked(self, rows: int) -> None:
         self._asked += rows

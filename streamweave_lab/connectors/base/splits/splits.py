@@ -54,6 +54,7 @@ class Splits:
     ) -> None:
         """`columns` is needed if readers put columns in."""
         self.timing, self._lead, self._ask_others, self._columns = timing, lead, others, columns
+        self.merges_columns = timing is not None and columns is not None
         self._merged = _MERGED if columns is None else columns.merged
         self.all: dict[Split, None] = {}
         self.merge = _NOTHING

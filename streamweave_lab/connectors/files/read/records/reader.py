@@ -250,7 +250,8 @@ class RecordReader(Reader):
                     self._ask_for(each, portion, 1)
 
     def _ask_for(self, known: _Known, portion: float, pieces: int) -> None:
-        is_quick = known.open is not None and self._is_local and 0 < portion < _SMALL_PORTION
+        is_small = 0 < portion < _SMALL_PORTION and isinstance(known.split.items, list)  # pieces of columns are large
+        is_quick = known.open is not None and self._is_local and is_small
         if known.open is None and known.file is not None:
             known.open = self._opened(known.file, known.progress)
             if not portion and len(self._known) > (_MOST_WAITING if self._is_local else _MOST_URLS_WAITING):
