@@ -19,7 +19,6 @@ from bokeh.models import (
     DatetimeTicker,
     DatetimeTickFormatter,
     FixedTicker,
-    GlyphRenderer,
     HoverTool,
     Line,
     PlainText,
@@ -27,6 +26,7 @@ from bokeh.models import (
     VBar,
 )
 from bokeh.models.annotations.legends import Legend, LegendItem
+from bokeh.models.renderers.glyph_renderer import GlyphRenderer
 from bokeh.plotting import figure
 
 from streamweave_lab.jupyter.charts.drawing import Drawing
