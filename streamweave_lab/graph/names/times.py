@@ -7,7 +7,7 @@ from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Any, NamedTuple
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.event_time import from_iso, to_seconds
+from streamweave_lab.graph.event_time import from_iso, seconds_since, to_seconds
 from streamweave_lab.graph.functions import function_name, kind_of
 from streamweave_lab.graph.names.expressions import Expression
 from streamweave_lab.graph.names.picking import Names, expression_of, picker
@@ -17,6 +17,7 @@ Zone = str | tzinfo
 """The name of a time zone, such as "Europe/Berlin", or a ZoneInfo."""
 
 _EPOCH = datetime(1970, 1, 1)
+_UTC_EPOCH = _EPOCH.replace(tzinfo=UTC)
 _since = datetime.__sub__  # also for a pandas Timestamp, whose own operators are ten times as slow
 
 
@@ -87,7 +88,14 @@ def _in_zone(read: Callable[[Any], Any], zone: tzinfo | None, *, has_parts: bool
     epoch = _EPOCH + (fixed or timedelta())
 
     def event_time(item: Any) -> float:
-        value = read(item)
+        return seconds_of(read(item))
+
+    def at_once(items: list[Any]) -> list[float]:
+        values = [read(item) for item in items]
+        is_local = fixed is not None and bool(values) and getattr(values[0], "tzinfo", None) is None
+        return seconds_since(epoch if is_local else _UTC_EPOCH, values) or [seconds_of(each) for each in values]
+
+    def seconds_of(value: Any) -> float:
         if type(value) is not datetime:
             if type(value) is float or type(value) is int:
                 return to_seconds(value)
@@ -102,6 +110,7 @@ def _in_zone(read: Callable[[Any], Any], zone: tzinfo | None, *, has_parts: bool
         seconds: float = (since if fixed is not None else since - zone.utcoffset(value)).total_seconds()
         return seconds
 
+    vars(event_time)["event_times_at_once"] = at_once
     return event_time
 
 
