@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
+import sys
 from collections.abc import Mapping
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, NamedTuple, NotRequired, Required, get_args, get_origin, get_type_hints
@@ -111,7 +112,8 @@ def with_added(row: dict[str, Any], added: Mapping[str, Any]) -> dict[str, Any]:
 
 def builder(types: Any, names: Sequence[str]) -> Builder:
     """Return a function that makes items from columns of values, one column for each of the named fields."""
-    dicts = partial(_dict_maker(len(names)), *names)
+    # A program finds its own text "temp" sooner among keys that are the same object.
+    dicts = partial(_dict_maker(len(names)), *(sys.intern(name) if type(name) is str else name for name in names))
     if not isinstance(types, type) or is_typeddict(types):
         return dicts
     parameters = inspect.signature(types).parameters.values()
@@ -122,9 +124,15 @@ def builder(types: Any, names: Sequence[str]) -> Builder:
 
 @lru_cache(maxsize=64)
 def _dict_maker(width: int) -> Any:
-    """Compile a dict display for so many columns, which is much faster than dict(zip(names, row))."""
+    """Compile a loop that fills copies of a dict with so many columns. It is much faster than dict(zip(names, row))."""
     if width > 1000:  # compiling takes quadratic time
         return lambda *given: [dict(zip(given[:-1], row, strict=True)) for row in zip(*given[-1], strict=True)]
-    keys, values, pairs = ("".join(map(part.format, range(width))) for part in ("k{0},", "v{0},", "k{0}:v{0},"))
-    code = f"lambda {keys} columns: [{{{pairs}}} for {values} in zip(*columns)]"
-    return eval(code)  # noqa: S307 - the code depends on the width alone; names and values are its arguments
+    keys, cells = ("".join(map(part.format, range(width))) for part in ("k{0},", "row[k{0}],"))
+    code = f"""def dicts({keys} columns):
+        empty = dict.fromkeys([{keys}]).copy
+        rows = [empty() for _ in columns[0]] if columns else []
+        for row, {cells} in zip(rows, *columns): pass
+        return rows"""
+    made: dict[str, Any] = {}
+    exec(code, made)  # noqa: S102 - the code depends on the width alone; names and values are its arguments
+    return made["dicts"]
