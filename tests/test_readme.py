@@ -5,7 +5,9 @@ import asyncio
 import doctest
 import re
 from pathlib import Path
+from typing import Any
 
+import pandas as pd
 import pytest
 
 import streamweave_lab
@@ -17,16 +19,24 @@ def examples(page: str) -> list[str]:
     return re.findall(r"```python\n(.*?)```", (ROOT / page).read_text(encoding="utf-8"), re.DOTALL)
 
 
-EXAMPLES = examples("README.md")
+def test_the_example_of_the_readme_gives_what_pandas_computes() -> None:
+    (example,) = examples("README.md")
+    names: dict[str, Any] = {}
 
+    async def in_a_notebook() -> None:
+        exec(compile(example, "README.md", "exec"), names)
+        await names["run"].done()
 
-@pytest.mark.parametrize("example", EXAMPLES, ids=lambda text: text.split("\n")[2][:40])
-def test_an_example_of_the_readme_runs(example: str) -> None:
-    exec(compile(example, "README.md", "exec"), {})
-
-
-def test_the_readme_has_an_example() -> None:
-    assert len(EXAMPLES) == 1
+    asyncio.run(in_a_notebook())
+    frame, found = names["frame"], names["run"]["out"].to_pandas()
+    assert frame["temp"].isna().any()
+    assert frame["temp"].min() == -999
+    valid = frame[frame["temp"] > -50]
+    start = valid["at"].dt.tz_localize("UTC").dt.floor("5min").rename("start")
+    wanted = valid.groupby(["sensor", start])["temp"].agg(mean="mean", max="max", n="size").reset_index()
+    assert list(found) == ["sensor", "start", "end", "mean", "max", "n"]
+    found = found.drop(columns="end").sort_values(["sensor", "start"], ignore_index=True)
+    pd.testing.assert_frame_equal(found, wanted, check_dtype=False)
 
 
 def test_the_example_at_the_front_door_runs() -> None:

@@ -1,41 +1,43 @@
-"""Take the picture of the live console that the README shows: the run of the quickstart notebook in JupyterLab.
+"""Take the picture of the README: the console and the chart of its example, in JupyterLab.
 
 python -m tests.browser.picture            # writes docs/console.png
 """
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from PIL import Image
 
 from tests.browser.lab import REPOSITORY, Lab, a_browser
+from tests.test_readme import examples
 
 TARGET = REPOSITORY / "docs" / "console.png"
 LIMIT = 150_000
 """Bytes: a README should load at once."""
 
-_QUICKSTART = REPOSITORY / "notebooks" / "teach" / "01_quickstart.ipynb"
-_SECONDS = 30
+_SECONDS = 100
+"""Of the 144 that the paced example takes."""
+
+
+def paced_example() -> str:
+    """Return the README's example with the pace that the README suggests. It shows the chart and the console."""
+    (example,) = examples("README.md")
+    start, _, views = example.replace('lag="2min"', 'lag="2min", speed=600').rpartition("\n\n")
+    return f"{start}\ndisplay({views.partition('  #')[0]}, run)"
 
 
 def main() -> None:
-    """Let the run go on for a while, then keep what the console shows."""
+    """Let the run go on for a while, then keep what the cell shows."""
     with TemporaryDirectory() as folder, a_browser() as browser, Lab(Path(folder), Path(folder), browser) as lab:
-        book = lab.open(_QUICKSTART, viewport={"width": 1700, "height": 1500}, device_scale_factor=1)
-        cells = json.loads(_QUICKSTART.read_text())["cells"]
-        shown = next(n for n, cell in enumerate(cells) if "flights.start(" in "".join(cell["source"]))
-        for number in range(shown + 1):
-            if cells[number]["cell_type"] == "code":
-                book.run(number)
-        book.show(shown)
-        console = book.cell(shown).locator(".sw-console")
+        book = lab.open([paced_example()], viewport={"width": 1250, "height": 1800}, device_scale_factor=1)
+        book.run(0)
+        console = book.cell(0).locator(".sw-console")
         console.get_by_text("Ready", exact=True).wait_for()
-        console.locator(".sw-node[data-name=parse]").click()
+        console.locator(".sw-node[data-name=stats]").click()
         book.page.wait_for_timeout(_SECONDS * 1000)
-        taken = book.screenshot("console", of=console)
+        taken = book.screenshot("console", of=book.cell(0).locator(".jp-OutputArea"))
         with Image.open(taken) as picture:
             few_colours = picture.convert("RGB").quantize(256, Image.Quantize.MAXCOVERAGE, dither=Image.Dither.NONE)
             few_colours.save(TARGET, optimize=True)

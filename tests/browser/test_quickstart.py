@@ -22,7 +22,7 @@ TOTALS = """
 s = run.status()
 print({"state": s.state, "in": s.node("departures").items_out["out"], "errors": s.node("parse").errors,
        "least": run.config.least_delay,
-       "ranking": [row.airline for row in sorted(run["board"].items.values(), key=lambda row: -row.minutes_late)][:5]})
+       "ranking": list(run["board"].to_pandas().nlargest(5, "minutes_late")["carrier"])})
 """
 PATIENCE = 120_000
 
@@ -48,6 +48,9 @@ def test_a_reader_sees_the_ranking_and_refused_items_and_takes_a_change_back(lab
     says(first.locator(".sw-drawer"), "NOT")
     for index in code[1:]:
         book.run(index)
+    plotted = next(index for index in code if ".plot(" in "".join(cells[index]["source"]))
+    book.show(plotted)
+    says(book.cell(plotted).locator(".sw-chart .bk-Legend").last, "fridge")
     cell = book.cell(code[-1])
     console, ranking = cell.locator(".sw-console"), cell.locator(".sw-sink")
 

@@ -28,9 +28,18 @@ def test_run_all_leaves_a_console_which_is_live_in_a_lesson(lab: Lab, path: Path
     states = []
     for index, text in widgets:
         book.show(index)
-        shown = book.cell(index).locator(".sw-console" if text.startswith("run of") else ".sw-sink").first
+        kind = (
+            ".sw-console"
+            if text.startswith("run of")
+            else ".sw-chart"
+            if "<chart of" in text
+            else ".sw-sink:not(.sw-chart)"
+        )
+        shown = book.cell(index).locator(kind).first
         shown.scroll_into_view_if_needed(timeout=120_000)
-        if not text.startswith("run of"):
+        if kind == ".sw-chart":
+            shown.locator(".bk-Legend").last.wait_for(timeout=120_000)
+        elif kind != ".sw-console":
             shown.locator("tbody tr").first.wait_for(timeout=120_000)
         else:
             shown.locator(".sw-node").first.wait_for()
