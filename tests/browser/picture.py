@@ -5,10 +5,9 @@ python -m tests.browser.picture            # writes docs/console.png
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from tempfile import TemporaryDirectory
-
-from PIL import Image
 
 from tests.browser.lab import REPOSITORY, Lab, a_browser
 from tests.test_readme import examples
@@ -17,8 +16,7 @@ TARGET = REPOSITORY / "docs" / "console.png"
 LIMIT = 150_000
 """Bytes: a README should load at once."""
 
-_SECONDS = 100
-"""Of the 144 that the paced example takes."""
+_MOST_OF_THE_DAY = re.compile(r"^[67]\d\d rows$")
 
 
 def paced_example() -> str:
@@ -31,16 +29,14 @@ def paced_example() -> str:
 def main() -> None:
     """Let the run go on for a while, then keep what the cell shows."""
     with TemporaryDirectory() as folder, a_browser() as browser, Lab(Path(folder), Path(folder), browser) as lab:
-        book = lab.open([paced_example()], viewport={"width": 1250, "height": 1800}, device_scale_factor=1)
+        book = lab.open([paced_example()], viewport={"width": 1100, "height": 1800}, device_scale_factor=1)
         book.run(0)
-        console = book.cell(0).locator(".sw-console")
-        console.get_by_text("Ready", exact=True).wait_for()
-        console.locator(".sw-node[data-name=stats]").click()
-        book.page.wait_for_timeout(_SECONDS * 1000)
-        taken = book.screenshot("console", of=book.cell(0).locator(".jp-OutputArea"))
-        with Image.open(taken) as picture:
-            few_colours = picture.convert("RGB").quantize(256, Image.Quantize.MAXCOVERAGE, dither=Image.Dither.NONE)
-            few_colours.save(TARGET, optimize=True)
+        chart = book.cell(0).locator(".sw-chart")
+        chart.get_by_text(_MOST_OF_THE_DAY).wait_for(timeout=200_000)
+        first, last = chart.bounding_box(), book.cell(0).locator(".sw-console").bounding_box()
+        assert first
+        assert last
+        book.page.screenshot(path=TARGET, clip={**first, "height": last["y"] + last["height"] - first["y"]})
         book.shut_down()
     if TARGET.stat().st_size > LIMIT:
         raise SystemExit(f"{TARGET} is larger than {LIMIT:,} bytes: lower device_scale_factor")
