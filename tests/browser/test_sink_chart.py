@@ -52,17 +52,15 @@ def point(chart: Locator, across: float, down: float) -> tuple[float, float]:
 
 
 def zoom_in(chart: Locator, left: float, right: float) -> None:
-    """Drag a box. On a busy machine Bokeh takes a slow start for a long press, so this tries again."""
-    mouse = chart.page.mouse
-    for _ in range(20):
-        begin, end = point(chart, left, 0.05), point(chart, right, 0.95)
-        mouse.move(*begin)
-        mouse.down()
-        mouse.move(*end, steps=2)
-        mouse.up()
-        if read(chart, "plot.x_range.have_updated_interactively"):
-            return
-    raise AssertionError("the chart does not zoom")
+    """Drag a box. Bokeh would take 300 ms before the first move for a long press, and a busy machine needs as long."""
+    gestures = 'bokeh.require("core/ui_gestures").UIGestures'
+    chart.page.evaluate(f"[...swBokeh.values()][0].loaded.then((bokeh) => {gestures}.press_threshold = 60_000)")
+    mouse, begin, end = chart.page.mouse, point(chart, left, 0.05), point(chart, right, 0.95)
+    mouse.move(*begin)
+    mouse.down()
+    mouse.move(*end, steps=2)
+    mouse.up()
+    until(chart, "plot.x_range.have_updated_interactively")
 
 
 def test_a_chart_follows_its_run_keeps_its_zoom_and_leaves_a_picture(lab: Lab) -> None:

@@ -64,8 +64,14 @@ def test_the_planted_cause_is_named_in_98_percent_of_the_looks_after_three_secon
     }
 
 
-@pytest.mark.parametrize("shards", [0, 3], ids=["one loop", "shards"])
-@pytest.mark.parametrize("cause", SLOW)
+@pytest.mark.parametrize(
+    ("cause", "shards"),
+    [
+        *((cause, 0) for cause in SLOW),
+        (SLOW[0], 3),
+        *(pytest.param(cause, 3, marks=pytest.mark.long) for cause in SLOW[1:]),  # minutes, also in virtual time
+    ],
+)
 def test_the_diagnosis_follows_within_five_seconds_when_the_cause_moves(cause: str, shards: int) -> None:
     async def main(planted: Planted) -> list[str]:
         async with running(planted, shards) as (status, runs):
