@@ -6,6 +6,7 @@ Each way returns rows of sensor, start in seconds, mean, maximum and number.
 
 from __future__ import annotations
 
+import asyncio
 import csv
 import os
 from dataclasses import dataclass
@@ -71,7 +72,12 @@ def _stats(source: sw.Source[Any], is_valid: Any, temp: Any, sensor: Any, size: 
 
 
 def _collected(stats: Any, key: str = "key") -> Rows:
-    rows = sw.Graph("sensors", stats >> sw.Collect("out")).run_to_end()["out"].items
+    async def live() -> list[Any]:
+        run = sw.Graph("sensors", stats >> sw.Collect("out")).start()
+        await run.done()
+        return run["out"].items
+
+    rows = asyncio.run(live())
     return [(row[key], row["start"].timestamp(), row["mean"], row["max"], row["n"]) for row in rows]
 
 

@@ -83,7 +83,7 @@ def test_a_window_says_which_argument_needs_rows(window: Any, reason: str) -> No
 def test_a_source_says_why_it_gives_rows(source: Any, reason: str) -> None:
     said = notes(source >> stats())
     assert said["rows"] == said["stats"]
-    assert said["rows"].startswith("Rows begin at rows: ")
+    assert said["rows"].startswith("Rows begin at the source: ")
     assert reason in said["rows"]
 
 
@@ -135,4 +135,4 @@ run = sw.Graph("g", rows >> sw.Filter("valid", sw.col("temp") > -50) >> sw.Colle
 print(run["out"].items, run.status().node("valid").columns_note)
 """
     said = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout
-    assert said.startswith("[{'temp': 1.0}] Rows begin at rows: pyarrow cannot be imported")
+    assert said.startswith("[{'temp': 1.0}] Rows begin at the source: pyarrow cannot be imported")

@@ -143,7 +143,7 @@ class SourceRunner(NodeRunner):
         room = min((channel.capacity - channel.queued for channel in self.out_channels), default=self.limit)
         if self.credit < room:
             room = max(1, int(self.credit))
-        answer = self.source.poll(min(self.limit, room, self.cost.largest))
+        answer = self.poll(min(self.limit, room, self.cost.largest))
         if isinstance(answer, _ITEMS) and len(answer):
             self.deliver(answer[:] if self._copies else answer)
             return len(answer)
@@ -159,6 +159,10 @@ class SourceRunner(NodeRunner):
         else:
             raise TypeError(f"{self.node.kind}.poll must return a list, Wait(seconds) or END, not {show(answer)}")
         return 0
+
+    def poll(self, limit: int) -> Any:
+        """Ask the source for items."""
+        return self.source.poll(limit)
 
     def deliver(self, items: list[Any]) -> None:
         """Stamp and send items."""

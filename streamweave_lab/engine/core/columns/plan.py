@@ -85,7 +85,7 @@ class ColumnPlan:
         fields = frozenset(() if named is None else named.expression.fields).union(*takers.values())
         wanted = Wanted(fields, becomes_rows=bool(refusals))
         if why := _why_rows(source, wanted) or _missing_library():
-            place = f"before {next(iter(takers))}" if source.gives_marks else f"at {source.name}"
+            place = f"before {next(iter(takers))}" if source.gives_marks else "at the source"
             self._notes[source.name] = f"Rows begin {place}: {why}."
         elif isinstance(source, GivesColumns):
             source._columns_wanted = wanted

@@ -52,9 +52,10 @@ class _Values:
 
     def __init__(self, expression: Expression, groups: Groups, columns: Columns) -> None:
         vector, of_row = values_of(expression, columns), groups.of_row
-        if vector.missing is not None:
-            there = np.flatnonzero(~vector.missing)
-            vector, of_row, columns = vector._replace(missing=None).at(there), of_row[there], columns.at(there)
+        missing, vector = vector.missing, vector._replace(missing=None)
+        if missing is not None and missing.any():
+            there = np.flatnonzero(~missing)
+            vector, of_row, columns = vector.at(there), of_row[there], columns.at(there)
         self.expression, self.vector, self.of_row, self.columns = expression, vector, of_row, columns
         self.groups = len(groups.first_rows)
 
@@ -144,13 +145,27 @@ def _last(before: Sequence[Any], values: _Values) -> list[Any]:
     return after
 
 
+def _extremes(values: _Values, order: Array, keep: np.ufunc) -> Array:
+    """Return the greatest or least number of `order` in each group."""
+    start = order.min(initial=0) if keep is np.maximum else order.max(initial=0)
+    extremes = np.full(values.groups, start)
+    keep.at(extremes, values.of_row, order)
+    return extremes
+
+
 def _extreme_rows(values: _Values, keep: np.ufunc) -> Array:
     """Return the first row with the greatest or least value, in each group that has a value."""
     order = _ordered(values.vector)
-    extremes = np.zeros(values.groups, order.dtype)
-    extremes[values.of_row] = order
-    keep.at(extremes, values.of_row, order)
-    return values.first_of(np.flatnonzero(order == extremes[values.of_row]))
+    return values.first_of(np.flatnonzero(order == _extremes(values, order, keep)[values.of_row]))
+
+
+def _extreme_values(values: _Values, keep: np.ufunc) -> list[Any]:
+    """Return the greatest or least value of each group that has one."""
+    if values.vector.kind in ("int", "float"):
+        found: list[Any] = _extremes(values, values.vector.values, keep)[values.filled].tolist()
+        if 0 not in found:  # of 0.0 and -0.0, the earlier one must stay
+            return found
+    return values.at(_extreme_rows(values, keep))
 
 
 def _ordered(vector: Vector) -> Array:
@@ -167,7 +182,7 @@ def _ordered(vector: Vector) -> Array:
 
 def _extreme(keep: np.ufunc, beats: Callable[[Any, Any], bool], before: Sequence[Any], values: _Values) -> list[Any]:
     after = list(before)
-    for group, value in zip(values.filled.tolist(), values.at(_extreme_rows(values, keep)), strict=True):
+    for group, value in zip(values.filled.tolist(), _extreme_values(values, keep), strict=True):
         if after[group] is None or beats(value, after[group]):
             after[group] = value
     return after

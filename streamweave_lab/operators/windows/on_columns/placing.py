@@ -83,8 +83,10 @@ def _intervals(
     seconds: Array, around: Callable[[float], tuple[float, float]]
 ) -> tuple[list[tuple[float, float]], Array]:
     """Return the intervals that have some of the times, ascending, and for each time the index of its interval."""
-    ordered = seconds if (seconds[1:] >= seconds[:-1]).all() else np.sort(seconds)
+    is_ordered = (seconds[1:] >= seconds[:-1]).all()
+    ordered = seconds if is_ordered else np.sort(seconds)
     bounds: list[tuple[float, float]] = []
+    counts: list[int] = []
     index, end = 0, -inf
     while index < len(ordered):
         time, before = ordered.item(index), end
@@ -95,7 +97,10 @@ def _intervals(
         if not before <= start <= time < end:
             raise NeedsRows("an event time is too large for windows of this size")
         bounds.append((start, end))
-        index = int(ordered.searchsorted(end))
+        counts.append(int(ordered.searchsorted(end)) - index)
+        index += counts[-1]
+    if is_ordered:
+        return bounds, np.arange(len(bounds)).repeat(counts)
     return bounds, np.array([end for _, end in bounds]).searchsorted(seconds, "right")
 
 
