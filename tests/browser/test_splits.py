@@ -62,7 +62,9 @@ def test_the_drawer_lists_splits_and_progress_names_the_one_that_holds_the_front
 
     console.locator(".sw-drawing [data-name='minutes']").press("Enter")
     expect(console.locator(".sw-drawer [data-tab='Splits']")).to_be_hidden()
-    expect(console.locator(".sw-drawer [data-note='columns']")).to_contain_text("Rows begin at the source: Lines gives only rows")
+    expect(console.locator(".sw-drawer [data-note='columns']")).to_contain_text(
+        "Rows begin at the source: Lines gives only rows"
+    )
     book.add("await run.stop()")
     book.show(0)
     expect(progress.get_by_text("holds back the event time")).to_have_count(0)

@@ -33,6 +33,11 @@ export interface Answer extends Delivery {
 }
 
 const SETTLE = 250;
+/** Milliseconds of rest for each one of drawing, so that charts leave a slow page time for its cells. */
+const REST = 6;
+const LONGEST_REST = 3000;
+
+const pause = (milliseconds: number) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
 export class View {
   readonly element: HTMLElement;
@@ -48,6 +53,7 @@ export class View {
   private described?: Described;
   private figure?: Figure;
   private busy = false;
+  private owed = false;
   private closed = false;
   private settling?: ReturnType<typeof setTimeout>;
   private readonly themes = new MutationObserver(() => this.followTheme());
@@ -107,10 +113,23 @@ export class View {
     this.onQuery();
   }
 
-  /** Draw the newest answer. Answers that arrive while a figure is made are drawn together. */
+  /** Draw the newest answer. Answers that arrive while a figure is made, or in the rest after it, are drawn together. */
   private async draw(): Promise<void> {
+    this.owed = true;
     if (this.busy) return;
     this.busy = true;
+    while (this.owed && !this.closed) {
+      await this.drawNewest();
+      // Bokeh paints in the next frame, so the timer after that frame shows what drawing has cost.
+      const began = await new Promise<number>((resolve) => requestAnimationFrame(resolve));
+      await pause(0);
+      await pause(Math.min(LONGEST_REST, REST * (performance.now() - began)));
+    }
+    this.busy = false;
+  }
+
+  private async drawNewest(): Promise<void> {
+    this.owed = false;
     try {
       while (this.described && !this.closed && this.needsFigure(this.described)) {
         const bokeh = await this.library();
@@ -126,8 +145,6 @@ export class View {
       this.zoomed();
     } catch (error) {
       this.complain(`The chart cannot be drawn: ${error}`);
-    } finally {
-      this.busy = false;
     }
   }
 
