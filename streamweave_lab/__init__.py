@@ -224,12 +224,23 @@ _LATER = {
 """The modules of names that are imported on first use, because drawing a graph does not need them."""
 
 
+_AGGREGATES_OF_PANDAS = {
+    "median": 'sw.quantiles("temp", 0.5)',
+    "nunique": "sw.count_distinct",
+    "n_unique": "sw.count_distinct",
+    "idxmax": "sw.max_by",
+    "idxmin": "sw.min_by",
+}
+
+
 def __getattr__(name: str) -> Any:
     if name in _LATER:
         return getattr(import_module(_LATER[name]), name)
     if name == "testing":
         return import_module("streamweave_lab.testing")
     hint = f"; it is sw.connectors.{name}" if name in connectors.__all__ else ""
+    if name in _AGGREGATES_OF_PANDAS:
+        hint = f"; write {_AGGREGATES_OF_PANDAS[name]}"
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}{hint}")
 
 

@@ -130,7 +130,7 @@ class NoEventTimeError(StreamweaveError):
         self.node = node
         super().__init__(
             f"{node!r} needs event times, but this item has none; "
-            f"give its source a time=, a function that returns the seconds of an item"
+            f"give its source a time=: the name of a field, or a function of an item"
         )
 
 

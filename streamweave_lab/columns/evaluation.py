@@ -11,6 +11,8 @@ import numpy as np
 
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.vector import EXACT, Array, Vector, largest, microseconds_of
+from streamweave_lab.graph.event_time import from_iso
+from streamweave_lab.graph.names.comparing import comparer
 from streamweave_lab.graph.names.expressions import ARITHMETIC, COMPARISONS, Expression
 from streamweave_lab.graph.on_columns import NeedsRows
 
@@ -37,7 +39,7 @@ def values_of(expression: Expression, columns: Columns) -> Vector:
             if symbol == "is_in":
                 return Vector("bool", _each_value(operands[1].__contains__, first), first.missing)
             if symbol in COMPARISONS:
-                return Vector("bool", _compared(symbol, first, others[0]), _either_missing(first, others[0]))
+                return Vector("bool", _compared(expression, first, others[0]), _either_missing(first, others[0]))
             return _calculated(symbol, first, *others)
     except (ArithmeticError, TypeError, ValueError):
         if (missing := _either_missing(first, *others)) is not None and missing.all():  # an empty column has no type
@@ -103,13 +105,14 @@ def _each_value(test: Callable[[Any], Any], vector: Vector) -> Array:
     return answered
 
 
-def _compared(symbol: str, one: Vector, other: Vector) -> Array:
-    compare = COMPARISONS[symbol]
+def _compared(expression: Expression, one: Vector, other: Vector) -> Array:
+    compare, last = COMPARISONS[expression.symbol], expression.operands[1]
+    if last.symbol == "value" and one.labels is not None:
+        return _each_value(comparer(compare, last.operands[0]), one)
     if one.labels is not None and other.labels is not None:
-        if len(other.labels) == 1:
-            constant = other.labels[0]
-            return _each_value(lambda label: compare(label, constant), one)
         return np.array(list(map(compare, one.tolist(), other.tolist())), bool)
+    if last.symbol == "value" and isinstance(text := last.operands[0], str) and one.kind not in _NUMBERS:
+        other = _constant(from_iso(text), len(one.values))
     if one.kind in _NUMBERS and other.kind in _NUMBERS:
         if "float" in (one.kind, other.kind):
             _check_exact(one, other)

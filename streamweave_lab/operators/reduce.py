@@ -14,7 +14,7 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.copying import CONTAINER_TYPES
-from streamweave_lab.graph.names.picking import Names, picker
+from streamweave_lab.graph.names.picking import Names, expression_of, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.operators.copies import (
@@ -280,7 +280,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
     of each window use a `Window` with `lambda pane: heapq.nlargest(k, pane.items, by)`.
 
     An item on which `by` or `key` raises leaves by `error`, and so does one whose value cannot be ordered: None, NaN,
-    or a value that cannot be compared with the others.
+    or a value that cannot be compared with the others. If `by` is a name, missing values are skipped instead.
 
     `expire_after` forgets a key that has had no item for that many seconds of the run's clock.
 
@@ -347,6 +347,8 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
 
     def _enter(self, key: Any, item: Any) -> Ranking[Any, Any] | None:
         value = self._by(item)
+        if value is None and expression_of(self._by) is not None:
+            return None
         if type(key) in NOT_VALUES:
             check_value(self, "key", key)
         if type(value) in NOT_VALUES:

@@ -39,7 +39,8 @@ class Replay(Source[O_co], GivesColumns):
     source holds no frontier back. An item more than `ahead` seconds in the future leaves by the port `error`. Seconds
     may also be text such as "2min", or a timedelta.
 
-    A table of pandas, Polars or Arrow gives each row as a dict. The index of pandas is included if it has a name.
+    A table of pandas, Polars or Arrow gives each row as a dict. The index of pandas is included if it has a name,
+    or with `time="index"`.
 
     `every` sends one item every so many seconds. `speed` sends items by their event times, at so many seconds of event
     time a second; it calls `time` once more for each item. Items keep their order, so an older one follows at once. The
@@ -86,7 +87,7 @@ class Replay(Source[O_co], GivesColumns):
         every: Duration | None = None,
     ) -> None:
         super().__init__(name)
-        table = table_in(self, items)
+        table = table_in(self, items, time)
         if table is None and not hasattr(items, "__iter__") and not hasattr(items, "__aiter__"):
             raise GraphError(f"{self!r} needs an iterable or an async iterable, not {show(items)}")
         self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)

@@ -6,6 +6,7 @@ import sys
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from functools import partial
+from os import PathLike
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.errors import GraphError
@@ -145,8 +146,19 @@ class _ArrowTable(ReplayedTable):
         return whole[name][rows] if name in whole.schema.names else None
 
 
-def table_in(owner: object, items: Any) -> ReplayedTable | None:
-    """Return the rows of `items` if that is a table. Raises: GraphError if two of its columns have one name."""
+def table_in(owner: object, items: Any, time: object) -> ReplayedTable | None:
+    """Return the rows of `items` if that is a table. With `time="index"`, an unnamed index of pandas is that column.
+
+    Raises: GraphError if two of its columns have one name, or if it is only the plan or the path of a table.
+    """
+    if _is_a(items, "polars", "LazyFrame"):
+        raise GraphError(f"{owner} needs a DataFrame, not a LazyFrame; add .collect()")
+    if isinstance(items, str | PathLike) and isinstance(time, str):
+        raise GraphError(f"{owner} replays items, and reads no file; use sw.connectors.CSV or sw.connectors.Parquet")
+    if _is_a(items, "pandas", "Series") and isinstance(time, str) and time in ("index", *items.index.names):
+        items = items.to_frame("value" if items.name is None else items.name)
+    if _is_a(items, "pandas", "DataFrame") and isinstance(time, str) and time == "index" and time not in items.columns:
+        items = items.rename_axis(time) if items.index.names == [None] else items
     if _is_a(items, "polars", "DataFrame"):
         return _PolarsTable(items)
     is_arrow = _is_a(items, "pyarrow", "Table") or _is_a(items, "pyarrow", "RecordBatch")

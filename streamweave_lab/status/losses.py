@@ -17,7 +17,13 @@ def warns_of_data(event: str, level: str) -> bool:
 
 
 _WORDS = {
-    "late": ("late in {0}", "{0} drops late items and counts them; connect {0}.late to a sink to keep them"),
+    "late": (
+        "late in {0}",
+        (
+            "{0} drops late items and counts them; sort the input by time, raise its lag=, "
+            "or connect {0}.late to a sink to keep them"
+        ),
+    ),
     "refused": ("refused by {0}", "{0} drops the items that it refuses; connect {0}.error to a sink to keep them"),
     "failure": (
         "in failures of {0}",

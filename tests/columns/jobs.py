@@ -73,7 +73,8 @@ def random_condition(dice: Random, depth: int = 2) -> Any:
         compare(random_number(dice), dice.choice((0, 1.5, -20, random_number(dice)))),
         compare(sw.col("sensor"), dice.choice(("b", "b", "b", 1, sw.col("sensor")))),
         compare(sw.col("when"), BEGIN + timedelta(seconds=70)),
-        compare(sw.col("day"), date(2024, 1, 2)),
+        compare(sw.col("day"), dice.choice((date(2024, 1, 2), "2024-01-02"))),
+        compare(sw.col(dice.choice(("when", "at"))), dice.choice(("2024-10-26 23:41", "2024-10-26T23:41Z"))),
         sw.col("sensor").is_in(["a", "é"]), random_number(dice).is_in([1, 2, 0.5]),
         ~sw.col(dice.choice(("x", "sensor", "when"))).is_null(), sw.col(dice.choice(("flag", "n", "sensor"))),
     ))  # fmt: skip

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import datetime, tzinfo
 from math import inf
 from typing import Any, cast
 
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Timer, Turns
 from streamweave_lab.engine.core.node import NodeRunner
+from streamweave_lab.engine.core.repeated_hours import first_repeated
 from streamweave_lab.engine.core.silence import Silence
 from streamweave_lab.engine.core.watermarks import Watermarker
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.event_time import UNITS
+from streamweave_lab.graph.names.times import changing_zone_of
 from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.source import END, Source, Wait, ahead_of, written_options
@@ -47,6 +50,8 @@ class SourceRunner(NodeRunner):
         self.quiet_since = core.clock.now()
         self._alarms: dict[str, Timer] = {}
         self._warned_of_unit = False
+        self._changing_zone = changing_zone_of(node.time)
+        """The source's zone, until there was a warning of its repeated hour."""
         self._is_needed = True
         self.credit = inf
         """How many more items admission lets the source bring in."""
@@ -195,6 +200,8 @@ class SourceRunner(NodeRunner):
             else:
                 if self.watermarker.rows_behind:
                     self._tell_of_rows_behind()
+                if self._changing_zone is not None and entry.times:
+                    self._look_for_repeated_hour(self._changing_zone, entry.times)
                 self.items_out["out"] += len(entry)
                 self.latest = entry.times[-1] if entry.times else self.latest
                 for channel in self.outs["out"]:
@@ -204,6 +211,16 @@ class SourceRunner(NodeRunner):
         self.newest = self.watermarker.newest
         if self.newest >= DATES_END and not self._warned_of_unit:
             self._warn_of_unit()
+
+    def _look_for_repeated_hour(self, zone: tzinfo, times: list[float]) -> None:
+        if (time := first_repeated(zone, times)) is not None:
+            self._changing_zone = None
+            said = (
+                f"{self.node.name}: the time {datetime.fromtimestamp(time, zone):%Y-%m-%d %H:%M} came twice in {zone}, "
+                f"because the clocks went back. Times without a zone count as the first, so those of the second hour "
+                f"are late or join the first; record times in UTC or with their offset"
+            )
+            self.core.report("source.repeated_hour", said, level="warning", node=self.node.name)
 
     def _warn_of_unit(self) -> None:
         """Warn that event times seem to be in milliseconds or less: windows and lags are then far too short."""

@@ -5,9 +5,10 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.names.comparing import comparer
 from streamweave_lab.graph.names.fields import field_reader, is_missing
 from streamweave_lab.showing import show
 
@@ -20,6 +21,18 @@ ARITHMETIC: dict[str, Callable[[Any, Any], Any]] = {
     "+": operator.add, "-": operator.sub, "*": operator.mul, "/": operator.truediv, "//": operator.floordiv,
     "%": operator.mod, "**": operator.pow,
 }  # fmt: skip
+_ELSEWHERE = {
+    name: f"write {instead}"
+    for names, instead in (
+        ("isin", ".is_in(…)"),
+        ("isna isnull is_nan", ".is_null()"),
+        ("notna notnull is_not_null", '~sw.col("temp").is_null()'),
+        ("between is_between", '(sw.col("temp") >= 0) & (sw.col("temp") <= 40)'),
+        ("count first last max mean min std sum", 'an aggregate such as sw.mean("temp") in a Window or a Reduce'),
+    )
+    for name in names.split()
+}
+"""What to write for the methods that pandas and Polars have."""
 DEEPEST = 100
 """How many operators may be nested in an expression. Each is a level of calls."""
 
@@ -31,7 +44,8 @@ def col(name: str) -> Expression:
     `~`, `is_in` and `is_null`, and go wherever a function of an item goes. For anything else, write a function.
 
     None, NaN and NaT are missing values. As in SQL, a comparison or calculation with one is missing too, and so is its
-    opposite; a Filter keeps only what is true. `missing | True` is true, and `missing & False` is false.
+    opposite; a Filter keeps only what is true. `missing | True` is true, and `missing & False` is false. A time may
+    be compared with ISO text, as in `sw.col("at") >= "2024-03-01"`.
 
     Raises: GraphError if `name` is not text.
     """
@@ -41,13 +55,14 @@ def col(name: str) -> Expression:
 
 
 def _binary(symbol: str, *, reflected: bool = False) -> Callable[[Expression, object], Expression]:
-    def method(self: Expression, other: object) -> Expression:
+    def method(self: Expression, other: Any) -> Expression:
         if not isinstance(other, Expression):
             if is_missing(other):
                 raise GraphError(f"{self} {symbol} {show(other)} is always missing; write {_inner(self)}.is_null()")
             if isinstance(other, list | set | frozenset) and symbol in ("==", "!="):
                 raise GraphError(f"{self} {symbol} … has several values; write {_inner(self)}.is_in(…)")
-            other = Expression("value", other)
+            is_of_numpy = type(other).__module__ == "numpy" and other.dtype.kind in "biuf" and not other.ndim
+            other = Expression("value", other.item() if is_of_numpy else other)
         return Expression(symbol, *((other, self) if reflected else (self, other)))
 
     return method
@@ -114,6 +129,12 @@ class Expression:
             f"{self} is true or false only for an item; write (a) & (b) for `and`, (a) | (b) for `or`, ~(a) for `not` "
             f"and a.is_in(…) for `in`, with each comparison in brackets"
         )
+
+    if not TYPE_CHECKING:  # type checkers would accept every name
+
+        def __getattr__(self, name: str) -> NoReturn:
+            hint = _ELSEWHERE.get(name, "it has only is_in and is_null; for anything else, write a function")
+            raise AttributeError(f"an expression has no {name!r}; {hint}", name=name)
 
     def __call__(self, item: Any) -> Any:
         """Return the value for an item."""
@@ -217,12 +238,16 @@ def _calculation(expression: Expression, left: Function, right: Function) -> Fun
     if last.symbol != "value" or symbol not in COMPARISONS:
         return calculate
     constant = last.operands[0]
+    carefully, plain = (
+        comparer(apply, constant),
+        {str: (str,), int: (float, int), float: (float, int)}.get(type(constant), ()),
+    )
 
     def compare(item: Any) -> Any:  # most filters are this, and it saves a call
         if (value := left(item)) is None:
             return None
         try:
-            return apply(value, constant)
+            return apply(value, constant) if type(value) in plain else carefully(value)
         except TypeError as error:
             raise _unfit(expression, value, constant, error) from None
 
@@ -231,5 +256,9 @@ def _calculation(expression: Expression, left: Function, right: Function) -> Fun
 
 def _unfit(expression: Expression, one: Any, other: Any, error: TypeError) -> TypeError:
     is_text = isinstance(one, str) != isinstance(other, str)
-    remedy = '; one side is text: a file gives numbers and dates with types="guess"' if is_text else ""
+    remedy = (
+        "; one side is text, so change the constant, or the type of the field (for a file, with types=)"
+        if is_text
+        else ""
+    )
     return TypeError(f"{expression}: {error}{remedy}")

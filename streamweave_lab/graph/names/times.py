@@ -52,6 +52,8 @@ def time_function(
     function = _in_zone(read, known, has_parts=expression is not None and expression.symbol == "tuple")
     if expression is not None:
         vars(function)["named_time"] = NamedTime(expression, known)
+    if known is not None and known.utcoffset(None) is None:
+        vars(function)["changing_zone"] = known
     function.__name__ = function_name(read)
     return function
 
@@ -62,6 +64,12 @@ def not_plain_error(owner: object, f: object) -> GraphError:
         f"{owner}: time= needs a plain function that returns seconds, and {function_name(f)!r} is async or has yield "
         f"in it; read the time from the item itself"
     )
+
+
+def changing_zone_of(f: object) -> tzinfo | None:
+    """Return the `zone=` of a source's `time`, unless its clocks never change."""
+    zone: tzinfo | None = getattr(f, "__dict__", {}).get("changing_zone")
+    return zone
 
 
 def named_time_of(f: object) -> NamedTime | None:

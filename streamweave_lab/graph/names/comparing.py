@@ -1,0 +1,54 @@
+"""Compare the value of a field with a constant, where Python's own answer would mislead."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import date, datetime, time
+from typing import Any
+
+from streamweave_lab.graph.event_time import from_iso
+
+
+def comparer(compare: Callable[[Any, Any], Any], constant: Any) -> Callable[[Any], Any]:
+    """Return a function that compares a value with `constant`.
+
+    ISO text stands for a time if the value is one, and has the value's zone unless it names its own. The function
+    raises TypeError for a number and the text of a number, or for times of which only one has a zone: these are never
+    equal, so a Filter would drop every item without a word.
+    """
+    moment = None
+    if isinstance(constant, str):
+        with suppress(ValueError):
+            moment = from_iso(constant)
+    is_number, is_numeral = _is_number(constant), _is_numeral(constant)
+
+    def compared(value: Any) -> Any:
+        other = _like(value, moment) if moment is not None and isinstance(value, date) else constant
+        if (is_number and _is_numeral(value)) or (is_numeral and other is constant and _is_number(value)):
+            raise TypeError("a number is compared with the text of a number")
+        if (
+            isinstance(other, datetime)
+            and isinstance(value, datetime)
+            and (other.tzinfo is None) != (value.tzinfo is None)
+        ):
+            raise TypeError("only one of the two times has a zone")
+        return compare(value, other)
+
+    return compared
+
+
+def _like(value: date, moment: datetime) -> date:
+    if isinstance(value, datetime):
+        return moment if moment.tzinfo else moment.replace(tzinfo=value.tzinfo)
+    if moment.timetz() != time():
+        raise TypeError("a date is compared with a time of day")
+    return moment.date()
+
+
+def _is_number(value: object) -> bool:
+    return isinstance(value, int | float) and not isinstance(value, bool)
+
+
+def _is_numeral(value: object) -> bool:
+    return isinstance(value, str) and value.strip().lstrip("+-").replace(".", "", 1).isdigit()
