@@ -40,6 +40,7 @@ from streamweave_lab.operators.tabular import from_run
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import dropped_at_end, failure_of
 from streamweave_lab.status.explain import Explained, explain
+from streamweave_lab.status.trouble import trouble_of
 
 if TYPE_CHECKING:
     from streamweave_lab.http.server import Server
@@ -86,7 +87,7 @@ class ClusterRun:
             if (state := stored.value(pickled=node.pickled_state)["state"]) is not None:
                 part.restore(part.brought_up(state, stored.version))
         whole = parts[0].gathered(parts) if len(parts) > 1 else parts[0]
-        return from_run(whole, self, cluster.secrets, copied=True)
+        return from_run(whole, self, cluster.secrets, lambda: trouble_of(self), copied=True)
 
     def _ipython_key_completions_(self) -> list[str]:
         return list(self.graph.nodes)

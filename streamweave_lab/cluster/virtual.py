@@ -28,10 +28,12 @@ from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.start import VirtualLoop, open_shard
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.operators.tabular import from_run
 from streamweave_lab.state.store import Info
 from streamweave_lab.status.combined import combine, sum_counts
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.explain import Explained, explain
+from streamweave_lab.status.trouble import trouble_of
 
 _BATCH = 256
 _LOOK_SECONDS = 0.2
@@ -120,6 +122,11 @@ class MemoryLog:
 class ShardedRun:
     """A finished run on several shards. `run["name"]` is a node with what it has gathered on all of them."""
 
+    failure = None
+    """Always None, because `run_to_end` raises a failure."""
+
+    _has_warned = False
+
     def __init__(self, plan: SpreadPlan, shards: Mapping[int, LocalRun]) -> None:
         self.name, self.graph, self.spread, self.shards = plan.graph.name, plan.graph, plan, shards
 
@@ -131,7 +138,9 @@ class ShardedRun:
         if name not in self.spread.places:
             raise KeyError(f"run {self.name!r} has no node {name!r}; it has {', '.join(self.spread.places)}")
         nodes = [self.shards[shard][name] for shard in sorted(self.spread.places[name])]
-        return nodes[0].gathered(nodes) if len(nodes) > 1 else nodes[0]
+        whole = nodes[0].gathered(nodes) if len(nodes) > 1 else nodes[0]
+        secrets = next(iter(self.shards.values())).execution.secrets
+        return from_run(whole, self, secrets, lambda: trouble_of(self), copied=len(nodes) > 1)
 
     def _ipython_key_completions_(self) -> list[str]:
         return list(self.spread.places)
@@ -140,6 +149,10 @@ class ShardedRun:
     def settled(self) -> bool:
         """True, because the run has ended."""
         return True
+
+    def on_end(self, callback: Callable[[], object]) -> None:
+        """Call `callback` now, because the run has ended."""
+        callback()
 
     @property
     def dropped(self) -> dict[str, int]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine, Generator, Mapping
 from concurrent.futures import Future
-from functools import wraps
+from functools import partial, wraps
 from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast
@@ -24,7 +24,7 @@ from streamweave_lab.engine.drain import Drain, Suspend
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.former_names import former_attribute
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.losses import is_unwatched, warn_of_losses
+from streamweave_lab.engine.losses import is_unwatched, read_losses, warn_of_losses
 from streamweave_lab.engine.protocol import OwnRun, Verb, check_verb
 from streamweave_lab.engine.record import EndedRun, without_frames
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
@@ -36,6 +36,7 @@ from streamweave_lab.graph.shape import size_text
 from streamweave_lab.operators.tabular import from_run
 from streamweave_lab.state.committing import Committing
 from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.trouble import trouble_of
 
 if TYPE_CHECKING:
     from streamweave_lab.http.access import Limits
@@ -172,7 +173,8 @@ class LocalRun:
         state = self.core.by_name.get(name)
         if state is None:
             raise KeyError(f"run {self.name!r} has no node {name!r}; it has {', '.join(self.graph.nodes)}")
-        return from_run(state.node, self, self.execution.secrets)
+        trouble = partial(trouble_of, self, lambda run: read_losses(run.core))
+        return from_run(state.node, self, self.execution.secrets, trouble)
 
     if not TYPE_CHECKING:  # type checkers shall refuse `await run` too
 

@@ -271,6 +271,7 @@ class Graph(OwnNames):
             except StreamweaveError as error:
                 raise _without_own_frames(error) from error.__cause__
             warn_of_losses(self.name, sharded.status().losses)
+            sharded._has_warned = True
             return sharded
         keeping = {"store": store, "resume": resume, "allow_changed": allow_changed, "at_end": at_end}
         try:
@@ -278,6 +279,7 @@ class Graph(OwnNames):
         except StreamweaveError as error:
             raise _without_own_frames(error) from error.__cause__
         warn_of_losses(self.name, run.execution.losses)
+        run._has_warned = True
         return run
 
     def plan(self, *, workers: int | None = None, shards: int | None = None) -> SpreadPlan:

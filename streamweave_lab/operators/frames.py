@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -67,20 +67,15 @@ def _table_of(node: Any, asked: str) -> Table:
         table = _columns([Ranking(key if has_key else None, kept[::-1]) for key, (_, kept) in best.copy().items()])
     else:
         table = {"count": [node.count]}
-    return table or {name: [] for name in _expected_columns(node)}
+    if (origin := node._table_origin) is None:
+        return table
+    origin.trouble.warn()
+    return table or {name: [] for name in origin.columns}
 
 
 def _needs_key(key: Callable[[Any], Any] | None) -> bool:
     """Return whether keys need a column. Those given by name have theirs among the fields of the items."""
     return key is not None and key is not no_key and names_of(key) is None
-
-
-def _expected_columns(node: Any) -> Sequence[str]:
-    """Return the columns that an empty sink will have, if several aggregates send their rows straight to it."""
-    run = node._table_origin and node._table_origin.run()
-    senders = [edge.source for edge in run.graph.edges if edge.target.node.name == node.name] if run else []
-    layouts = [getattr(port.node, "_row_layout", None) for port in senders if port.name == "out"]
-    return [name for layout in layouts if layout for name in layout.names]
 
 
 def _columns(items: list[Any], keys: list[Any] | None = None) -> Table:

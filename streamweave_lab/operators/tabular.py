@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
 from weakref import ref
 
 from streamweave_lab.extras import needing
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from streamweave_lab.config.secrets import Secrets
     from streamweave_lab.graph.redaction import Redact
@@ -22,6 +23,16 @@ ROWS = 20
 """How many rows a table shows at a time, by default."""
 
 
+class RunTrouble(Protocol):
+    """The failure and the losses of a run, as `status/trouble.py` tells them."""
+
+    def sentences(self) -> dict[str, str]:
+        """Return the sentences "failure" and "losses"; each only if there is something to say."""
+
+    def warn(self) -> None:
+        """Show them as a warning, once."""
+
+
 @dataclass(frozen=True)
 class Origin:
     """The run that a node came from, and its rules for showing items. The node may outlive the run."""
@@ -31,6 +42,9 @@ class Origin:
     secrets: Secrets
     copied: bool
     """Whether the node is a copy, so that newer items are only in the next `run["name"]`."""
+    trouble: RunTrouble
+    columns: Sequence[str]
+    """The columns that the node will have, if several aggregates send their rows straight to it."""
     resent: bool = False
     """Whether a window before the node sends early results, or sends results again for late items."""
 
@@ -83,27 +97,38 @@ class Tabular:
         `x`, `y` and `by` name columns of the node's table. Each `y` and each value of `by` is a series; `by=[]` gives
         just one. What you leave out is chosen from the first rows. A histogram has at most `bins` bars. `color` is a
         colour or a list of them. Other `options` go to `bokeh.plotting.figure`, and `chart.figure` is that figure. The
-        chart shows only what the graph's `redact` allows.
+        chart shows only what the graph's `redact` allows. In a notebook, a call whose result you do not use shows the
+        chart, also in the middle of a cell.
 
         Raises: NotRunningError on a drawing; ValueError for an argument that does not fit the items;
         MissingExtraError without the extra `console`.
         """
         with needing("a chart", "console"):
-            from streamweave_lab.jupyter.charts.chart import chart_of
+            from streamweave_lab.jupyter.charts.chart import chart_of, show_if_discarded
 
-        return chart_of(self, x=x, y=y, by=by, kind=kind, bins=bins, options=options)
+        chart = chart_of(self, x=x, y=y, by=by, kind=kind, bins=bins, options=options)
+        show_if_discarded(chart, sys._getframe().f_back)
+        return chart
 
     def to_pandas(self) -> Any:
         """Return what this node holds now as a new pandas DataFrame, with a column for each field of the items.
 
         Window results have datetimes as `start` and `end`, a ranking has a row for each item, and an item without
         fields is in the column `value`. Polars and DuckDB read the same table: `polars.DataFrame(run["out"])`.
+        If the run has failed or has dropped items, one RuntimeWarning says so.
 
         Raises: NotRunningError on a drawing; ValueError for a window whose times no datetime can hold.
         """
         from streamweave_lab.operators.frames import data_frame_of  # it imports the subclasses
 
         return data_frame_of(self)
+
+    if not TYPE_CHECKING:  # a `__getattr__` would slow down every attribute of a sink
+
+        @property
+        def to_polars(self) -> Any:
+            """Does not exist: write `polars.DataFrame(run["out"])`."""
+            raise AttributeError(f"{self!r} has no to_polars; write polars.DataFrame(run[{self.name!r}])", name=None)
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         """Return the table of `to_pandas` as an Arrow stream. A column whose values have no common type is text."""
@@ -118,11 +143,18 @@ class Tabular:
         return data | {"text/plain": repr(self)}, metadata
 
 
-def from_run(node: N, run: Any, secrets: Secrets, *, copied: bool = False) -> N:
+def from_run(node: N, run: Any, secrets: Secrets, trouble: Callable[[], RunTrouble], *, copied: bool = False) -> N:
     """Return `node`, which now knows the run that its table must follow."""
     if isinstance(node, Tabular) and (copied or node._table_origin is None or node._table_origin.run() is not run):
-        node._table_origin = Origin(ref(run), run.graph.redact, secrets, copied, _follows_resending(node, run.graph))
+        columns, resent = _expected_columns(node, run.graph), _follows_resending(node, run.graph)
+        node._table_origin = Origin(ref(run), run.graph.redact, secrets, copied, trouble(), columns, resent)
     return node
+
+
+def _expected_columns(node: Any, graph: Any) -> list[str]:
+    senders = [edge.source for edge in graph.edges if edge.target.node.name == node.name]
+    layouts = [getattr(port.node, "_row_layout", None) for port in senders if port.name == "out"]
+    return [name for layout in layouts if layout for name in layout.names]
 
 
 def _follows_resending(node: Any, graph: Any) -> bool:

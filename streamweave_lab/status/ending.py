@@ -152,7 +152,7 @@ def _console_words(status: Status, how: End) -> tuple[str, Tone, str]:
     kept = status.checkpoint
     match how:
         case "failed":
-            return "Failed", "failed", _failure(status)
+            return "Failed", "failed", failure_text(status)
         case "timed_out":
             return "Drain ran out of time", "short", _held_by(status)
         case "drained":
@@ -184,7 +184,8 @@ def _replaced(status: Status) -> str:
     return "; ".join(reason for cause, reason in pairs if cause == "replaced")
 
 
-def _failure(status: Status) -> str:
+def failure_text(status: Status) -> str:
+    """Return which node has failed on which item and why, and how to continue past such items."""
     failed = failure_of(status)
     if failed is None or failed.node is None:
         return "; ".join(status.reasons)

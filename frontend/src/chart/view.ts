@@ -1,6 +1,7 @@
 // One chart in the page: its heading, what it leaves out, and its figure.
 
 import { h, keepKeys, setStyle, setText, setVisible } from "../console/dom.js";
+import { type Trouble, TroubleLines } from "../sink/trouble.js";
 import type { Delivery, Library } from "./bokeh.js";
 import { type Described, Figure, type Zoom } from "./figure.js";
 import { floats, Marks } from "./marks.js";
@@ -24,6 +25,7 @@ export interface Answer extends Delivery {
   labels?: string[];
   note?: string;
   problem?: string;
+  trouble?: Trouble;
   ended?: boolean;
   rest?: number | null;
   /** Whether the kernel has more points for a smaller range. */
@@ -46,6 +48,7 @@ export class View {
   private readonly state = h("span", { class: "sw-sink-state" }, "reading…");
   private readonly problem = h("p", { role: "status", class: "sw-chart-problem", hidden: true });
   private readonly note = h("p", { class: "sw-chart-note", hidden: true });
+  private readonly trouble = new TroubleLines();
   private readonly area: HTMLElement;
   private readonly marks = new Marks();
   private answer: Answer = {};
@@ -69,7 +72,7 @@ export class View {
     setStyle(this.area, "min-height", `${about.height ?? 0}px`);
     const title = [h("strong", { title: about.name }, about.name), h("span", {}, about.kind), this.extent, this.state];
     const top = h("div", { class: "sw-sink-top" }, ...title);
-    const parts = [top, this.problem, this.area, this.note];
+    const parts = [top, ...this.trouble.elements, this.problem, this.area, this.note];
     this.element = h("div", { class: "sw-theme sw-sink sw-chart", tabindex: "-1" }, ...parts);
     keepKeys(this.element);
     this.themes.observe(document.body, { attributes: true });
@@ -86,6 +89,7 @@ export class View {
       this.expected = answer.number + 1;
       this.marks.apply(floats(buffers[0]), floats(buffers[1]));
       this.answer = answer;
+      this.trouble.show(answer.trouble ?? {});
       this.described = answer.figure ?? this.described;
       void this.draw();
     }
@@ -94,7 +98,7 @@ export class View {
   complain(problem: string): void {
     setText(this.problem, problem);
     setVisible(this.problem, Boolean(problem));
-    if (problem) setText(this.state, this.answer.ended ? "run ended" : "not live");
+    if (problem) setText(this.state, this.answer.ended ? this.trouble.end : "not live");
   }
 
   close(): void {
@@ -161,7 +165,7 @@ export class View {
     const [read, all] = [rows, of ?? 0].map((count) => count.toLocaleString("en-US"));
     const none = ended ? "no rows" : "no rows yet";
     setText(this.extent, of ? `${read} of ${all} rows` : rows ? `${read} row${rows === 1 ? "" : "s"}` : none);
-    setText(this.state, ended ? "run ended" : of ? "reading…" : rest ? `updated about every ${rest} s` : "live");
+    setText(this.state, ended ? this.trouble.end : of ? "reading…" : rest ? `updated about every ${rest} s` : "live");
     setText(this.note, detail && !this.query.zoom ? `${note} Zoom in to see more.` : note);
     setVisible(this.note, Boolean(note));
     this.area.style.minHeight = "";

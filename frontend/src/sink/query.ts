@@ -1,5 +1,7 @@
 // What a view asks the kernel for, and what it gets back. The kernel sorts, because only it has all rows.
 
+import type { Trouble } from "./trouble.js";
+
 export interface Query {
   sort: string | null;
   descending: boolean;
@@ -35,6 +37,7 @@ export interface Answer {
   ended?: boolean;
   released?: boolean;
   problem?: string;
+  trouble?: Trouble;
   /** Seconds until the next answer, if the table is so large that they are many. */
   rest?: number;
 }

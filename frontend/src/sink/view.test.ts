@@ -46,3 +46,10 @@ test("text stays text, and the rows stay when the kernel reports a problem", () 
   expect(view.element.querySelector(".sw-sink-value")?.textContent).toBe("<b>a</b>");
   expect(view.element.textContent).toMatch(/not live.*no store/);
 });
+
+test("a failure and losses are shown as text, and stay when the kernel is gone", () => {
+  const view = showing("a");
+  view.show({ ended: true, trouble: { failure: "<b>broke</b>", losses: "3 items dropped" } });
+  view.show({ problem: "gone" });
+  expect(view.element.textContent).toMatch(/run failed.*<b>broke<\/b>3 items dropped/);
+});

@@ -3,6 +3,7 @@
 import { h, keepKeys, setAttribute, setText, setVisible } from "../console/dom.js";
 import { Grid } from "./grid.js";
 import { type Answer, extent, type Page, type Query, sortedBy, turned } from "./query.js";
+import { TroubleLines } from "./trouble.js";
 
 export interface About {
   name: string;
@@ -20,6 +21,7 @@ export class View {
   private readonly extent = h("span");
   private readonly state = h("span", { class: "sw-sink-state" }, "reading…");
   private readonly note = h("p", { role: "status", hidden: true });
+  private readonly trouble = new TroubleLines();
   private readonly bars = h("select");
   private readonly chooser = h("label", { hidden: true }, "Bars", this.bars);
   private readonly previous = this.turner("Previous rows", "‹", -1);
@@ -34,15 +36,17 @@ export class View {
     this.bars.addEventListener("change", () => this.ask({ ...this.query, bars: this.bars.value || null }));
     const title = [h("strong", { title: about.name }, about.name), h("span", {}, about.kind), this.extent, this.state];
     const top = h("div", { class: "sw-sink-top" }, ...title, this.chooser, this.previous, this.next);
-    this.element = h("div", { class: "sw-theme sw-sink", tabindex: "-1" }, top, this.note, this.grid.element);
+    const parts = [top, ...this.trouble.elements, this.note, this.grid.element];
+    this.element = h("div", { class: "sw-theme sw-sink", tabindex: "-1" }, ...parts);
     keepKeys(this.element);
   }
 
-  show({ page, query, ended, released, problem, rest }: Answer): void {
+  show({ page, query, ended, released, problem, rest, trouble }: Answer): void {
+    if (trouble) this.trouble.show(trouble);
     this.ended = ended ?? this.ended;
     if (released && query) this.query = query;
     const live = rest ? `updated about every ${rest} s` : "live";
-    setText(this.state, this.ended ? "run ended" : problem ? "not live" : live);
+    setText(this.state, this.ended ? this.trouble.end : problem ? "not live" : live);
     setText(this.note, problem ?? page?.note ?? "");
     setVisible(this.note, Boolean(problem ?? page?.note));
     if (!page || !query) return;

@@ -6,16 +6,20 @@ from dataclasses import dataclass, field, replace
 from importlib.resources import files
 from math import inf, isfinite
 from threading import RLock, current_thread
+from types import FrameType
 from typing import Any
 from weakref import finalize
 
 import bokeh
 import traitlets
+from IPython.display import display
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.loop import in_kernel
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.charts.changes import Shown
+from streamweave_lab.jupyter.charts.discarded import discards_result
 from streamweave_lab.jupyter.charts.drawing import Drawing
 from streamweave_lab.jupyter.charts.figure import Figure
 from streamweave_lab.jupyter.charts.picture import picture, sentence
@@ -24,6 +28,7 @@ from streamweave_lab.jupyter.charts.reading import Reader, plan_for
 from streamweave_lab.jupyter.charts.thinning import Zoom
 from streamweave_lab.jupyter.tables.live import LONG_REST, REST_PER_SECOND, SinkWidget, View
 from streamweave_lab.jupyter.tables.rows import entries_of
+from streamweave_lab.jupyter.tables.table import trouble_html
 from streamweave_lab.operators.sinks import Count
 from streamweave_lab.operators.tabular import Origin
 
@@ -95,7 +100,8 @@ class Chart(SinkWidget):
         drawing, title = self._drawing, getattr(self.figure.title, "text", "")
         if self._reading is not None and drawing.rows < (total := self._reading.total) and not drawing.problem:
             drawing = replace(drawing, note=f"The other {total - drawing.rows:,} were not read yet. {drawing.note}")
-        return picture(self._name, str(getattr(title, "text", title)), drawing, self._figure.colours())
+        drawn = picture(self._name, str(getattr(title, "text", title)), drawing, self._figure.colours())
+        return trouble_html(self._origin) + drawn
 
     def _html(self) -> str:
         live = "Run the notebook to see its live chart."
@@ -103,7 +109,7 @@ class Chart(SinkWidget):
             return sentence(self._name, f"was still receiving items when this was shown. {live}")
         node = None if self._is_final else self._present_node()
         if (rows := self._drawing.rows if node is None else entries_of(node, False, 0)[0]) > _MOST_READ_AT_ONCE:
-            return sentence(self._name, f"has {rows:,} rows. {live}")
+            return trouble_html(self._origin) + sentence(self._name, f"has {rows:,} rows. {live}")
         with self._busy:
             self._read(inf)
             return self._picture()
@@ -151,6 +157,7 @@ class Chart(SinkWidget):
                 "ended": ended and is_all,
                 "of": None if is_all or reading is None else reading.total,
                 "rest": round(rest) if rest > LONG_REST else None,
+                "trouble": self._origin.trouble.sentences(),
             }
             for name, view in views.items():
                 try:
@@ -213,3 +220,9 @@ def chart_of(node: Any, *, x: Any, y: Any, by: Any, kind: Any, bins: Any, option
         return Chart(node, origin, asked, options)
     except MisfitError as error:
         raise ValueError(f"the chart of {node!r}: {origin.secrets.hide(str(error))}") from None
+
+
+def show_if_discarded(chart: Chart, caller: FrameType | None) -> None:
+    """Show a chart in the notebook if the caller of `plot` throws it away, as in the middle of a cell."""
+    if in_kernel() and caller is not None and discards_result(caller):
+        display(chart)

@@ -18,6 +18,7 @@ MOST_ROWS = 200
 BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"
 _TABLE = "border-collapse:collapse;margin:8px 0;color:inherit"
 _BAR = "height:12px;background-color:#8a94a0"
+_TROUBLE_COLOURS = {"failure": "#d32f2f", "losses": "#f57c00"}
 
 
 class Table:
@@ -40,7 +41,8 @@ class _PlainTable(Table):
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
         html = static_table(self._node.name, last_page(self._node, self._origin, self._query), self._query)
-        return {"text/plain": repr(self), "text/html": html}, {}
+        trouble = trouble_html(self._origin) if self._origin.ended else ""
+        return {"text/plain": repr(self), "text/html": trouble + html}, {}
 
 
 def last_page(node: Any, origin: Origin, query: Query) -> Page | None:
@@ -71,6 +73,14 @@ def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None,
     except MissingExtraError:
         return _PlainTable(node, origin, query)
     return widget_for(node, origin, query)
+
+
+def trouble_html(origin: Origin) -> str:
+    """Return a line for the failure of the run and one for its losses, or nothing if all is well."""
+    return "".join(
+        f'<div style="{BOX};padding:2px 8px;border-left:3px solid {_TROUBLE_COLOURS[kind]}">{escape(text)}</div>'
+        for kind, text in origin.trouble.sentences().items()
+    )
 
 
 def static_table(name: str, page: Page | None, query: Query) -> str:

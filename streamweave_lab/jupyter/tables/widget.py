@@ -13,7 +13,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.tables.live import LONG_REST, REST_PER_SECOND, SinkWidget, View
 from streamweave_lab.jupyter.tables.rows import Query, read_page
-from streamweave_lab.jupyter.tables.table import Table, last_page, static_table
+from streamweave_lab.jupyter.tables.table import Table, last_page, static_table, trouble_html
 from streamweave_lab.operators.tabular import Origin
 
 _SHORTEST_REST = 1.0
@@ -42,12 +42,13 @@ class TableWidget(SinkWidget, Table):
         self._costly: dict[str, Any] = {}
         """The newest answer to the first query, if it took too long to read it again for a saved notebook."""
         last = last_page(node, origin, query)
+        final = {"page": last, "query": asdict(query), "ended": True, "trouble": origin.trouble.sentences()}
         super().__init__(
             node,
             origin,
             finished=last is not None,
             about={"name": node.name, "kind": node.kind, "query": asdict(query)},
-            last={} if last is None else {"page": last, "query": asdict(query), "ended": True},
+            last={} if last is None else final,
         )
 
     def __repr__(self) -> str:
@@ -63,7 +64,8 @@ class TableWidget(SinkWidget, Table):
         return self._as_html(self.last or self._read(self._query, ended=True))
 
     def _as_html(self, answer: dict[str, Any]) -> str:
-        return static_table(self._name, answer["page"], self._query) if "page" in answer else escape(answer["problem"])
+        rows = static_table(self._name, answer["page"], self._query) if "page" in answer else escape(answer["problem"])
+        return trouble_html(self._origin) + rows
 
     def _query_of(self, asked: Any) -> Query | None:
         match asked:
@@ -84,14 +86,14 @@ class TableWidget(SinkWidget, Table):
         return max(_SHORTEST_REST, REST_PER_SECOND * (SYSTEM_CLOCK.now() - began))
 
     def _read(self, query: Query, ended: bool) -> dict[str, Any]:
-        began = SYSTEM_CLOCK.now()
+        began, state = SYSTEM_CLOCK.now(), {"ended": ended, "trouble": self._origin.trouble.sentences()}
         try:
             node = self._present_node()
             if node is None or (self.last and self._origin.copied and self._origin.run() is None and not self._orphan):
                 return {**self.last, "problem": _RELEASED, "released": True}  # a copy may be older than `last`
-            answer = {"page": read_page(node, self._origin, query), "query": asdict(query), "ended": ended}
+            answer = {"page": read_page(node, self._origin, query), "query": asdict(query), **state}
         except Exception as error:  # such as the store of a cluster; the next attempt may succeed
-            return {"problem": f"The rows cannot be read: {self._shown(error)}", "ended": ended}
+            return {"problem": f"The rows cannot be read: {self._shown(error)}", **state}
         rest = REST_PER_SECOND * (SYSTEM_CLOCK.now() - began)
         if query == self._query:
             self._costly = answer if rest > LONG_REST else {}
