@@ -225,4 +225,4 @@ def chart_of(node: Any, *, x: Any, y: Any, by: Any, kind: Any, bins: Any, option
 def show_if_discarded(chart: Chart, caller: FrameType | None) -> None:
     """Show a chart in the notebook if the caller of `plot` throws it away, as in the middle of a cell."""
     if in_kernel() and caller is not None and discards_result(caller):
-        display(chart)
+        display(chart)  # type: ignore[no-untyped-call]  # IPython has not annotated it
