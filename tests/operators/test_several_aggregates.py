@@ -208,7 +208,8 @@ def test_an_item_that_one_part_refuses_is_in_none(size, own):
 def test_text_is_refused_with_the_way_to_read_numbers(make, size):
     [failure] = driven(make("temp"), [reading("21.5")], size).failures
     assert str(failure.error).endswith(
-        """('temp') needs numbers, not the text '21.5'; a file gives them with types="guess\""""
+        "('temp') needs numbers, not the text '21.5'; "
+        "if it comes from a CSV file, give the column's type, as in types={'name': float}"
     )
 
 

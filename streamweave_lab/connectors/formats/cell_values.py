@@ -44,6 +44,10 @@ _ISO_MOMENT = re.compile(
 _PLAIN_MOMENTS = re.compile(r"(?:\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:[0-5]\d)?;)+", re.ASCII)
 
 
+class AmbiguousError(ValueError):
+    """A text may be two different numbers or dates."""
+
+
 class Exact(str):
     """The text of a value that no locale has spelled, such as a number in a workbook: 1.5, or ISO 8601."""
 
@@ -73,7 +77,7 @@ def plain_number(text: str, decimal: str | None, *, prefer_point: bool) -> str:
         raise ValueError(f"is not a number{other}")
     if prefer_point and "." in text:
         return text.translate(_TO_ASCII)
-    raise ValueError(f"may be {' or '.join(sorted(readings))}; give decimal='.' or decimal=','")
+    raise AmbiguousError(f"may be {' or '.join(sorted(readings))}; give decimal='.' or decimal=','")
 
 
 def number_shapes(texts: Iterable[str]) -> set[str]:
@@ -152,7 +156,7 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
     if len(readings) == 1:
         return readings.pop()
     problem = "may begin with the day or with the month" if readings else "is not a date in a known form"
-    raise ValueError(f"{problem}; give date_format=, such as '%d/%m/%Y'")
+    raise (AmbiguousError if readings else ValueError)(f"{problem}; give date_format=, such as '%d/%m/%Y'")
 
 
 def read_plain_moments(texts: Sequence[str]) -> list[datetime] | None:

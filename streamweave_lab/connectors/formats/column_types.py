@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from datetime import date, datetime
+from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connectors.formats import cell_values as values
@@ -18,6 +18,7 @@ from streamweave_lab.connectors.formats.columns import (
     bare,
 )
 from streamweave_lab.connectors.formats.findings import Findings
+from streamweave_lab.connectors.formats.guessing import BY_CELL, KINDS, UndecidedColumn, guess_kind
 from streamweave_lab.connectors.formats.headers import simplified
 from streamweave_lab.connectors.formats.record_types import Field, builder, fields_of, is_model
 from streamweave_lab.connectors.formats.table_findings import TableFindings
@@ -27,8 +28,7 @@ if TYPE_CHECKING:
 
 __all__ = ["RowTypes", "Spelling"]
 
-_KINDS: dict[str, Any] = {kind.__name__: kind for kind in (str, int, float, bool, date, datetime)}
-_GUESSED = {name: kind if kind is str else kind | None for name, kind in _KINDS.items()}
+_GUESSED = {name: kind if kind is str else kind | None for name, kind in KINDS.items()}
 _NAMES_SHOWN = 50
 _UNDECIDED = ""
 """Stands for the decimal mark where some values prove the one and some the other."""
@@ -38,7 +38,8 @@ class RowTypes:
     """Converts the rows of one table. Call `learn` or `restore` first, or else the first row decides.
 
     Each row also gets those columns of `added` that the table lacks. `others` has what other files have shown.
-    Raises: ValueError if a required field has no column, or if several columns fit a field.
+    `given` has the types of the columns that "guess" shall not guess.
+    Raises: ValueError if a required field or a given type has no column, or if several columns fit a field.
     """
 
     def __init__(
@@ -49,11 +50,14 @@ class RowTypes:
         *,
         added: Mapping[str, Any] | None = None,
         others: TableFindings | None = None,
+        given: Mapping[str, Any] | None = None,
     ) -> None:
         self._types, self._spelling, self._others = types, spelling, others or TableFindings(Findings(), "")
         own, self._width = set(names), len(names)
         self._added = {name: value for name, value in (added or {}).items() if name not in own}
         self._names = [*names, *self._added]
+        self._given = given or {}
+        _check_given(self._given, self._names)
         if isinstance(types, type):
             self._fields = self._match(types)
         else:
@@ -104,15 +108,17 @@ class RowTypes:
         spelled = [{cell.strip() for cell in set(each)} - absent for each in map(_spelled, cells)]
         if self._types == "guess":
             texts = ({cell.strip() for cell in set(each)} - absent for each in cells)
-            own = {name: _guess(each, self._spelling) for name, each in zip(self._names, texts, strict=True)}
-            names = [kind or "str" for kind in self._others.kinds(own).values()]
-            kinds = [_KINDS[name] for name in names]
+            named = zip(self._names, texts, strict=True)
+            own = {name: guess_kind(each, self._spelling) for name, each in named if name not in self._given}
+            found = self._others.kinds(own) | {name: bare(kind)[0].__name__ for name, kind in self._given.items()}
+            names = [found[name] or BY_CELL for name in self._names]
+            kinds = [KINDS.get(name, BY_CELL) for name in names]
         else:
             kinds = [bare(field.kind)[0] for _, field in self._fields]
             names = [getattr(kind, "__name__", "") for kind in kinds]
         pairs = list(zip(kinds, spelled, strict=True))
-        marks = self._decimal_marks([texts if kind in NUMBERS else None for kind, texts in pairs])
-        orders = self._date_orders([texts if kind in (date, datetime) else None for kind, texts in pairs])
+        marks = self._decimal_marks([texts if kind in (*NUMBERS, BY_CELL) else None for kind, texts in pairs])
+        orders = self._date_orders([texts if kind in (date, datetime, BY_CELL) else None for kind, texts in pairs])
         learned = zip(self._fields, names, marks, orders, strict=True)
         self.restore({index: list(each) for (index, _), *each in learned})
 
@@ -160,18 +166,23 @@ class RowTypes:
         known, given = {int(index): each for index, each in state.items()}, self._spelling
         self._learned, self.columns = [known.get(index, ["str", None, None]) for index, _ in self._fields], []
         for (index, field), (kind, decimal, day_first) in zip(self._fields, self._learned, strict=True):
-            typed = field._replace(kind=_GUESSED.get(kind, str)) if self._types == "guess" else field
             prefer_point = given.prefer_point and decimal != _UNDECIDED
             spelling = Spelling(given.decimal or decimal or None, *given[1:3], prefer_point, day_first)
-            self.columns.append(self._new_column(index, typed, spelling))
+            self.columns.append(self._new_column(index, field, kind, spelling))
 
-    def _new_column(self, index: int, field: Field, spelling: Spelling) -> Column:
+    def _new_column(self, index: int, field: Field, guessed: str, spelling: Spelling) -> Column:
+        types, make = self._types, Column
+        if (kind := self._given.get(field.name)) is not None:
+            types, field = None, field._replace(kind=kind if kind is str else kind | None)
+        elif types == "guess":
+            field = field._replace(kind=_GUESSED.get(guessed, str))
+            make = UndecidedColumn if guessed == BY_CELL else Column
         if index < self._width:
-            return Column(index, field, spelling, self._types, self._note_comma)
+            return make(index, field, spelling, types, self._note_comma)
         value = self._added[self._names[index]]
         if value is None and not isinstance(self._types, type):
             field = field._replace(kind=Any)
-        column = AddedColumn(0, field, spelling, self._types, self._note_comma)
+        column = AddedColumn(0, field, spelling, types, self._note_comma)
         column.value = value
         return column
 
@@ -216,7 +227,7 @@ class RowTypes:
     def _refusal(self, column: Column, cells: Sequence[str], error: ValueError) -> str:
         name = self._names[self._fields[self.columns.index(column)][0]]
         cell = (column.value or "") if isinstance(column, AddedColumn) else cells[column.index]
-        guessed = self._types == "guess" and "=" not in str(error)
+        guessed = column.is_guessed and "=" not in str(error)
         hint = "; the first rows decided the type, so give missing= or a class as types=" if guessed else ""
         return f"column {name!r}: {cell[:80]!r} {error}{hint}"
 
@@ -228,6 +239,14 @@ class RowTypes:
             return self._build([column.read_all(columns[column.index]) for column in self.columns])
         except ValueError:
             return None
+
+
+def _check_given(given: Mapping[str, Any], names: Sequence[str]) -> None:
+    for name in given:
+        if name not in names:
+            close = get_close_matches(name, names, n=1)
+            remedy = f"did you mean {close[0]!r}?" if close else "leave it out, or name the columns with columns="
+            raise ValueError(f"types= has {name!r}, which is none of the columns {_listed(names)}; {remedy}")
 
 
 def _named_fields(types: Any) -> dict[str, Field]:
@@ -253,20 +272,3 @@ def _spelled(cells: list[str]) -> list[str]:
 def _listed(names: Sequence[str]) -> str:
     more = f" and {len(names) - _NAMES_SHOWN:,} more" if len(names) > _NAMES_SHOWN else ""
     return f"{list(names[:_NAMES_SHOWN])}{more}"
-
-
-def _guess(texts: set[str], spelling: Spelling) -> str:
-    """Return the name of the kind that all texts of a column have; "" if it has none."""
-    if not texts:
-        return ""
-    if spelling.date_format:
-        with suppress(ValueError):
-            for text in texts:
-                datetime.strptime(text, spelling.date_format)
-            return "datetime" if any(code in spelling.date_format for code in ("%H", "%I", "%X", "%c")) else "date"
-    shapes = values.number_shapes(texts)
-    if all(map(values.is_number, shapes)) and not any(map(values.is_code, shapes)):
-        return "int" if all(text.lstrip("+-−").isdecimal() for text in shapes) else "float"
-    if all(map(values.is_date, texts)):
-        return "datetime" if any(":" in text for text in texts) else "date"
-    return "bool" if all(text.lower() in ("true", "false") for text in texts) else "str"

@@ -79,13 +79,18 @@ class Column:
         # NA is also Namibia, so text is only missing if it is empty or the user says so.
         self._absent = frozenset({""}) if self._is_text and spelling.missing is None else spelling.absent
         # Rows must not share a value that can change, such as a list.
-        remembers = index < _MOST_REMEMBERING and (self.kind in SIMPLE or self._choices)
-        self.read: Callable[[str], Any] = lru_cache(_REMEMBERED, typed=True)(self._read) if remembers else self._read
+        self.read: Callable[[str], Any] = self._read
+        if self.kind in SIMPLE or self._choices:
+            self._remember()
         self._has_gaps, self._has_words = False, spelling.missing is not None
         """Whether empty cells, and words for missing values, have been met. Looking for them takes time."""
         self._array = None
         if self.kind in (int, float) and not self._constrained:
             self._array = _ARRAYS[self.kind, self.is_optional]
+
+    def _remember(self) -> None:
+        if self.index < _MOST_REMEMBERING:
+            self.read = lru_cache(_REMEMBERED, typed=True)(self._read)
 
     def read_all(self, cells: Sequence[str]) -> Sequence[Any]:
         """Return the same values as `read` for each cell, but faster."""

@@ -32,7 +32,10 @@ class Arithmetic(NamedTuple):
 def not_a_number(owner: str, value: object) -> TypeError:
     """Return the error for a value that `owner` cannot calculate with."""
     if isinstance(value, str | bytes):
-        return TypeError(f'{owner} needs numbers, not the text {show(value, 80)}; a file gives them with types="guess"')
+        return TypeError(
+            f"{owner} needs numbers, not the text {show(value, 80)}; "
+            f"if it comes from a CSV file, give the column's type, as in types={{'name': float}}"
+        )
     return TypeError(f"{owner} needs numbers that can be added to each other, not {show(value, 80)}")
 
 

@@ -273,6 +273,15 @@ def written(name: str, f: Callable[[Any], Any]) -> str:
     return f"sw.{name}({show(expression.operands[0], 80) if expression.symbol == 'field' else expression})"
 
 
+def fields_ordered(how: object) -> list[str]:
+    """Return the fields whose greatest or least values a fold looks for by name."""
+    if not isinstance(how, Fold):
+        return []
+    if how.parts:
+        return [field for part in how.parts.values() for field in fields_ordered(part)]
+    return list(names_of(how.of) or ()) if how.name in ("min", "max", "min_by", "max_by") else []
+
+
 def _picked(name: str, f: Any, argument: str = "f") -> Callable[[Any], Any]:
     return cast("Callable[[Any], Any]", picker(f"sw.{name}()", argument, f, needed=True))
 

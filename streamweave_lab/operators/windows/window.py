@@ -14,6 +14,7 @@ from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.ordered import OrdersFields
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
@@ -22,7 +23,7 @@ from streamweave_lab.operators.copies import copy_state, returns_copy
 from streamweave_lab.operators.exact_time import granularity
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.windows.counting import CountingState
-from streamweave_lab.operators.windows.folds import Fold, WindowResult
+from streamweave_lab.operators.windows.folds import Fold, WindowResult, fields_ordered
 from streamweave_lab.operators.windows.on_columns.needs import fields_needed
 from streamweave_lab.operators.windows.processing_time import ProcessingTimeState
 from streamweave_lab.operators.windows.result_rows import RowLayout
@@ -48,7 +49,7 @@ _STATES: dict[type, type[WindowState]] = {
 }
 
 
-class Window(Step[I_contra, O_co], TakesColumns):
+class Window(Step[I_contra, O_co], TakesColumns, OrdersFields):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -261,6 +262,9 @@ class Window(Step[I_contra, O_co], TakesColumns):
             self._state.rows.learn(items)
         if self._early is not None and self._early_at is None:
             self._set_early_wakeup()
+
+    def _fields_ordered(self) -> list[str]:
+        return fields_ordered(self._options.how)
 
     def _fields_needed(self) -> frozenset[str] | str:
         return fields_needed(self._size, self._options.how, self._key)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from types import GenericAlias
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -12,18 +13,20 @@ from streamweave_lab.connectors.formats.column_types import Spelling
 from streamweave_lab.connectors.formats.csv.parser import CSVOptions, CSVParser
 from streamweave_lab.connectors.formats.csv.plain_cells import types_problem
 from streamweave_lab.connectors.formats.encodings import GuessingParser
+from streamweave_lab.connectors.formats.guessing import given_types_problem
 from streamweave_lab.connectors.formats.headers import HeaderOptions
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
 from streamweave_lab.connectors.formats.record_types import check_types, field_names, with_added
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.names.ordered import GivesTexts
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, named_time_of
 from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping, Sequence
+    from collections.abc import Callable, Collection, Sequence
     from datetime import datetime
 
     from streamweave_lab.connectors.files.file_set import Paths
@@ -113,7 +116,7 @@ class JSONLines(FileSource[Value]):
         return JSONLinesParser(self._types, guess=not self.encoding)
 
 
-class CSV(FileSource[Row], GivesColumns):
+class CSV(FileSource[Row], GivesColumns, GivesTexts):
     """Reads the rows of a CSV file. Each item is a dict by column name, unless `types` is a class.
 
     The source detects each of these options that is None, and reports its findings in the Status:
@@ -126,7 +129,8 @@ class CSV(FileSource[Row], GivesColumns):
     With `pad_rows`, a row that has too few fields gets empty ones.
 
     `types` is a dataclass, TypedDict, msgspec Struct or pydantic model, "guess" for dicts with numbers and dates, or
-    "text" for dicts of texts. The default is "guess" if `time` is given by name, and otherwise "text".
+    "text" for dicts of texts. The default is "guess" if `time` is given by name, and otherwise "text". A mapping such
+    as `{"temp": float}` gives the types of some columns, and the others are guessed.
     `decimal` ("." or ","), `date_format` (as for strptime) and `missing` (texts such as "NA") describe the values.
 
     Empty rows are skipped. A row that is not valid CSV or does not fit the columns leaves by the port `error`, as text.
@@ -138,7 +142,7 @@ class CSV(FileSource[Row], GivesColumns):
         name: str,
         path: Paths,
         *,
-        types: type[Row] | Literal["guess", "text"] | None = None,
+        types: type[Row] | Literal["guess", "text"] | Mapping[str, Any] | None = None,
         columns: Sequence[str] | None = None,
         header: bool | None = None,
         skip_rows: int | None = None,
@@ -175,7 +179,11 @@ class CSV(FileSource[Row], GivesColumns):
             partitions=partitions,
             storage_options=storage_options,
         )
-        if types == "text":
+        given_types: dict[str, Any] = {}
+        self._wants_texts = types == "text"
+        if isinstance(types, Mapping):
+            given_types, types = dict(types), "guess"
+        elif types == "text":
             types = None
         elif types is None and named_time_of(self.time) is not None:
             types = "guess"
@@ -184,16 +192,24 @@ class CSV(FileSource[Row], GivesColumns):
         dialect = {"delimiter": delimiter, "quote": quote, "escape": escape, "skip_spaces": skip_spaces}
         given = {option: value for option, value in dialect.items() if value is not None}
         spelling = Spelling(decimal=decimal, date_format=date_format, missing=missing)
-        if problem := _problem_with(given) or table.problem() or spelling.problem(types):
+        if (
+            problem := _problem_with(given)
+            or table.problem()
+            or spelling.problem(types)
+            or given_types_problem(given_types)
+        ):
             raise GraphError(f"{self!r}: {problem}")
         self.columns, self.delimiter = None if columns is None else list(columns), delimiter
-        self._csv_options = CSVOptions(given, table._replace(columns=self.columns), types, spelling)
+        self._csv_options = CSVOptions(given, table._replace(columns=self.columns), types, spelling, given_types)
         self._judges_together = True  # also the header and the escape may come from another file
         _declare_items(self, dict[str, Any] if types == "guess" else types or dict[str, str])
 
     def _new_parser(self) -> TextParser[Row]:
         wanted = self._columns_wanted
-        return CSVParser(self._csv_options, guess=not self.encoding, wanted=None if wanted is None else wanted.fields)
+        options = self._csv_options
+        if options.types is None and not self._wants_texts:
+            options = options._replace(ordered_by=self._ordered_by)
+        return CSVParser(options, guess=not self.encoding, wanted=None if wanted is None else wanted.fields)
 
     def _why_rows(self, wanted: Wanted) -> str | None:
         if self._files.is_pipe:

@@ -19,6 +19,7 @@ from pyarrow import csv
 from streamweave_lab.columns.batch import Block, Columns
 from streamweave_lab.connectors.formats.columns import AddedColumn
 from streamweave_lab.connectors.formats.csv import plain_cells
+from streamweave_lab.connectors.formats.guessing import UndecidedColumn
 from streamweave_lab.graph.on_columns import NeedsRows
 
 if TYPE_CHECKING:
@@ -59,6 +60,8 @@ class CSVBlocks:
         if len(self._names) > _MOST_COLUMNS:
             return f"the file has more than {_MOST_COLUMNS} columns"
         for name, column in self._fields.items():
+            if isinstance(column, UndecidedColumn) and name in wanted:
+                return _undecided(name)
             if isinstance(column, AddedColumn):
                 try:
                     column.read("")
@@ -130,6 +133,8 @@ class CSVBlocks:
     def _column(self, data: bytes, starts: Array, arrays: dict[str, Any], name: str) -> Any | None:
         if name in arrays or (column := self._fields.get(name)) is None:
             return arrays.get(name)
+        if isinstance(column, UndecidedColumn):
+            raise NeedsRows(_undecided(name))
         if not isinstance(column, AddedColumn):
             return self._arrays(data, starts, [column])[name]
         try:
@@ -200,6 +205,10 @@ class CSVBlocks:
         if items is None:
             raise AssertionError("the row parser has refused a line that matches the pattern")
         return items
+
+
+def _undecided(name: str) -> str:
+    return f"the column {name!r} is empty in the first rows; give its type, as in types={{{name!r}: float}}"
 
 
 def _lines(data: bytes, starts: Array, indexes: Sequence[int]) -> str:

@@ -19,7 +19,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.on_columns import NeedsRows
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Collection, Mapping, Sequence
 
     from streamweave_lab.connectors.formats.csv.blocks import CSVBlocks
 
@@ -38,6 +38,10 @@ class CSVOptions(NamedTuple):
     table: HeaderOptions
     types: Any
     spelling: Spelling
+    given_types: Mapping[str, Any] | None = None
+    """The types of the columns that "guess" shall not guess."""
+    ordered_by: Mapping[str, str] | None = None
+    """The columns that stay text by default and are ordered, each with the node that does it."""
 
 
 class CSVParser(GuessingParser[Any]):
@@ -116,6 +120,7 @@ class CSVParser(GuessingParser[Any]):
         width = len(header.names)
         data = [self._padded(each).fields for each in records[header.start : len(records) - len(cut)]]
         self._types.learn([row for row in data if len(row) >= width and any(row) and not any(row[width:])])
+        others.note_ordered_texts(self._options.ordered_by or {}, header.names, data)
         self._report()
 
     def _find_dialect(self, lines: list[str], names: Sequence[str]) -> Dialect:
@@ -154,7 +159,9 @@ class CSVParser(GuessingParser[Any]):
         # Spreadsheets write semicolons in the countries where 1.234 is more than a thousand.
         spelling = options.spelling._replace(prefer_point=dialect.delimiter != ";" and not self._is_continental)
         others = TableFindings(self.findings, self.path, dialect.delimiter)
-        self._types = RowTypes(options.types, names, spelling, added=self.added, others=others)
+        self._types = RowTypes(
+            options.types, names, spelling, added=self.added, others=others, given=options.given_types
+        )
 
     def _report(self) -> None:
         self._learned = self._types.snapshot()

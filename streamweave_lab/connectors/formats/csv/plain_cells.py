@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connectors.formats.cell_values import TRUTH
 from streamweave_lab.connectors.formats.columns import bare
+from streamweave_lab.connectors.formats.guessing import UndecidedColumn
 from streamweave_lab.connectors.formats.record_types import fields_of, keeps_values
 
 if TYPE_CHECKING:
@@ -69,6 +70,10 @@ def cell_pattern(column: Column | None, dialect: Dialect, *, has_quotes: bool, i
     A pattern that `is_short` has no words for missing values, and quotes only around texts.
     """
     quote, ends = literal(dialect.quote), rf"{literal(dialect.delimiter)}\r\n\x00"
+    if isinstance(column, UndecidedColumn):  # Arrow never converts it, so it is enough that no cell is refused
+        plain = rf"[A-Za-z][^{ends}]*|{_value_pattern(column, dialect)}|{_MOMENT}|"
+        quoted = rf"{quote}(?:[A-Za-z](?:[^{quote}\r\n\x00]|{quote}{quote})*)?{quote}"
+        return f"(?:{quoted}|{plain})" if has_quotes else f"(?:{plain})"
     if column is None or column.kind in (str, Any):
         if column is not None and column.is_optional and any(column.spelling.missing or ()):
             return None
