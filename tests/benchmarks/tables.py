@@ -7,6 +7,7 @@ needs "opentelemetry-sdk<1.39" and "opentelemetry-exporter-otlp-proto-grpc<1.39"
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import json
 import os
@@ -18,7 +19,8 @@ from importlib.util import find_spec
 from math import isclose
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from time import process_time
+from time import perf_counter, process_time
+from typing import Any
 
 import streamweave_lab as sw
 from tests.benchmarks import table_jobs as jobs
@@ -30,6 +32,8 @@ ROWS = sized(2_000_000, quick=200_000)
 SPARSE_ROWS = ROWS // 10
 TIMES = f"A filter and three aggregates over {ROWS:,} rows of 8 columns: processor time for a row"
 RATIOS = "The same job: processor time / that of another way"
+LATENESS = "The same job with names: how late a timer fires, 99th percentile"
+_LATE = "late: "
 MEMORY = "The same job with names: peak memory"
 
 COMPARED: list[tuple[str, str, float | None]] = [
@@ -103,12 +107,31 @@ def _peers(text: Path, expected: Rows) -> dict[str, list[float]]:
     return times
 
 
+async def _waits(stats: Any) -> list[float]:
+    """Return the milliseconds that a task which sleeps again and again has to wait for the loop, while the job runs."""
+    run, waits = sw.Graph("sensors", stats >> sw.Count("out")).start(), []
+    while not run.settled:
+        began = perf_counter()
+        await asyncio.sleep(0.001)
+        waits.append((perf_counter() - began - 0.001) * 1e3)
+    return waits
+
+
+def _lateness(text: Path, packed: Path) -> dict[str, list[float]]:
+    found = {}
+    for name, path in (("CSV", text), ("Parquet", packed)):
+        for as_rows in (False, True):
+            waits = sorted(asyncio.run(_waits(jobs.stats_by_names(path, as_rows=as_rows))))
+            found[f"{_LATE}{name}{', on rows' * as_rows}"] = [waits[len(waits) * 99 // 100]]
+    return found
+
+
 def _times(folder: Path, rounds: int) -> dict[str, list[float]]:
     for way in ways(*jobs.write_tables(folder, 10_000)).values():  # so that no import is measured
         way()
     text, packed = jobs.write_tables(folder, ROWS)
     expected, sparse = jobs.with_polars(text), sparse_ways(*jobs.write_tables(folder, SPARSE_ROWS))
-    times = _timed(ways(text, packed), ROWS, rounds, expected)
+    times = _timed(ways(text, packed), ROWS, rounds, expected) | _lateness(text, packed)
     times |= _timed(sparse, SPARSE_ROWS, rounds, sparse["CSV, 3 rows a pane, on rows"]())
     return times | _peers(text, expected)
 
@@ -142,7 +165,9 @@ def measure(rounds: int) -> list[Result]:
         show("Bytewax is left out, because it is not installed.")
     if "CSV, Pathway" not in times:
         show(f"Pathway is left out; set {PATHWAY} to an interpreter that has it.")
+    late = {name.removeprefix(_LATE): times.pop(name)[0] for name in list(times) if name.startswith(_LATE)}
     results = [Result(TIMES, name, median(each), "µs", noise=None) for name, each in times.items()]
+    results += [Result(LATENESS, name, each, "ms", noise=2.0) for name, each in late.items()]
     for ours, theirs, bar in COMPARED:
         ratio = median([one / other for one, other in zip(times[ours], times[theirs], strict=True)])
         results.append(Result(RATIOS, f"{ours} / {theirs.rpartition(', ')[2]}", ratio, "×", bar))

@@ -108,7 +108,8 @@ def test_an_item_without_an_event_time_fails_the_run_and_is_named() -> None:
 @pytest.mark.parametrize("time", [None, float("nan"), float("inf"), "noon"])
 def test_an_event_time_that_is_no_finite_number_fails_the_run_and_is_named(time: Any) -> None:
     source = Replay("rows", [(1, 5.0), (2, time), (3, 6.0)], time=lambda row: row[1])
-    with pytest.raises(RunFailedError, match=r"on item \(2, .*an event time must be a (finite )?number of seconds"):
+    why = "is not ISO text" if time == "noon" else "an event time must be a (finite )?number of seconds"
+    with pytest.raises(RunFailedError, match=rf"on item \(2, .*{why}"):
         Graph("odd", source >> Count("n")).run_to_end()
 
 

@@ -51,7 +51,7 @@ def test_a_closed_queue_runs_to_its_end_and_an_open_one_is_refused():
         graph.run_to_end()
 
 
-@pytest.mark.parametrize("options", [{"size": 0}, {"size": 1.5}, {"size": None}, {"lag": -1}, {"time": "at"}])
+@pytest.mark.parametrize("options", [{"size": 0}, {"size": 1.5}, {"size": None}, {"lag": -1}, {"time": 5}])
 def test_a_bad_option_is_named(options):
     with pytest.raises(GraphError, match=next(iter(options))):
         fed(**options)

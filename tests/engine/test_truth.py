@@ -139,6 +139,8 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "seconds_each": None,
         "owed": 0,
         "splits": None,
+        "on_columns": False,
+        "columns_note": None,
         "held": 0,
         "restarts": 0,
         "busy_seconds": 0.0,

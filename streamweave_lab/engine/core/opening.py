@@ -11,6 +11,7 @@ from streamweave_lab.connectors.base.splits.in_splits import InSplits
 from streamweave_lab.engine.core.async_node import AsyncRunner, SelectiveRunner
 from streamweave_lab.engine.core.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.channel import Channel
+from streamweave_lab.engine.core.columns.plan import ColumnPlan
 from streamweave_lab.engine.core.destination_node import DestinationRunner
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
 from streamweave_lab.engine.core.marked_ends import HearingSinkRunner, MarkedSourceRunner
@@ -40,6 +41,7 @@ class Opened(Restorable, Turns, Protocol):
     states: list[NodeRunner]
     sources: list[SourceRunner]
     by_name: dict[str, NodeRunner]
+    columns: ColumnPlan
 
 
 def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
@@ -142,7 +144,7 @@ def take_apart(core: Opened) -> None:
             state.node._outbox = None
             vars(state.node).pop("send", None)
             vars(state).clear()
-    core.states, core.sources, core.by_name = [], [], {}
+    core.states, core.sources, core.by_name, core.columns = [], [], {}, ColumnPlan((), ())
 
 
 def _hold_turns(core: Opened) -> None:
