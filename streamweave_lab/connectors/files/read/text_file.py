@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 PIECE = 64 * 1024
 """How many bytes are read and parsed at a time."""
-PIECES_IN_COLUMNS = 4
+PIECES_IN_COLUMNS = 3
 """So many pieces become columns in the time in which one becomes rows."""
 LONGEST_LINE = 16 * 2**20
 """How many bytes of a line are kept while its end has not come."""
