@@ -88,5 +88,5 @@ def as_rows(batch: Batch) -> Batch:
     return Batch(columns.items.tolist(), None if batch.times is None else columns.times.tolist())
 
 
-class NeedsRows(Exception):  # noqa: N818 - it is no error
+class NeedsRows(Exception):  # noqa: N818 - it is not an error
     """A batch cannot be handled as columns with exactly the result of rows. The text says why. Nothing has changed."""

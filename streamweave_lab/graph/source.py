@@ -172,7 +172,7 @@ class AsyncSource(Source[O_co]):
 
 
 def lag_and_idle_after(source: Source[Any], lag: Duration, idle_after: Duration | None) -> tuple[float, float | None]:
-    """Return these arguments of a source in seconds. Raises: GraphError if one is no duration, or is negative."""
+    """Return these arguments of a source in seconds. Raises: GraphError unless each is a duration of 0 or more."""
     lag = seconds_from_zero(source, "lag", lag)
     return lag, None if idle_after is None else seconds_from_zero(source, "idle_after", idle_after)
 

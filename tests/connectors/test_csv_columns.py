@@ -264,6 +264,7 @@ def test_the_reason_for_rows_names_the_place_and_no_value(tmp_path, line, reason
 
 def test_a_file_that_keeps_failing_is_tried_less_often_and_comes_back_to_columns(tmp_path, monkeypatch):
     monkeypatch.setattr(text_file, "PIECE", 1024)
+    monkeypatch.setattr(text_file, "PIECES_IN_COLUMNS", 4)  # so that a block has enough lines for columns
     monkeypatch.setattr(text_file, "_GRACE", 0)
     (path := tmp_path / "rows.csv").write_text("a,b\n" + "1234567, 1234567\n" * 20_000 + "1234567,1234567\n" * 20_000)
     reader = Reader(path, ["a"], types="guess", skip_spaces=False)

@@ -36,7 +36,7 @@ def time_function(
     A time without a zone is in `zone`; of an hour that the clocks repeat, it is in the first. A list of names gives
     the parts of a time: a date and a time of day, or numbers from the year on.
 
-    Raises: GraphError if `pick` is no function or name, if `zone` is unknown, or if it is given without `pick`.
+    Raises: GraphError if `pick` is not a function or name, or if `zone` is unknown or is given without `pick`.
     """
     if kind_of(pick) is not None:
         raise not_plain_error(owner, pick)

@@ -18,7 +18,7 @@ from streamweave_lab.graph.on_columns import NeedsRows, smaller_pieces
 
 
 def put_on_columns(states: Sequence[NodeRunner], names: Collection[str]) -> None:
-    """Let the nodes with these names handle columns, in larger batches. Call this after all are wired."""
+    """Prepare the nodes with these names for columns and larger batches. Call this after all are wired."""
     # In a deterministic run, the size of batches decides the order in which two inputs of a node mix.
     may_enlarge_fixed = all(len(state.ins) < 2 for state in states)
     for state in states:
