@@ -52,6 +52,7 @@ class Drawer:
         else:
             self._whole = LabelBars(points, ranked=ranked) if plan.scale == "label" else Thinner(points)
         self._zoomed: dict[Zoom, Thinner] = {}
+        self._names: tuple[str, ...] = ()
 
     def forget_zooms_except(self, zooms: Collection[Zoom | None]) -> None:
         """Stop following the ranges that nobody looks at."""
@@ -74,7 +75,7 @@ class Drawer:
         return Drawing(
             plan,
             np.array([part.series, part.x, part.y, widths], dtype=np.float64),
-            self._series_names(),
+            self._named_series(),
             tuple(map(self._name, whole.labels)) if isinstance(whole, LabelBars) else (),
             text_of(plan.x_label, self._hide),
             text_of(plan.y_label, self._hide),
@@ -106,6 +107,12 @@ class Drawer:
         if isinstance(self._whole, LabelBars) and self._whole.hides_rows:
             notes.append(f"Each bar shows the newest row of its {plan.x}.")
         return notes
+
+    def _named_series(self) -> tuple[str, ...]:
+        """Return the names of the series. They change only with a new series, or with a new secret."""
+        if len(self._names) != self.points.series or self.points.has_secrets:
+            self._names = self._series_names()
+        return self._names
 
     def _series_names(self) -> tuple[str, ...]:
         plan, names = self.points.plan, []

@@ -52,7 +52,7 @@ class Codes:
     def of(self, column: Sequence[Any]) -> Indexes:
         """Return the number of each value."""
         try:
-            return np.array(list(map(self._codes.__getitem__, column)), dtype=np.intp)
+            return np.fromiter(map(self._codes.__getitem__, column), np.intp, len(column))
         except (KeyError, TypeError):
             return np.array(list(map(self._of_one, column)), dtype=np.intp)
 
@@ -108,6 +108,11 @@ class Points:
     def series(self) -> int:
         """How many series there are."""
         return len(self.groups.values) * self.per_row
+
+    @property
+    def has_secrets(self) -> bool:
+        """Whether the run has secrets to hide."""
+        return bool(self._secrets.any)
 
     def add(self, count: int, column: Callable[[str], list[Any]], identities: list[Any] | None) -> None:
         """Add rows. A row replaces the earlier one with the same identity."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from itertools import islice, takewhile
+from operator import itemgetter
 from threading import Event
 from typing import Any
 
@@ -113,7 +114,13 @@ def _has_names(item: dict[Any, Any]) -> bool:
 
 
 def _columns(rows: list[Values]) -> Callable[[str], list[Any]]:
-    return lambda name: [row.get(name) for row in rows]
+    def column(name: str) -> list[Any]:
+        try:
+            return list(map(itemgetter(name), rows))
+        except KeyError:
+            return [row.get(name) for row in rows]
+
+    return column
 
 
 def _identities(items: list[Any], plan: Plan, column: Callable[[str], list[Any]]) -> list[Any]:

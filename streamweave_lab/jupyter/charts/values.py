@@ -13,6 +13,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from streamweave_lab.config.secrets import Secrets
+from streamweave_lab.graph.event_time import seconds_since
 from streamweave_lab.jupyter.tables.cells import EventTime, amount, order_of
 from streamweave_lab.showing import DATES_BEGIN, DATES_END
 
@@ -67,7 +68,9 @@ def natural_order(value: Any) -> tuple[Any, ...]:
 def numbers(column: Sequence[Any], secrets: Secrets) -> tuple[Floats, int]:
     """Return a column of numbers, and how many of its values are there but cannot be drawn."""
     found, unfit = None, 0
-    if set(map(type, column)) <= _PLAIN:
+    if (kinds := set(map(type, column))) == {float}:
+        found = np.fromiter(column, np.float64, len(column))
+    elif kinds <= _PLAIN:
         with suppress(OverflowError):
             found = np.array(column, dtype=np.float64)
     if found is None:
@@ -81,9 +84,12 @@ def numbers(column: Sequence[Any], secrets: Secrets) -> tuple[Floats, int]:
     return found, unfit + int(refused.sum())
 
 
-def milliseconds(column: Sequence[Any], offset: timedelta) -> Floats:
+def milliseconds(column: list[Any], offset: timedelta) -> Floats:
     """Return times as BokehJS wants them: what a clock at `offset` from UTC shows, in milliseconds since 1970."""
-    kinds, shift = set(map(type, column)), offset.total_seconds()
+    shift = offset.total_seconds()
+    if since := seconds_since(_EPOCH, column):  # as windows send them
+        return _scaled(np.fromiter(since, np.float64, len(since)), shift)
+    kinds = set(map(type, column))
     if kinds <= {float, int, EventTime}:
         with suppress(OverflowError):
             seconds = np.array(column, dtype=np.float64)
