@@ -22,13 +22,13 @@ from streamweave_lab.jupyter.charts.changes import Shown
 from streamweave_lab.jupyter.charts.discarded import discards_result
 from streamweave_lab.jupyter.charts.drawing import Drawing
 from streamweave_lab.jupyter.charts.figure import Figure
-from streamweave_lab.jupyter.charts.picture import picture, sentence
+from streamweave_lab.jupyter.charts.picture import picture
 from streamweave_lab.jupyter.charts.plan import Asked, MisfitError, checked
 from streamweave_lab.jupyter.charts.reading import Reader, plan_for
 from streamweave_lab.jupyter.charts.thinning import Zoom
 from streamweave_lab.jupyter.tables.live import LONG_REST, REST_PER_SECOND, SinkWidget, View
 from streamweave_lab.jupyter.tables.rows import entries_of
-from streamweave_lab.jupyter.tables.table import trouble_html
+from streamweave_lab.jupyter.tables.table import sentence, trouble_html
 from streamweave_lab.operators.sinks import Count
 from streamweave_lab.operators.tabular import Origin
 

@@ -12,7 +12,7 @@ import numpy as np
 
 from streamweave_lab.jupyter.charts.drawing import Drawing
 from streamweave_lab.jupyter.charts.values import Floats
-from streamweave_lab.jupyter.tables.table import BOX
+from streamweave_lab.jupyter.tables.table import sentence
 from streamweave_lab.showing import how_many
 
 _WIDTH, _HEIGHT = 820, 320
@@ -22,11 +22,6 @@ _GREY = "#7c8490"
 _TICKS = 7
 _CLOCK_STEPS = (1, 2, 5, 15, 30, 60, 120, 300, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200)
 _DAY = 86_400
-
-
-def sentence(name: str, said: str, more: str = "") -> str:
-    """Return the name of a node with some words, and with `more` HTML under them."""
-    return f'<div style="{BOX}"><strong>{escape(name)}</strong> {escape(said)}{more}</div>'
 
 
 def picture(name: str, title: str, drawing: Drawing, colours: Sequence[str]) -> str:

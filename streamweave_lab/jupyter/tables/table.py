@@ -75,6 +75,11 @@ def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None,
     return widget_for(node, origin, query)
 
 
+def sentence(name: str, said: str, more: str = "") -> str:
+    """Return the name of a node with some words, and with `more` HTML under them."""
+    return f'<div style="{BOX}"><strong>{escape(name)}</strong> {escape(said)}{more}</div>'
+
+
 def trouble_html(origin: Origin) -> str:
     """Return a line for the failure of the run and one for its losses, or nothing if all is well."""
     return "".join(
@@ -95,7 +100,7 @@ def static_table(name: str, page: Page | None, query: Query) -> str:
             head = _line("th", Row(id="", place=0, cells=names, exact=[], bar=None), page, query)
             body = "".join(_line("td", row, page, query) for row in page["rows"])
             table = f'<table style="{_TABLE}"><thead>{head}</thead><tbody>{body}</tbody></table>'
-    return f'<div style="{BOX}"><strong>{escape(name)}</strong> {escape(said)}{table}</div>'
+    return sentence(name, said, table)
 
 
 def _line(tag: str, row: Row, page: Page, query: Query) -> str:
