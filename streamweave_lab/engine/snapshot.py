@@ -413,7 +413,7 @@ def _node_status(
 ) -> NodeStatus:
     node, source = state.node, isinstance(state, SourceRunner)
     due = run.core.restarts.due.get(state.index)
-    use, recent = diagnosis.nodes[state.index] if diagnosis.nodes else None, diagnosis.recent
+    use, recent = diagnosis.nodes[state.index] if diagnosis.nodes else None, None if source else diagnosis.recent
     return document(
         NodeStatus,
         name=node.name,

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+import streamweave_lab as sw
 from streamweave_lab import Collect, Count, ForEach, Graph, LocalRun, Map, Replay, Status, Wait
 from streamweave_lab.engine.events import observe_all
 from streamweave_lab.engine.lifecycle import Lifecycle, State
@@ -163,6 +164,38 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "refusals": [],
     }
     assert (status.frontier, status.lag) == (2.0, 0.0)
+
+
+@pytest.mark.parametrize("items", [1, 2, 100])
+def test_a_status_can_be_read_while_a_source_sends(items: int) -> None:
+    seen: list[Status] = []
+
+    def time_of(item: int) -> float:
+        seen.append(sw.runs()["sending"].status())
+        return item
+
+    async def main() -> Status:
+        return await Graph("sending", Replay("numbers", range(items), time=time_of) >> Count("end")).start().done()
+
+    assert run_virtual(main()).node("numbers").errors == 0
+    assert [status.node("numbers").seconds_each for status in seen] == [None] * items
+
+
+def test_a_status_can_be_read_while_a_node_seems_to_have_done_less_than_before() -> None:
+    async def main() -> None:
+        run = Graph("torn", Replay("numbers", range(10), every=1) >> Count("end")).start()
+        await asyncio.sleep(0.5)
+        await run.pause()
+        run.core.recent._readings = ()
+        run.core.recent.note(run.core.clock.now())
+        # Another thread reads `items_in`, then the loop takes an item, then that thread reads `taken`.
+        run.core.by_name["end"].taken = 1
+        status = run.status()
+        run.core.by_name["end"].taken = 0
+        assert (status.node("end").items_in, status.node("end").seconds_each) == ({"in": 1}, 0.0)
+        await run.stop()
+
+    run_virtual(main())
 
 
 def test_the_first_event_time_may_be_zero() -> None:

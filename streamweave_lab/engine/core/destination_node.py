@@ -54,11 +54,6 @@ class DestinationRunner(SelectiveRunner):
         return max(self.taken, 0 if self.driver is None or self.finished else self.driver.unwritten)
 
     @property
-    def done(self) -> int:
-        """Items whose rows were written in this run."""
-        return max(0, sum(self.items_in.values()) - self.unfinished - self.taken_earlier)
-
-    @property
     def slots_used(self) -> int:
         """1 while the sink's thread writes, or waits to try again."""
         return int(self.driver is not None and self.driver.is_busy)

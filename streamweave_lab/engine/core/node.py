@@ -209,8 +209,8 @@ class NodeRunner:
 
     @property
     def done(self) -> int:
-        """Items whose work was done in this run."""
-        return sum(self.items_in.values()) - self.taken - self.taken_earlier
+        """Items whose work was done in this run; 0 for a source. Another thread may see a batch too few."""
+        return max(0, sum(self.items_in.values()) - self.unfinished - self.taken_earlier)
 
     @property
     def slots_used(self) -> int:

@@ -73,7 +73,8 @@ class Recent:
             last.seconds - first.seconds,
             [now - then for now, then in zip(last.worked, first.worked, strict=True)],
             [now - then for now, then in zip(last.occupied, first.occupied, strict=True)],
-            [now - then for now, then in zip(last.done, first.done, strict=True)],
+            # The loop may take a batch while this thread reads `done`, which then seems to have gone back.
+            [max(0, now - then) for now, then in zip(last.done, first.done, strict=True)],
             [now - then for now, then in zip(last.waited, first.waited, strict=True)],
         )
 
