@@ -4,20 +4,17 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
-import sys
 from collections.abc import Mapping
-from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, NamedTuple, NotRequired, Required, get_args, get_origin, get_type_hints
 
 import msgspec
 from typing_extensions import is_typeddict
 
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.dict_rows import RowBuilder, dict_builder
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    Builder = Callable[[Sequence[Sequence[Any]]], list[Any]]
+    from collections.abc import Sequence
 
 
 class Field(NamedTuple):
@@ -110,29 +107,12 @@ def with_added(row: dict[str, Any], added: Mapping[str, Any]) -> dict[str, Any]:
     return row
 
 
-def builder(types: Any, names: Sequence[str]) -> Builder:
+def builder(types: Any, names: Sequence[str]) -> RowBuilder:
     """Return a function that makes items from columns of values, one column for each of the named fields."""
-    # A program finds its own text "temp" sooner among keys that are the same object.
-    dicts = partial(_dict_maker(len(names)), *(sys.intern(name) if type(name) is str else name for name in names))
+    dicts = dict_builder(names)
     if not isinstance(types, type) or is_typeddict(types):
         return dicts
     parameters = inspect.signature(types).parameters.values()
     if [each.name for each in parameters if each.kind is each.POSITIONAL_OR_KEYWORD][: len(names)] == list(names):
         return lambda columns: list(map(types, *columns))
     return lambda columns: [types(**values) for values in dicts(columns)]
-
-
-@lru_cache(maxsize=64)
-def _dict_maker(width: int) -> Any:
-    """Compile a loop that fills copies of a dict with so many columns. It is much faster than dict(zip(names, row))."""
-    if width > 1000:  # compiling takes quadratic time
-        return lambda *given: [dict(zip(given[:-1], row, strict=True)) for row in zip(*given[-1], strict=True)]
-    keys, cells = ("".join(map(part.format, range(width))) for part in ("k{0},", "row[k{0}],"))
-    code = f"""def dicts({keys} columns):
-        empty = dict.fromkeys([{keys}]).copy
-        rows = [empty() for _ in columns[0]] if columns else []
-        for row, {cells} in zip(rows, *columns): pass
-        return rows"""
-    made: dict[str, Any] = {}
-    exec(code, made)  # noqa: S102 - the code depends on the width alone; names and values are its arguments
-    return made["dicts"]

@@ -13,10 +13,11 @@ from streamweave_lab.columns.batch import BLOCK_ROWS, Block, Columns
 from streamweave_lab.columns.times import keep_event_seconds
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.columnar.files import Batch, ColumnarFile
-from streamweave_lab.connectors.files.read.columnar.rows import Column, ColumnarRows, as_dicts
+from streamweave_lab.connectors.files.read.columnar.rows import Column, ColumnarRows
 from streamweave_lab.connectors.files.read.records.batches import Records, Repeated
 from streamweave_lab.connectors.formats.arrow.readable import doubt_about
 from streamweave_lab.connectors.formats.arrow.values import int96_has_nanoseconds
+from streamweave_lab.graph.dict_rows import as_dicts
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.source import ahead_of
 

@@ -13,6 +13,7 @@ from streamweave_lab.connectors.files.read.records.batches import Records, bad_r
 from streamweave_lab.connectors.formats.arrow.pandas_metadata import range_indexes
 from streamweave_lab.connectors.formats.arrow.values import Values, fields_in, int96_values, values_for
 from streamweave_lab.connectors.formats.headers import unique_names
+from streamweave_lab.graph.dict_rows import as_dicts
 
 _CELLS = 4096
 """How many cells become Python objects at once. The event loop cannot run meanwhile."""
@@ -104,14 +105,8 @@ class ColumnarRows:
         return rows
 
 
-def as_dicts(cells: Mapping[str, list[Any]], count: int) -> list[Any]:
-    """Return `count` rows from the values of each column."""
-    rows = [dict(zip(cells, row, strict=False)) for row in zip(*cells.values(), strict=True)]
-    return rows or [{} for _ in range(count)]
-
-
 def _by_name(batch: Any) -> dict[str, Any]:
     return dict(zip(unique_names(batch.schema.names), batch.columns, strict=True))
 
 
-__all__ = ["Column", "ColumnarRows", "as_dicts"]
+__all__ = ["Column", "ColumnarRows"]
