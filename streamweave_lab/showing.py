@@ -10,7 +10,8 @@ import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime, time, timedelta
+from functools import partial
 from itertools import islice
 from math import isfinite
 from traceback import format_exception, format_tb
@@ -48,6 +49,11 @@ _TEXTS = (str, bytes, bytearray)
 def show(value: object, limit: int = LONGEST) -> str:
     """Return at most `limit` characters of the value's `repr`."""
     return _cut(_written(value, limit, _DEEPEST), limit)
+
+
+def show_briefly(value: object, limit: int = LONGEST) -> str:
+    """Return the same as `show`, but times as in 2024-03-01 00:05:00+00:00, also within Python's own collections."""
+    return _cut(_written(value, limit, _DEEPEST, brief=True), limit)
 
 
 def show_text(value: object, limit: int = LONGEST) -> str:
@@ -116,27 +122,28 @@ def _encodable(text: str) -> str:
     return text if text.isascii() else text.encode("utf-8", "backslashreplace").decode()
 
 
-def _written(value: Any, limit: int, depth: int) -> Iterator[str]:
+def _written(value: Any, limit: int, depth: int, *, brief: bool = False) -> Iterator[str]:
     """Yield the text of a value piece by piece. Python's own collections and strings are read only as far as shown."""
     kind: Any = type(value)
     own: Any = kind.__repr__
+    inner = partial(_written, limit=limit, depth=depth - 1, brief=brief)
     if own in (str.__repr__, bytes.__repr__, bytearray.__repr__):
         text = next(base for base in _TEXTS if issubclass(kind, base))
         yield own(text.__getitem__(value, slice(limit))) if text.__len__(value) > limit else own(value)
     elif own is int.__repr__ and int.bit_length(value) > 4 * limit:
         yield f"<an int of {int.bit_length(value):,} bits>"
     elif own is dict.__repr__:
-        pairs = ((*_written(key, limit, depth - 1), ": ", *_written(dict.__getitem__(value, key), limit, depth - 1))
-                 for key in dict.__iter__(value))  # fmt: skip
+        pairs = ((*inner(key), ": ", *inner(dict.__getitem__(value, key))) for key in dict.__iter__(value))
         yield from _within("{", pairs, "}", depth)
     elif own in _BRACKETS and _BRACKETS[own][0].__len__(value):
         base, opening, closing = _BRACKETS[own]
         if base is tuple and tuple.__len__(value) == 1:
             closing = ",)"
-        yield from _within(opening, (_written(each, limit, depth - 1) for each in base.__iter__(value)), closing, depth)
+        yield from _within(opening, map(inner, base.__iter__(value)), closing, depth)
     elif own is BaseException.__repr__:
-        arguments = (_written(each, limit, depth - 1) for each in value.args)
-        yield from _within(f"{kind.__name__}(", arguments, ")", depth)
+        yield from _within(f"{kind.__name__}(", map(inner, value.args), ")", depth)
+    elif brief and issubclass(kind, (date, time, timedelta)):
+        yield from _called(str, value, limit, depth)
     else:
         yield from _called(repr, value, limit, depth)
 

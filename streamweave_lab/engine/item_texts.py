@@ -6,7 +6,7 @@ from typing import Any
 
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.graph.redaction import Redact, redact_error, redact_item, redact_traceback, show_item
-from streamweave_lab.showing import LONGEST, show, show_text
+from streamweave_lab.showing import LONGEST, show_briefly, show_text
 
 _LONGEST_SECRET = 4000
 """So many more characters are written before secrets are hidden, because half a secret would not be found."""
@@ -23,8 +23,10 @@ class ItemTexts:
         """Return at most `limit` characters about an item at a port."""
         longer = limit + _LONGEST_SECRET * self.secrets.any
         if self.redact is show_item:
-            return self._cut(show(item, longer), limit)
-        return self._cut(show_text(redact_item(self.redact, port, item), longer), limit)
+            return self._cut(show_briefly(item, longer), limit)
+        shown = redact_item(self.redact, port, item)
+        write = show_briefly if type(shown) in (dict, list, tuple) else show_text  # their `str` is their `repr`
+        return self._cut(write(shown, longer), limit)
 
     def error(self, error: BaseException) -> str:
         """Return the class and the beginning of the text of an error."""

@@ -7,6 +7,7 @@ without readers it costs nothing.
 from __future__ import annotations
 
 import asyncio
+import re
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -41,6 +42,8 @@ _CHUNK_SECONDS = 0.0005
 _LARGEST_CHUNK = 256
 _HEAVY = 1_000_000
 """Items that have more characters and elements than this together are not written whole."""
+_LONG_TIME = re.compile(r"datetime\.|Timestamp\(|Timedelta\(")
+"""Finds a time in a `repr`. Its item is shown with other text."""
 
 
 @dataclass(frozen=True)
@@ -120,6 +123,8 @@ class Reader(_Latest):
     def __init__(self, peek: Peek, texts: ItemTexts, budget: Budget) -> None:
         super().__init__()
         self.peek, self._texts, self._budget, self._wanted = peek, texts, budget, peek.text.lower()
+        words = re.split(r"[\s,:()\[\]{}]+", self._wanted)
+        self._may_want_time = any(not word.strip("+-.0123456789days") for word in words)
         self._found: list[PeekedItem] = []
         self._searched = 0
         self._chunk = 1
@@ -172,7 +177,10 @@ class Reader(_Latest):
             texts = list(map(repr if redact is show_item else str, shown))
         except user_failure():
             return range(len(items))
-        if self._wanted not in hide("\n".join(texts)).lower():
+        whole = "\n".join(texts)
+        if self._may_want_time and _LONG_TIME.search(whole):
+            return range(len(items))
+        if self._wanted not in hide(whole).lower():
             return ()
         return [place for place, text in enumerate(texts) if self._wanted in hide(text).lower()]
 

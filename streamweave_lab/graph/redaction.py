@@ -17,7 +17,7 @@ from streamweave_lab.errors import (
     WorkerLostError,
     user_failure,
 )
-from streamweave_lab.showing import error_chain, show, show_error, show_frames, show_traceback
+from streamweave_lab.showing import error_chain, show_briefly, show_error, show_frames, show_traceback
 
 Redact = Callable[[str, Any], Any]
 """A function `redact(port, item)`, such as `redact("parse.out", row)`, that returns what may be shown of the item."""
@@ -30,8 +30,8 @@ QUOTE_NO_ITEM = (
 
 
 def show_item(_port: str, item: Any) -> str:
-    """Return at most 200 characters of the item's `repr`. Graphs use this unless they are given another function."""
-    return show(item)
+    """Return at most 200 characters of the item's `repr`, with brief times. Graphs use this unless given another."""
+    return show_briefly(item)
 
 
 def redact_item(redact: Redact, port: str, item: Any) -> Any:

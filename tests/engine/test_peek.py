@@ -1,7 +1,9 @@
 """Following the items of a port: complete while it can be, honest when it cannot, and free while nobody asks."""
 
 import asyncio
+from datetime import UTC, date, datetime, timedelta
 
+import pandas as pd
 import pytest
 from pydantic import SecretStr
 
@@ -59,6 +61,16 @@ def test_a_search_sees_neither_redacted_text_nor_secrets():
     rows = [("Ada", "open sesame")]
     found = {text: texts(read(rows, text, lambda _, row: row[1])) for text in ("Ada", "sesa", "open")}
     assert found == {"Ada": [], "sesa": [], "open": ["open **********"]}
+
+
+@pytest.mark.parametrize("text", ["", "03-01 00:05", "'at': 2024", "+00:00, 'on", "day", "'took'"])
+@pytest.mark.parametrize(("moment", "length"), [(datetime, timedelta), (pd.Timestamp, pd.Timedelta)])
+def test_times_are_shown_briefly_and_found_as_they_are_shown(text, moment, length):
+    row = {"at": moment(2024, 3, 1, 0, 5, tzinfo=UTC), "on": [date(2024, 3, 2)], "took": length(days=2), "who": "Ada"}
+    brief = f"{{'at': 2024-03-01 00:05:00+00:00, 'on': [2024-03-02], 'took': {row['took']}, 'who': "
+    assert texts(read([row], text)) == [brief + "'Ada'}"]
+    assert texts(read([row], text, lambda _, row: row | {"who": "sesame"})) == [brief + "'**********'}"]
+    assert texts(read([row], "2024", lambda _, row: {"who": row["who"]})) == []
 
 
 def test_items_that_cannot_be_written_do_not_end_a_search():
