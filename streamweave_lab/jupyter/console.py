@@ -8,7 +8,6 @@ from dataclasses import asdict, is_dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
-import anywidget
 import traitlets
 
 from streamweave_lab.actor import acting
@@ -21,6 +20,7 @@ from streamweave_lab.jupyter import assets, frames
 from streamweave_lab.jupyter.drawer import DrawerService
 from streamweave_lab.jupyter.findings import USUAL_TIMEOUT
 from streamweave_lab.jupyter.frames import Feed, text
+from streamweave_lab.jupyter.hearing import HearingWidget
 from streamweave_lab.jupyter.report.service import Reports
 from streamweave_lab.jupyter.settings import Settings
 from streamweave_lab.jupyter.static_view import WIDGET, static_view
@@ -66,7 +66,7 @@ _REPORT_SECONDS = 0.02
 """How often an ended run is asked whether its report is ready."""
 
 
-class Console(anywidget.AnyWidget):
+class Console(HearingWidget):
     """The live console of one run. Make one with `streamweave_lab.console(run)`, or by showing a run in a notebook.
 
     It reads the run from the moment a page first has it until the run has ended.
@@ -120,12 +120,14 @@ class Console(anywidget.AnyWidget):
         """Return the Status that the console shows, also after the end of the run. From any thread."""
         return self._last if self._run is None else self._run.status()
 
-    # --- Messages from pages. These may come on any thread, so they only schedule work on the loop. ---
+    # --- Messages from pages. These may come on any thread, so a working run is only read on the loop. ---
 
     def _on_message(self, _: Any, message: dict[str, Any], __: Any) -> None:
         match message.get("do"):
             case "see":
                 self._on_visible(str(message["page"]), bool(message["visible"]), map(str, message.get("nodes", ())))
+                if self._run is None and message.get("ended") is False:  # it ended while the page loaded the module
+                    self._send_present()
             case str(verb) if service := next((each for each in self._services if verb in each.verbs), None):
                 if self._loop is None or self._loop.is_closed():
                     self._serve(service, message)
@@ -153,10 +155,13 @@ class Console(anywidget.AnyWidget):
     def _send_everything(self) -> None:
         """Send the present state and the history to a page that begins to watch, then continue with frames."""
         if self._run is not None:
-            with self._report_errors():
-                whole = self._feed.everything(self._run.status())
-                self.send({"present": whole["present"]}, [whole["history"]])
+            self._send_present()
             self._read()
+
+    def _send_present(self) -> None:
+        with self._report_errors():
+            whole = self._feed.everything(self.status())
+            self.send({"present": whole["present"]}, [whole["history"]])
 
     def _read(self) -> None:
         """Read the run, send what has changed, and schedule the next time."""

@@ -32,6 +32,12 @@ chart = run["out"].plot(x="at", y="temp", by="sensor")
 chart
 """
 BOX = 'ipywidgets.HBox([run["out"].plot(kind="hist"), run["out"].table(rows=5)])'
+SLOW_MODULES = """() => {
+    const wait = "await new Promise((go) => setTimeout(go, 3000));";
+    window.Blob = class extends Blob {
+        constructor(parts, how) { super(how?.type === "text/javascript" ? [wait, ...parts] : parts, how) }
+    };
+}"""
 FIGURE = ".sw-chart-figure:not(.sw-chart-next)"
 
 
@@ -134,14 +140,17 @@ def test_a_zoom_into_many_rows_shows_them_all_also_after_a_reload(lab: Lab) -> N
 
 
 @pytest.mark.long
-def test_a_chart_and_a_table_work_in_a_page_that_was_too_busy_for_anywidget(lab: Lab) -> None:
-    book = lab.open([START, "give(range(9))", BOX], fresh=True)
-    book.page.evaluate(
-        "() => { const real = AbortSignal.timeout; AbortSignal.timeout = () => real.call(AbortSignal, 0) }"
-    )
+def test_all_widgets_work_in_a_page_that_loads_them_too_slowly_for_anywidget(lab: Lab) -> None:
+    brief = 'sw.Graph("brief", sw.Replay("in", range(3), every=0.3) >> sw.Count("n")).start()'
+    book = lab.open([START, "give(range(9))", BOX, "run", brief], fresh=True, height=3000)
+    book.page.evaluate(SLOW_MODULES)
     book.run_all()
     expect(book.cell(0).locator(".sw-chart")).to_contain_text("18 rows")
     expect(book.cell(2).locator("tbody tr")).to_have_count(5)
+    expect(book.cell(4).locator(".sw-console")).to_contain_text("3 items in")  # it ended before its module was there
+    console = book.cell(3).locator(".sw-console")
+    console.locator("[data-do='pause']").click()
+    expect(console.locator(".sw-facts")).to_contain_text("paused")
     book.close()
 
 

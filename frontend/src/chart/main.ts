@@ -3,7 +3,7 @@
 import "../shared/theme.css";
 import "../sink/frame.css";
 import "./chart.css";
-import { keepHearing, type Managed } from "../sink/hearing.js";
+import { keepHearing, type Managed } from "../shared/hearing.js";
 import { Lease, type Model } from "../sink/lease.js";
 import { library } from "./bokeh.js";
 import { type About, type Answer, View } from "./view.js";

@@ -88,7 +88,7 @@ export class Link {
   }
 
   private report(visible: boolean) {
-    this.send({ do: "see", page: this.page, visible, nodes: this.nodes() });
+    this.send({ do: "see", page: this.page, visible, nodes: this.nodes(), ended: this.store.ended });
   }
 
   // Send a request. `onAnswer` is called when it is queued, and again with its result.

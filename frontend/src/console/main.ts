@@ -2,6 +2,7 @@
 
 import "../shared/theme.css";
 import "./console.css";
+import { keepHearing, type Managed } from "../shared/hearing.js";
 import { buttons } from "./buttons.js";
 import { chartsPanel } from "./charts.js";
 import { h, keepKeys, type Part, setAttribute } from "./dom.js";
@@ -133,7 +134,8 @@ function update(part: Part): void {
 export default () => {
   let link: Link;
   return {
-    initialize({ model }: { model: Model }) {
+    initialize({ model }: { model: Model & Managed }) {
+      keepHearing(model); // done before the kernel can answer the link
       link = new Link(model);
       return () => link.close();
     },

@@ -3,7 +3,7 @@
 import "../shared/theme.css";
 import "./frame.css";
 import "./sink.css";
-import { keepHearing, type Managed } from "./hearing.js";
+import { keepHearing, type Managed } from "../shared/hearing.js";
 import { Lease, type Model } from "./lease.js";
 import type { Answer } from "./query.js";
 import { type About, View } from "./view.js";

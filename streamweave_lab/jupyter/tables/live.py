@@ -5,17 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass
 from threading import Event, Lock, Thread
 from typing import Any
-from uuid import uuid4
 from weakref import ref
 
-import anywidget
 import ipywidgets
-import traitlets
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.loop import in_kernel
 from streamweave_lab.graph.redaction import redact_error
 from streamweave_lab.jupyter.display import keep_picture
+from streamweave_lab.jupyter.hearing import HearingWidget
 from streamweave_lab.jupyter.lab.kernel import add_widget
 from streamweave_lab.jupyter.static_view import WIDGET
 from streamweave_lab.operators.tabular import Origin
@@ -39,14 +37,11 @@ class View:
     sent: Any = None
 
 
-class SinkWidget(anywidget.AnyWidget):
+class SinkWidget(HearingWidget):
     """Answers each visible view again and again, and once more when the run has ended.
 
     A subclass sets its own attributes first, because `__init__` may start the thread.
     """
-
-    _id = traitlets.Unicode().tag(sync=True)
-    """The widget's `model_id`, which anywidget does not tell the page."""
 
     def __init__(self, node: Any, origin: Origin, *, finished: bool, **traits: Any) -> None:
         """`finished` says that the last items were already read."""
@@ -58,8 +53,7 @@ class SinkWidget(anywidget.AnyWidget):
         self._views: dict[str, View] = {}
         self._guard, self._woken = Lock(), Event()
         self._reader: Thread | None = None
-        own = uuid4().hex
-        super().__init__(model_id=own, _id=own, **traits)
+        super().__init__(**traits)
         self._metadata = keep_picture(self, type(self).picture)
         self.on_msg(self._on_message)
         if run is not None:
