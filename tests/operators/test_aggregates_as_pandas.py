@@ -1,7 +1,7 @@
 """Aggregates by name give what pandas gives, in every size of window."""
 
 import random
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from math import inf, nan
 
 import numpy as np
@@ -128,6 +128,30 @@ def test_windows_give_what_pandas_gives_also_when_resumed(size, aggregates, rows
         assert list(row) == ["sensor", "start", "end", *aggregates]
         assert list(row.values())[:3] == [sensor, datetime.fromtimestamp(start, UTC), datetime.fromtimestamp(end, UTC)]
         assert_same(row, by_pandas(pane, aggregates))
+
+
+@pytest.mark.parametrize("size", SIZES, ids=repr)
+@pytest.mark.parametrize("length", [timedelta, pd.Timedelta])
+def test_sums_and_means_of_timedeltas_are_those_of_pandas_also_when_resumed(size, length):
+    rows = storable(readings(12, values=[length(seconds=seconds) for seconds in (0, 1, 90, -7, 100_000)]))
+    how = {"sum": sw.sum("temp"), "mean": sw.mean("temp")}
+    out = resumed(lambda: sw.Window("stats", how, size, key="sensor"), rows, seed=13)
+    out.sort(key=lambda row: (row["sensor"], row["start"], row["end"]))
+    frame = pd.DataFrame(rows).assign(temp=pd.to_timedelta([None if pd.isna(r["temp"]) else r["temp"] for r in rows]))
+    for row, (*_, pane) in zip(out, sorted(panes(frame, size), key=lambda pane: pane[:3]), strict=True):
+        if pane["temp"].count():
+            assert row["sum"] == pane["temp"].sum()
+            assert abs(row["mean"] - pane["temp"].mean()) <= timedelta(microseconds=1)
+        else:
+            assert (row["sum"], row["mean"]) == (0, None)
+
+
+@pytest.mark.parametrize("fold", [sw.sum, sw.mean])
+@pytest.mark.parametrize("values", [[timedelta(1), 2], [2, timedelta(1)]])
+def test_timedeltas_and_numbers_are_not_added_to_each_other(fold, values):
+    drive = Drive(sw.Window("stats", fold("v"), sw.Tumbling("9s"))).batch([{"v": v} for v in values], [0, 1]).finish()
+    assert [each.value for each in drive.out["out"]] == values[:1]
+    assert len(drive.failures) == 1
 
 
 def test_windows_by_the_clock_give_what_pandas_gives():

@@ -6,6 +6,7 @@ Checkpoints hold these accumulators, and windows on columns continue them bit fo
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import timedelta
 from decimal import Decimal
 from functools import reduce
 from math import sqrt
@@ -47,6 +48,16 @@ FIRST = Arithmetic(
 LAST = Arithmetic(None, lambda _known, value: value, lambda _known, values: values[-1])
 
 
+def _total_of(one: Any, other: Any) -> Any:
+    """Add two totals. Each begins as the number 0, also one of timedeltas."""
+    try:
+        return one + other
+    except TypeError:
+        if one != 0 and other != 0:
+            raise
+        return other if one == 0 else one
+
+
 def summing(owner: str) -> Arithmetic:
     """Return the arithmetic of a sum. Values are added one by one, so that batches do not change the rounding."""
 
@@ -54,6 +65,8 @@ def summing(owner: str) -> Arithmetic:
         try:
             return total + value
         except TypeError:
+            if isinstance(value, timedelta) and total == 0:
+                return value
             raise not_a_number(owner, value) from None
 
     def take(total: Any, values: list[Any]) -> Any:
@@ -62,18 +75,20 @@ def summing(owner: str) -> Arithmetic:
         except TypeError:
             return reduce(plus, values, total)
 
-    return Arithmetic(0, plus, take, merge=add)
+    return Arithmetic(0, plus, take, merge=_total_of)
 
 
 def averaging(owner: str) -> Arithmetic:
     """Return the arithmetic of a mean, whose accumulator is `(n, total)`."""
 
-    def plus(seen: tuple[int, float], value: Any) -> tuple[int, float]:
+    def plus(seen: tuple[int, Any], value: Any) -> tuple[int, Any]:
         try:
             return seen[0] + 1, seen[1] + value
         except TypeError:
             if isinstance(value, Decimal):
                 return seen[0] + 1, seen[1] + float(value)
+            if isinstance(value, timedelta) and not seen[0]:
+                return 1, value
             raise not_a_number(owner, value) from None
 
     def take(seen: tuple[int, float], values: list[Any]) -> tuple[int, float]:
@@ -83,7 +98,7 @@ def averaging(owner: str) -> Arithmetic:
             return reduce(plus, values, seen)
 
     def merge(one: tuple[int, float], other: tuple[int, float]) -> tuple[int, float]:
-        return one[0] + other[0], one[1] + other[1]
+        return one[0] + other[0], _total_of(one[1], other[1])
 
     return Arithmetic((0, 0.0), plus, take, lambda seen: seen[1] / seen[0] if seen[0] else None, merge)
 
