@@ -48,9 +48,9 @@ class Replay(Source[O_co], GivesColumns):
     jumps to the next item. A replay that was held up in another way catches up. A paced replay reads one item ahead.
 
     Every run starts at the beginning. A resumed run starts at its position: it skips the items before it, so the
-    iterable must give the same items again. A StateError ends the run if there are fewer. An iterator can be read only
-    once, so it serves one run; a later one raises UsedUpError. If the iterable raises, the items before that are still
-    sent, and then the run fails.
+    iterable must give the same items again. A StateError ends the run if there are fewer, or if a sample of the rows
+    that a table has sent differs. An iterator can be read only once, so it serves one run; a later one raises
+    UsedUpError. If the iterable raises, the items before that are still sent, and then the run fails.
 
     A plain iterable is read on the run's event loop, so it should not wait for anything. Use an async iterable for
     that.
@@ -241,6 +241,26 @@ class Replay(Source[O_co], GivesColumns):
                 f"{self.kind} cannot be replayed: it was drawn from a {kind}, which can be read only once"
             )
         self._start_at(position)
+
+    def snapshot(self) -> Any:
+        """Return the position in a table and a fingerprint of the rows before it. Other items need only `position`."""
+        if not self._is_table() or not self.position:
+            return None
+        return {"position": self.position, "sent": self._items.fingerprint(self.position)}
+
+    def restore(self, state: Any) -> None:
+        """Continue in a table. Raises: StateError if the rows that were sent have changed; columns may come and go."""
+        self.seek(state["position"])
+        was, now = state["sent"], self._items.fingerprint(state["position"]) if self._is_table() else {}
+        both = [name for name in was if name in now]
+        changed = [name for name in both if was[name] != now[name]]
+        if changed or (was and now and not both):
+            what = f"the column {show(changed[0], 80)} has other values" if changed else "it has other columns"
+            raise StateError(
+                f"{self.name}: the table was changed or replaced since the checkpoint, when {self.position:,} of its "
+                f"rows had been sent ({what}); replay the old table, with new rows only at its end, or start without "
+                f"resume="
+            )
 
     def _goes_back(self) -> bool:
         return not _is_iterator(self._items)

@@ -5,11 +5,14 @@ from __future__ import annotations
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
+from datetime import date, time, timedelta
+from decimal import Decimal
 from functools import partial
 from os import PathLike
 from typing import TYPE_CHECKING, Any
+from zlib import crc32
 
-from streamweave_lab.errors import GraphError
+from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.showing import show
 
@@ -18,6 +21,9 @@ if TYPE_CHECKING:
 
 _AT_ONCE = 256
 """How many rows become dicts at a time."""
+
+_STEPS = 4
+"""A fingerprint goes from the first row to the last in so many steps. Checkpoints hold it, so this must not change."""
 
 _Rows = slice | Sequence[int]
 
@@ -50,6 +56,18 @@ class ReplayedTable(ABC):
             column = partial(self._column, whole, part)
             yield Columns(Block(part.stop - first, column, partial(self._rows_after, whole, first)))
 
+    def fingerprint(self, length: int) -> dict[str, int]:
+        """Return a checksum for each column, of a few of the first `length` rows. The last of them is one."""
+        sums: dict[str, int] = {}
+        try:
+            whole = self._opened()
+            for place in sorted({(length - 1) * step // _STEPS for step in range(_STEPS + 1)}):
+                for name, cell in self._rows(whole, slice(place, place + 1))[0].items():
+                    sums[str(name)] = crc32(ascii(_lasting(cell)).encode(), sums.get(str(name), 0))
+        except user_failure():  # a run on columns may never need the cell that Python cannot hold
+            return {}
+        return sums
+
     def _rows_after(self, whole: Any, first: int, indexes: Sequence[int]) -> list[Any]:
         if isinstance(indexes, range):
             return self._rows(whole, slice(first + indexes.start, first + indexes.stop))
@@ -64,6 +82,17 @@ class ReplayedTable(ABC):
 
     @abstractmethod
     def _column(self, whole: Any, rows: slice, name: str) -> Any: ...
+
+
+def _lasting(cell: Any) -> object:
+    """Return what stays the same of a cell in another process, and when new rows turn whole numbers into floats."""
+    if isinstance(cell, int | float):
+        return float(cell) if cell == cell else None
+    if isinstance(cell, timedelta):
+        return cell.total_seconds()
+    if isinstance(cell, Decimal):
+        return str(cell.normalize())
+    return str(cell) if isinstance(cell, str | date | time) else cell if isinstance(cell, bytes) else None
 
 
 class _PandasTable(ReplayedTable):

@@ -1,8 +1,13 @@
-"""A Replay of a pandas DataFrame gives its rows."""
+"""A Replay of a table gives its rows, and resumes only in the same table."""
 
+import asyncio
+
+import polars as pl
+import pyarrow as pa
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.errors import RunFailedError, StateError
 
 pd = pytest.importorskip("pandas")
 
@@ -20,3 +25,61 @@ def test_rows_are_dicts_with_the_named_index(index):
 def test_columns_of_one_name_are_refused():
     with pytest.raises(sw.errors.GraphError, match="'a'"):
         sw.Replay("rows", pd.DataFrame([[1, 2]], columns=["a", "a"]))
+
+
+ROWS = [{"n": n, "word": f"w{n}"} for n in range(30)]
+
+
+def resumed(table, folder, on="columns"):
+    store, keep = sw.SqliteStore(folder / "state.db"), bool if on == "rows" else sw.col("n") >= 0
+    graph = sw.Graph("table", sw.Replay("rows", table) >> sw.Filter("keep", keep) >> sw.Collect("all"))
+
+    async def on_workers():
+        run = graph.start(workers=2, shards=2, store=store, resume=True)
+        await run.done()
+        return run
+
+    run = asyncio.run(on_workers()) if on == "shards" else graph.run_to_end(store=store, resume=True)
+    return run["all"].items
+
+
+@pytest.mark.parametrize("table", [pd.DataFrame, pl.DataFrame, pa.Table.from_pylist], ids=["pandas", "polars", "arrow"])
+@pytest.mark.parametrize("on", ["columns", "rows"])
+def test_a_resume_refuses_a_changed_table_and_accepts_one_that_has_grown(table, on, tmp_path):
+    resumed(table(ROWS[:20]), tmp_path, on)
+    for changed in (ROWS[1:], ROWS[:9] + ROWS[10:], ROWS[::-1], [{"other": 1}] * 30):
+        with pytest.raises(StateError, match=r"rows: the table was changed .* 20 of its rows .* without resume="):
+            resumed(table(changed), tmp_path, on)
+    with pytest.raises(StateError, match="rows: it has only 5 items"):
+        resumed(table(ROWS[:5]), tmp_path, on)
+    assert sorted(resumed(table(ROWS), tmp_path, on), key=lambda row: row["n"]) == ROWS
+
+
+@pytest.mark.long
+def test_workers_refuse_a_changed_table_and_accept_one_that_has_grown(tmp_path):
+    resumed(pd.DataFrame(ROWS[:20]), tmp_path, "shards")
+    with pytest.raises(RunFailedError, match="rows: the table was changed"):
+        resumed(pd.DataFrame(ROWS[1:]), tmp_path, "shards")
+    assert sorted(resumed(pd.DataFrame(ROWS), tmp_path, "shards"), key=lambda row: row["n"]) == ROWS
+
+
+def test_new_rows_may_bring_new_columns_and_types_and_objects_are_not_compared(tmp_path):
+    resumed(pd.DataFrame([{"n": -1, "size": 2, "thing": object()}]), tmp_path)
+    grown = pd.DataFrame([{"n": -1, "size": 2, "thing": object()}, {"n": 2, "new": "x"}])
+    assert resumed(grown, tmp_path) == [{"n": 2, "size": None, "thing": None, "new": "x"}]
+
+
+def test_a_checkpoint_with_only_a_position_resumes_in_a_table_and_a_list_may_follow(tmp_path):
+    resumed(ROWS[:10], tmp_path)
+    resumed(pd.DataFrame(ROWS[:20]), tmp_path)
+    assert resumed(ROWS, tmp_path) == ROWS
+
+
+def test_the_fingerprint_that_checkpoints_hold_stays_the_same():
+    row = {"n": 1, "word": "é", "at": pd.Timestamp("2024-03-01", tz="UTC"), "took": pd.Timedelta("1s"), "no": None}
+    source = sw.Replay("rows", pd.DataFrame([row] * 9))
+    source.seek(9)
+    assert source.snapshot() == {
+        "position": 9,
+        "sent": {"at": 3604302753, "n": 2764238695, "no": 557634703, "took": 2764238695, "word": 1426427460},
+    }
