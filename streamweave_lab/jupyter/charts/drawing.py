@@ -9,11 +9,12 @@ from typing import Any
 
 import numpy as np
 
+from streamweave_lab.graph.names.fields import is_missing
 from streamweave_lab.jupyter.charts.bars import MOST_LABELS, Histogram, LabelBars, side_by_side
 from streamweave_lab.jupyter.charts.plan import Plan
 from streamweave_lab.jupyter.charts.points import Part, Points, joined
 from streamweave_lab.jupyter.charts.thinning import Thinner, Zoom
-from streamweave_lab.jupyter.charts.values import Floats, is_missing
+from streamweave_lab.jupyter.charts.values import Floats
 from streamweave_lab.jupyter.tables.cells import text_of
 from streamweave_lab.showing import how_many
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import timedelta, timezone
-from difflib import get_close_matches
 from itertools import pairwise
 from numbers import Integral
 from typing import Any, Literal
 
-from streamweave_lab.jupyter.charts.values import is_missing, number_of, time_of
+from streamweave_lab.graph.names.fields import is_missing, nearest_names
+from streamweave_lab.jupyter.charts.values import number_of, time_of
 from streamweave_lab.jupyter.tables.cells import EventTime, Values, is_number
 from streamweave_lab.showing import show
 
@@ -163,9 +163,7 @@ class _Sample:
         for option, names in (("x", (asked.x,)), ("y", asked.y), ("by", asked.by)):
             for name in names or ():
                 if name is not None and name not in known:
-                    near = [each for each in known if each.lower() == name.lower()] or get_close_matches(name, known)
-                    hint = f"; did you mean {' or '.join(map(repr, near))}?" if near else "."
-                    raise MisfitError(f"{option}={name!r} is not a column{hint} The columns are {show(known, 600)}")
+                    raise MisfitError(f"{option}={name!r} is not a column of the table; {nearest_names(name, known)}")
 
     def check_numbers(self, option: str, names: tuple[str, ...], *, needed: bool) -> None:
         if needed and not names:

@@ -12,8 +12,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from streamweave_lab.config.secrets import Secrets
+from streamweave_lab.graph.names.fields import is_missing
 from streamweave_lab.jupyter.charts.plan import MOST_SERIES, Plan
-from streamweave_lab.jupyter.charts.values import Floats, is_missing, milliseconds, numbers
+from streamweave_lab.jupyter.charts.values import Floats, milliseconds, numbers
 from streamweave_lab.showing import show
 
 Indexes = NDArray[np.intp]

@@ -14,6 +14,7 @@ from numpy.typing import NDArray
 
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.graph.event_time import seconds_since
+from streamweave_lab.graph.names.fields import is_missing
 from streamweave_lab.jupyter.tables.cells import EventTime, amount, order_of
 from streamweave_lab.showing import DATES_BEGIN, DATES_END
 
@@ -24,13 +25,6 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _WALL_EPOCH = _EPOCH.replace(tzinfo=None)
 _LARGEST = 1e300
 """The distance between two larger numbers may not be a float."""
-
-
-def is_missing(value: Any) -> bool:
-    """Return whether a value is None, NaN, or one of the missing values of pandas."""
-    if isinstance(value, float | np.floating):
-        return bool(value != value)
-    return value is None or type(value).__name__ in ("NAType", "NaTType")
 
 
 def number_of(value: Any) -> float | None:

@@ -96,9 +96,9 @@ def test_of_many_labels_the_largest_get_bars() -> None:
 @pytest.mark.parametrize(
     ("wrong", "said"),
     [
-        ({"y": "tmep"}, "y='tmep' is not a column; did you mean 'temp'?"),
+        ({"y": "tmep"}, "y='tmep' is not a column of the table; did you mean 'temp'?"),
         ({"by": ["SENSOR"]}, "did you mean 'sensor'?"),
-        ({"x": "zzz"}, "The columns are ['id', 'sensor', 'at', 'temp']"),
+        ({"x": "zzz"}, "it has 'id', 'sensor', 'at', 'temp'"),
         ({"y": "sensor"}, "y='sensor' holds str, not numbers"),
         ({"x": "sensor", "kind": "line"}, "or kind='bar'"),
         ({"x": len}, "x must be the name of a column"),
