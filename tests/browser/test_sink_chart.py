@@ -3,11 +3,14 @@
 import json
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 import pytest
-from playwright.sync_api import Locator, expect
+from playwright.sync_api import Browser, Locator, expect
 
+import streamweave_lab as sw
 from tests.browser.axe import findings
 from tests.browser.lab import Lab, _free_port, _notebook
 from tests.browser.traffic import Traffic
@@ -177,3 +180,16 @@ def test_a_chart_and_a_table_are_live_in_voila(lab: Lab) -> None:
         finally:
             page.context.close()
             server.terminate()
+
+
+def test_a_saved_chart_shows_its_bars_and_their_values_without_a_network(browser: Browser, tmp_path: Path) -> None:
+    rows = [{"sensor": NAME, "temp": 21.5}]
+    graph = sw.Graph("g", sw.Replay("in", rows) >> sw.Collect("t"))
+    with ThreadPoolExecutor() as other:  # Playwright has the event loop of this thread
+        file = other.submit(lambda: graph.run_to_end()["t"].plot("sensor").save(tmp_path / "chart.html")).result()
+    with browser.new_context(offline=True) as context:
+        page = context.new_page()
+        page.goto(file.as_uri())
+        page.wait_for_function("window.Bokeh?.documents[0]?.is_idle")
+        page.mouse.move(*point(page.locator("body"), 0.5, 0.5), steps=3)
+        expect(page.locator(".bk-tooltip-row-value")).to_have_text([NAME, "21.5"])

@@ -42,8 +42,8 @@ class Histogram:
         self._first, self.width = 0, 0.0
         self._counts = np.zeros((0, MOST_SERIES), dtype=np.int64)
 
-    def part(self) -> Part:
-        """Return the middle and the count of each bin that is not empty."""
+    def take_in(self) -> None:
+        """Count the points that have arrived since the last call."""
         points = self._points
         for part in _parts(points, self._seen):
             if len(y := part.y[~np.isnan(part.y)]):
@@ -55,6 +55,10 @@ class Histogram:
             for part in _parts(points, self._seen):
                 self._count(part, 1)
         self._seen, self._replaced = len(points), len(points.replaced)
+
+    def part(self) -> Part:
+        """Return the middle and the count of each bin that is not empty."""
+        self.take_in()
         bins, series = np.nonzero(self._counts)
         middle = 0.0 if self._whole and self.width == 1 else 0.5  # the bar of the number 3 stands on 3
         return Part(
@@ -100,6 +104,8 @@ class LabelBars:
         self._arrived = np.zeros((0, 0), dtype=np.int64)
         self.labels: list[Any] = []
         """The labels of the last part, from left to right."""
+        self.used = 0
+        """How many labels had rows when the last part was made."""
 
     @property
     def hides_rows(self) -> bool:
@@ -109,12 +115,15 @@ class LabelBars:
     def part(self) -> Part:
         """Return the bars of the labels with the largest values. `x` is the place in `labels`."""
         points = self._points
-        self._take_in()
+        self.take_in()
         known = points.labels.values
         values = (self._values if points.plan.y else np.where(self._arrived, self._arrived, np.nan))[: len(known)]
-        chosen = list(range(min(len(known), MOST_LABELS)))
-        if len(known) > MOST_LABELS or not points.plan.y:
+        has_rows = self._arrived[: len(known)].any(axis=1)
+        self.used = int(np.count_nonzero(has_rows))
+        chosen = np.flatnonzero(has_rows)[:MOST_LABELS].tolist()
+        if self.used > MOST_LABELS or not points.plan.y:
             size = np.fmax.reduce(np.abs(values), axis=1, initial=-1.0)
+            size[~has_rows] = -2.0
             chosen = np.argpartition(-size, len(chosen) - 1)[: len(chosen)].tolist()
             chosen.sort(key=lambda code: (-size[code], code))
         elif not self._ranked:
@@ -123,11 +132,12 @@ class LabelBars:
         places, series = np.nonzero(~np.isnan(values[chosen]))
         return Part(series, places.astype(np.float64), values[chosen][places, series], places)
 
-    def _take_in(self) -> None:
+    def take_in(self) -> None:
+        """Work on the points that have arrived since the last call."""
         points = self._points
         (labels, series), needed = self._values.shape, len(points.labels.values)
         if needed > labels or points.series > series:
-            more = ((0, 0 if needed <= labels else needed + needed // 4 - labels), (0, points.series - series))
+            more = ((0, 0 if needed <= labels else needed + labels // 4 - labels), (0, points.series - series))
             self._values = np.pad(self._values, more, constant_values=np.nan)
             self._arrived = np.pad(self._arrived, more)
         gone = _replaced(points, self._replaced, self._seen)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from importlib.resources import files
 from math import inf, isfinite
+from os import PathLike
+from pathlib import Path
 from threading import RLock, current_thread
 from types import FrameType
 from typing import Any
@@ -25,6 +27,7 @@ from streamweave_lab.jupyter.charts.figure import Figure
 from streamweave_lab.jupyter.charts.picture import picture
 from streamweave_lab.jupyter.charts.plan import Asked, MisfitError, checked
 from streamweave_lab.jupyter.charts.reading import Reader, plan_for
+from streamweave_lab.jupyter.charts.saving import page_of
 from streamweave_lab.jupyter.charts.thinning import Zoom
 from streamweave_lab.jupyter.tables.live import LONG_REST, REST_PER_SECOND, SinkWidget, View
 from streamweave_lab.jupyter.tables.rows import entries_of
@@ -75,6 +78,8 @@ class Chart(SinkWidget):
         self._drawing = Drawing()
         """The newest drawing of all rows."""
         self._is_final = self._awaits_views = False
+        self._period = self._waited = 0.0
+        """The seconds between the last two drawings of a node that is read as a whole, and those since the last."""
         self._busy = RLock()
         """Held while the points or the figure are used: a picture is drawn in another thread."""
         if (run := origin.run()) is not None:
@@ -84,8 +89,26 @@ class Chart(SinkWidget):
 
     @property
     def figure(self) -> Any:
-        """The Bokeh figure. Changes show at once, such as `chart.figure.title.text = "Temperature"`."""
+        """The Bokeh figure, without its points. Changes show at once, such as `chart.figure.title.text = "Heat"`."""
         return self._figure.plot
+
+    def save(self, path: str | PathLike[str]) -> Path:
+        """Write the chart as it is now to one HTML file that needs no network. An old file is replaced.
+
+        The file has only the points that are drawn without a zoom. This blocks until all rows are read.
+
+        Returns: the path. Raises: ValueError if the name does not end in .html, or the rows cannot be drawn; OSError.
+        """
+        file = Path(path).expanduser()
+        if file.suffix.lower() not in (".html", ".htm"):
+            raise ValueError(f"a chart is saved as HTML, so the name {file.name!r} must end in .html")
+        with self._busy:
+            self._read_anew(inf)
+            drawing, described = self._drawing, self._figure.described()[1]
+        if drawing.problem:
+            raise ValueError(f"the chart of {self._name!r} cannot be saved: {drawing.problem}")
+        file.write_text(page_of(self._name, described, drawing, trouble_html(self._origin)), encoding="utf-8")
+        return file
 
     def __repr__(self) -> str:
         return self._text
@@ -93,7 +116,7 @@ class Chart(SinkWidget):
     def picture(self) -> str:
         """Return what the chart shows now as HTML without scripts. Can be called from any thread."""
         with self._busy:
-            self._read(1.0)
+            self._read_anew(1.0)
             return self._picture()
 
     def _picture(self) -> str:
@@ -140,12 +163,13 @@ class Chart(SinkWidget):
     # --- Reading and answering ---
 
     def _answer(self, views: dict[str, View], ended: bool) -> float:
-        began = SYSTEM_CLOCK.now()
         with self._busy:
-            is_all, reading = self._read(_READ_SECONDS), self._reading
-            rest = _SHORTEST_REST if is_all else 0.0
-            if reading is not None and not reading.only_grows:
-                rest = max(rest, REST_PER_SECOND * (SYSTEM_CLOCK.now() - began))
+            reading = self._reading
+            if reading is not None and reading.is_repeating and not ended:
+                is_all, rest = True, self._read_a_step()
+            else:
+                is_all = self._read(_READ_SECONDS)
+                rest = _SHORTEST_REST if is_all else 0.0
             if ended and is_all:
                 self._held, self._awaits_views = None, True
             elif ended:
@@ -156,7 +180,7 @@ class Chart(SinkWidget):
             state = {
                 "ended": ended and is_all,
                 "of": None if is_all or reading is None else reading.total,
-                "rest": round(rest) if rest > LONG_REST else None,
+                "rest": round(self._period) if self._period > LONG_REST else None,
                 "trouble": self._origin.trouble.sentences(),
             }
             for name, view in views.items():
@@ -167,14 +191,29 @@ class Chart(SinkWidget):
                     self.send({"view": name, "problem": f"The chart cannot be drawn: {self._shown(error)}"})
         return rest
 
+    def _read_anew(self, seconds: float) -> None:
+        if (reading := self._reading) is not None:
+            reading.forget_round()
+        self._read(seconds)
+
+    def _read_a_step(self) -> float:
+        """Read a little of a node that is read as a whole, and return the seconds to rest."""
+        began, used = SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used_by_thread()
+        is_drawn = self._read(0.0)
+        rest = REST_PER_SECOND * (SYSTEM_CLOCK.used_by_thread() - used)
+        self._waited += SYSTEM_CLOCK.now() - began + rest
+        if is_drawn:
+            self._period, self._waited = self._waited, 0.0
+        return max(rest, _SHORTEST_REST) if is_drawn else rest
+
     def _read(self, seconds: float) -> bool:
         """Bring the drawing and the figure up to date, and return whether that is done."""
         reading, ended, is_all = self._reading, self._origin.ended, True
         if self._is_final or reading is None:
             return True
         try:
-            is_all = reading.read(self._present_node(), seconds)
-            if reading.drawer is not None:
+            is_all = reading.read(self._present_node, seconds)
+            if reading.drawer is not None and (is_all or not reading.is_repeating):
                 self._drawing = reading.drawer.draw(None)
                 self._figure.follow(self._drawing)
         except MisfitError as error:

@@ -12,7 +12,7 @@ import numpy as np
 from streamweave_lab.graph.names.fields import is_missing
 from streamweave_lab.jupyter.charts.bars import MOST_LABELS, Histogram, LabelBars, side_by_side
 from streamweave_lab.jupyter.charts.plan import Plan
-from streamweave_lab.jupyter.charts.points import Part, Points, joined
+from streamweave_lab.jupyter.charts.points import Codes, Part, Points, joined
 from streamweave_lab.jupyter.charts.thinning import Thinner, Zoom
 from streamweave_lab.jupyter.charts.values import Floats
 from streamweave_lab.jupyter.tables.cells import text_of
@@ -59,6 +59,17 @@ class Drawer:
         """Stop following the ranges that nobody looks at."""
         self._zoomed = {zoom: thinner for zoom, thinner in self._zoomed.items() if zoom in zooms}
 
+    def lasting_labels(self) -> Codes | None:
+        """Return the labels if the next points can use them too, which saves building a large dictionary."""
+        used = self._whole.used if isinstance(self._whole, LabelBars) else 0
+        return self.points.labels if used > max(MOST_LABELS, len(self.points.labels.values) // 2) else None
+
+    def take_in(self, shown: Drawer) -> None:
+        """Work on the points so far, also for the zooms of `shown`, so that little is left for `draw`."""
+        self._zoomed = {zoom: self._zoomed.get(zoom) or Thinner(self.points, zoom) for zoom in shown._zoomed}
+        for each in (self._whole, *self._zoomed.values()):
+            each.take_in()
+
     def draw(self, zoom: Zoom | None) -> Drawing:
         """Return the drawing of all points, with more of them within `zoom`."""
         points, whole, plan = self.points, self._whole, self.points.plan
@@ -103,8 +114,8 @@ class Drawer:
             notes.append(f"Left out: {how_many(values, 'value')} of {', '.join(plan.y)} that cannot be drawn.")
         if rows := len(points.replaced) // points.per_row:
             notes.append(f"Newer results of their windows have replaced {how_many(rows, 'row')}.")
-        if len(points.labels.values) > MOST_LABELS:
-            notes.append(f"Only the {MOST_LABELS} largest of {len(points.labels.values):,} are drawn.")
+        if isinstance(self._whole, LabelBars) and self._whole.used > MOST_LABELS:
+            notes.append(f"Only the {MOST_LABELS} largest of {self._whole.used:,} are drawn.")
         if isinstance(self._whole, LabelBars) and self._whole.hides_rows:
             notes.append(f"Each bar shows the newest row of its {plan.x}.")
         return notes

@@ -23,6 +23,7 @@ from bokeh.models import (
     Line,
     PlainText,
     Scatter,
+    Title,
     VBar,
 )
 from bokeh.models.annotations.legends import Legend, LegendItem
@@ -46,6 +47,7 @@ _LEGEND: dict[str, Any] = {
     "title_text_font_style": "normal", "title_text_font_size": "12px", "title_standoff": 2,
 }  # fmt: skip
 _LEGEND_ROW = 19
+_HINT = 'chart.figure has no points. Show the chart itself, or write chart.save("chart.html").'
 _HVPLOT_NAMES = {"xlabel": "x_axis_label", "ylabel": "y_axis_label", "xlim": "x_range", "ylim": "y_range"}
 
 
@@ -62,6 +64,9 @@ class Figure:
         self._legend = Legend(**_LEGEND)
         self.plot.add_tools(self._hover)
         self.plot.add_layout(self._legend, "right")
+        self._hint = Title(text=_HINT, text_color="#c75b12")
+        """Is seen only where Bokeh itself shows or saves the figure, which then has no points."""
+        self.plot.add_layout(self._hint, "below")
         self._plan: Plan | None = None
         self._renderers: dict[str, list[Any]] = {}
         self._chosen: dict[tuple[str, str], Any] = {}
@@ -99,15 +104,20 @@ class Figure:
     def described(self) -> tuple[int, dict[str, Any]]:
         """Return the version, and the figure for BokehJS with the id of each series' data source."""
         if self._described[0] != (version := self.version):
-            item = {"doc": self._document.to_json(deferred=False), "root_id": self.plot.id}
+            self._hint.visible = False
+            try:
+                item = {"doc": self._document.to_json(deferred=False), "root_id": self.plot.id}
+            finally:
+                self._hint.visible = True
             sources = [each[0].data_source.id for each in self._renderers.values()]
             plan = self._plan
             self._described = version, {"item": item, "sources": sources, "kind": plan and plan.kind}
         return self._described
 
-    def _changed(self, _: Any) -> None:
-        self.version += 1
-        self._on_change()
+    def _changed(self, event: Any) -> None:
+        if getattr(event, "model", None) is not self._hint:
+            self.version += 1
+            self._on_change()
 
     def _add(self, plan: Plan, name: str, colour: str) -> list[Any]:
         source = ColumnDataSource({column: [] for column in ("x", "y", "width", "size", "label", "text")})

@@ -6,6 +6,7 @@ from array import array
 from collections import Counter
 from collections.abc import Callable, Sequence
 from datetime import timedelta
+from itertools import compress, count
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -55,7 +56,12 @@ class Codes:
         try:
             return np.fromiter(map(self._codes.__getitem__, column), np.intp, len(column))
         except (KeyError, TypeError):
-            return np.array(list(map(self._of_one, column)), dtype=np.intp)
+            if self._most is not None or not set(map(type, column)) <= {str, int}:
+                return np.array(list(map(self._of_one, column)), dtype=np.intp)
+        new = [value for value in dict.fromkeys(column) if value not in self._codes]  # such as the keys of a Latest
+        self._codes.update(zip(new, count(len(self.values))))
+        self.values += new
+        return self.of(column)
 
     def _of_one(self, value: Any) -> int:
         key = hashable(value)
@@ -86,13 +92,13 @@ class Points:
     The series of a point is the number of its group times the number of `y` columns, plus the place of its `y`.
     """
 
-    def __init__(self, plan: Plan, secrets: Secrets) -> None:
+    def __init__(self, plan: Plan, secrets: Secrets, labels: Codes | None = None) -> None:
         self.plan, self._secrets = plan, secrets
         self.per_row = len(plan.y) or 1
         self.groups = Codes(MOST_SERIES // self.per_row)
         """The values of `by`."""
-        self.labels = Codes()
-        """The values of `x`, if it is neither a number nor a time."""
+        self.labels = labels or Codes()
+        """The values of `x`, if it is neither a number nor a time. Some may be those of earlier points."""
         self.rows = 0
         self.left_out: Counter[str] = Counter()
         self.replaced: list[tuple[int, int]] = []
@@ -115,26 +121,33 @@ class Points:
         """Whether the run has secrets to hide."""
         return bool(self._secrets.any)
 
-    def add(self, count: int, column: Callable[[str], list[Any]], identities: list[Any] | None) -> None:
+    def add(self, rows: int, column: Callable[[str], list[Any]], identities: list[Any] | None) -> None:
         """Add rows. A row replaces the earlier one with the same identity."""
         plan = self.plan
         by = [column(name) for name in plan.by]
-        groups = self.groups.of(by[0] if len(by) == 1 else list(zip(*by, strict=True)) or [()] * count)
-        x = self._x_of(count, column)
-        ys = [self._numbers(column(name)) for name in plan.y] or [np.ones(count)]
-        known = groups >= 0
-        kept = np.flatnonzero(known & ~np.isnan(x))
-        self.rows += count
-        self.left_out.update(series=count - int(known.sum()), x=int(known.sum()) - len(kept))
-        first, x = len(self), np.repeat(x[kept], self.per_row)
-        series = groups[kept, None] * self.per_row + np.arange(self.per_row)
-        greatest = np.maximum(np.maximum.accumulate(x), self._greatest_x[-1] if first else -np.inf)
-        self._series.frombytes(series.astype(np.int8).tobytes())
+        if by:
+            groups = self.groups.of(by[0] if len(by) == 1 else list(zip(*by, strict=True)))
+        else:
+            groups = self.groups.of([()]).repeat(rows)
+        x = self._x_of(rows, column)
+        ys = [self._numbers(column(name)) for name in plan.y] or [np.ones(rows)]
+        self.rows += rows
+        kept = (groups >= 0) & ~np.isnan(x)
+        if lost := rows - int(np.count_nonzero(kept)):
+            unknown = int(np.count_nonzero(groups < 0))
+            self.left_out.update(series=unknown, x=lost - unknown)
+            groups, x, ys = groups[kept], x[kept], [y[kept] for y in ys]
+        first, y = len(self), ys[0]
+        if self.per_row > 1:
+            groups = groups[:, None] * self.per_row + np.arange(self.per_row)
+            x, y = x.repeat(self.per_row), np.column_stack(ys)
+        self._series.frombytes(groups.astype(np.int8).tobytes())
         self._x.frombytes(x.tobytes())
-        self._y.frombytes(np.column_stack(ys)[kept].tobytes())
-        self._greatest_x.frombytes(greatest.tobytes())
-        if identities is not None:
-            self._replace([identities[row] for row in kept.tolist()], first)
+        self._y.frombytes(y.tobytes())
+        if identities is not None:  # only then is `first_from` needed
+            greatest = np.maximum(np.maximum.accumulate(x), self._greatest_x[-1] if first else -np.inf)
+            self._greatest_x.frombytes(greatest.tobytes())
+            self._replace(list(compress(identities, kept.tolist())), first)
 
     def at(self, places: Indexes) -> Part:
         """Return a copy of some points."""
@@ -145,13 +158,13 @@ class Points:
         """Return the place of the first point that is at `x` or to the right of it."""
         return int(np.searchsorted(np.frombuffer(self._greatest_x), x))
 
-    def _x_of(self, count: int, column: Callable[[str], list[Any]]) -> Floats:
+    def _x_of(self, rows: int, column: Callable[[str], list[Any]]) -> Floats:
         plan = self.plan
         if plan.scale == "label":
-            values = range(self.rows + 1, self.rows + count + 1) if plan.x is None else column(plan.x)
+            values = range(self.rows + 1, self.rows + rows + 1) if plan.x is None else column(plan.x)
             return self.labels.of(values).astype(np.float64)
         if plan.x is None:
-            return np.arange(self.rows + 1, self.rows + count + 1, dtype=np.float64)
+            return np.arange(self.rows + 1, self.rows + rows + 1, dtype=np.float64)
         if plan.scale == "time":
             return milliseconds(column(plan.x), plan.offset or timedelta())
         return numbers(column(plan.x), self._secrets)[0]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from itertools import islice, takewhile
+from itertools import islice, repeat, takewhile
 from operator import itemgetter
 from threading import Event
 from typing import Any
@@ -19,9 +19,14 @@ from streamweave_lab.operators.reduce import TopK
 from streamweave_lab.operators.sinks import Collect
 from streamweave_lab.operators.tabular import Origin
 
+Column = Callable[[str], list[Any]]
+"""Returns the values that some rows have under a name."""
+
 _SAMPLE = 250
 """How many of the first rows, and of the last, decide the plan."""
 _STEP = 4096
+_SHORT_STEP = 500
+"""The rows of one step when a node is read again."""
 _PAUSE = 0.0005
 """Seconds between two steps, in which the kernel's loop has Python to itself."""
 
@@ -38,45 +43,68 @@ def plan_for(node: Any, origin: Origin, asked: Asked) -> Plan | None:
 
 
 class Reader:
-    """Reads only the new items of a Collect in this process, and every other node as a whole."""
+    """Reads a node in rounds: only the new items of a Collect in this process, and every other node as a whole.
+
+    A round can be left after any step. While a running node is read again, `drawer` keeps the round before.
+    """
 
     def __init__(self, node: Any, origin: Origin, asked: Asked) -> None:
         self._origin, self._asked = origin, asked
-        self.only_grows = isinstance(node, Collect) and not origin.copied
+        self._only_grows = isinstance(node, Collect) and not origin.copied
         self._resent = isinstance(node, Collect) and origin.resent
         self._plan: Plan | None = None
         self._planned_at = self._list = 0
+        self._round: Iterator[None] | None = None
+        self._is_last_round = self._has_all = False
         self.drawer: Drawer | None = None
         self.total = 0
-        """How many rows the node had when it was last read."""
+        """How many rows the node had at the start of the round."""
 
-    def read(self, node: Any, seconds: float) -> bool:
-        """Read the node, and return whether all was read. A Collect is read for about `seconds` at most.
+    @property
+    def is_repeating(self) -> bool:
+        """Whether a running node is read again, for which nobody waits."""
+        return self._has_all and not self._only_grows and not self._origin.ended
 
-        Raises: MisfitError.
-        """
-        until = SYSTEM_CLOCK.now() + seconds
-        self.total = entries_of(node, False, 0)[0]
+    def forget_round(self) -> None:
+        """Let the next `read` begin with the node as it is then."""
+        self._round = None
+
+    def read(self, present_node: Callable[[], Any], seconds: float) -> bool:
+        """Read for about `seconds`, or one step, and return whether the round is complete. Raises: MisfitError."""
+        until, ended = SYSTEM_CLOCK.now() + seconds, self._origin.ended
+        steps, self._round = self._round, None  # a round that fails is not continued
+        if steps is None or ended != self._is_last_round:
+            steps, self._is_last_round = self._one_round(present_node()), ended
+        for _ in steps:
+            if SYSTEM_CLOCK.now() >= until:
+                self._round = steps
+                return False
+            Event().wait(_PAUSE)
+        return True
+
+    def _one_round(self, node: Any) -> Iterator[None]:
+        """Read the node, and yield between two steps."""
+        self.total, entries = entries_of(node, False, None)
         plan = self._planned(node)
         if plan is None:
-            return True
-        if not self._continues(node, plan):
-            points, hide = Points(plan, self._origin.secrets), self._origin.secrets.hide
-            self.drawer = Drawer(points, hide, bins=self._asked.bins, ranked=isinstance(node, TopK))
-        assert self.drawer is not None  # noqa: S101 - it was just made if there was none
-        points = self.drawer.points
-        for step, (items, rows) in enumerate(self._steps(node, points.rows)):
+            return
+        drawer = self.drawer
+        if not self._continues(node, plan) or drawer is None:
+            points = Points(plan, self._origin.secrets, drawer and drawer.lasting_labels())
+            drawer = Drawer(points, self._origin.secrets.hide, bins=self._asked.bins, ranked=isinstance(node, TopK))
+        if not self.is_repeating:
+            self.drawer = drawer
+        size = _SHORT_STEP if self.is_repeating else _STEP
+        for step, (items, column) in enumerate(self._steps(node, iter(entries), drawer.points.rows, size)):
             if step:
-                Event().wait(_PAUSE)
-            column = _columns(rows)
-            points.add(len(rows), column, _identities(items, plan, column) if self._resent else None)
-            if self.only_grows and SYSTEM_CLOCK.now() > until:
-                return points.rows >= self.total
-        return True
+                drawer.take_in(self.drawer or drawer)
+                yield
+            drawer.points.add(len(items), column, _identities(items, plan, column) if self._resent else None)
+        self.drawer, self._has_all = drawer, True
 
     def _continues(self, node: Any, plan: Plan) -> bool:
         """Return whether the points so far still hold. A node that was restarted has another list of items."""
-        if not self.only_grows:
+        if not self._only_grows:
             return False
         before, self._list = self._list, id(node.items)
         points = None if self.drawer is None else self.drawer.points
@@ -90,40 +118,37 @@ class Reader:
             self._planned_at = self.total
         return self._plan
 
-    def _steps(self, node: Any, done: int) -> Iterator[tuple[list[Any], list[Values]]]:
-        """Yield some items after the first `done`, and their values as far as they may be shown."""
-        read = reader_of(node, self._origin)
-        if not isinstance(node, Collect):
-            entries: Iterator[Entry] = iter(entries_of(node, False, None)[1])
-            while step := list(islice(entries, _STEP)):
-                yield [], list(map(read, step))
+    def _steps(self, node: Any, entries: Iterator[Entry], done: int, size: int) -> Iterator[tuple[list[Any], Column]]:
+        """Yield `size` items at a time, after the first `done`, and their columns as far as they may be shown."""
+        read, is_open = reader_of(node, self._origin), self._origin.redact is show_item
+        if isinstance(node, Collect):
+            for begin in range(done, self.total, size):
+                items = node.items[begin : min(begin + size, self.total)]
+                yield items, _columns(_rows(items) if is_open else [read((None, None, each, None)) for each in items])
             return
-        for begin in range(done, self.total, _STEP):
-            items = node.items[begin : min(begin + _STEP, self.total)]
-            if self._origin.redact is not show_item:
-                yield items, [read((None, None, item, None)) for item in items]
-            else:
-                yield (
-                    items,
-                    items if set(map(type, items)) == {dict} and _has_names(items[0]) else [*map(values_of, items)],
-                )
+        while step := list(islice(entries, size)):
+            _, keys, items, ranks = (list(map(itemgetter(place), step)) for place in range(4))
+            yield items, _columns(_rows(items), key=keys, rank=ranks) if is_open else _columns(list(map(read, step)))
 
 
-def _has_names(item: dict[Any, Any]) -> bool:
-    return all(type(name) is str for name in item)
+def _rows(items: list[Any]) -> list[Values]:
+    are_rows = set(map(type, items)) == {dict} and all(type(name) is str for name in items[0])
+    return items if are_rows else list(map(values_of, items))
 
 
-def _columns(rows: list[Values]) -> Callable[[str], list[Any]]:
+def _columns(rows: list[Values], **defaults: list[Any]) -> Column:
     def column(name: str) -> list[Any]:
         try:
             return list(map(itemgetter(name), rows))
         except KeyError:
-            return [row.get(name) for row in rows]
+            return [
+                row.get(name, default) for row, default in zip(rows, defaults.get(name, repeat(None)), strict=False)
+            ]
 
     return column
 
 
-def _identities(items: list[Any], plan: Plan, column: Callable[[str], list[Any]]) -> list[Any]:
+def _identities(items: list[Any], plan: Plan, column: Column) -> list[Any]:
     """Return for each result what a newer result of the same window has too: its key and its start.
 
     These come from the whole item, because `redact` may make two keys alike; they are never shown. Of a result that a

@@ -44,7 +44,12 @@ class Thinner:
         return self._width > 0
 
     def part(self) -> Part:
-        """Take in what has arrived since the last call, and return the points to draw."""
+        """Return the points to draw."""
+        self.take_in()
+        return self._kept
+
+    def take_in(self) -> None:
+        """Work on the points that have arrived since the last call."""
         points = self._points
         if self._replaced < len(points.replaced):
             self._forget([place for place, _ in points.replaced[self._replaced :]])
@@ -52,8 +57,7 @@ class Thinner:
         while self._seen < len(points):
             new = points.at(np.arange(self._seen, min(self._seen + _STEP, len(points))))
             self._seen += len(new.x)
-            self._take_in(new.take(self._are_wanted(new)))
-        return self._kept
+            self._add(new.take(self._are_wanted(new)))
 
     def _forget(self, replaced: list[int]) -> None:
         gone = np.isin(self._kept.place, replaced)
@@ -72,7 +76,7 @@ class Thinner:
             wanted &= ~np.isnan(new.y)
         return wanted
 
-    def _take_in(self, new: Part) -> None:
+    def _add(self, new: Part) -> None:
         if not len(new.x):
             return
         most = MOST_POINTS if self._is_cloud else min(MOST_POINTS, MOST_IN_A_LINE * self._points.series)

@@ -29,9 +29,14 @@ class Page:
     def look(self, zoom: list[float] | None = None) -> "Page":
         """Get all answers that are due, in this thread."""
         self._view.query = self.chart._query_of({"zoom": zoom, "asked": 0})
-        while not self.chart._answer({"v": self._view}, False):
+        while not self.step():
             pass
         return self
+
+    def step(self) -> bool:
+        """Get one answer, and return whether the node was read to its end."""
+        self.chart._answer({"v": self._view}, False)
+        return self.chart._reading is None or self.chart._reading._round is None
 
     def see(self, query: Any) -> None:
         """Send what a view sends."""

@@ -18,12 +18,12 @@ ALL = {"zoom": None, "asked": 0}
 class Fed:
     """A run that waits for the items that a test gives it."""
 
-    def __init__(self, *steps: Any, **options: Any) -> None:
+    def __init__(self, *steps: Any, sink: Any = None, **options: Any) -> None:
         self._queue: asyncio.Queue[Any] = asyncio.Queue()
         path: Any = sw.Replay("in", self._items(), **options)
         for step in steps:
             path = path >> step
-        self.run = sw.Graph("g", path >> sw.Collect("t")).start()
+        self.run = sw.Graph("g", path >> (sink or sw.Collect("t"))).start()
 
     async def _items(self) -> Any:
         while True:
