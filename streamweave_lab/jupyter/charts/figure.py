@@ -23,9 +23,9 @@ from bokeh.models import (
     Line,
     PlainText,
     Scatter,
-    Title,
     VBar,
 )
+from bokeh.models.annotations.labels import Title
 from bokeh.models.annotations.legends import Legend, LegendItem
 from bokeh.models.renderers.glyph_renderer import GlyphRenderer
 from bokeh.plotting import figure

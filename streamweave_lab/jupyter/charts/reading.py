@@ -90,7 +90,7 @@ class Reader:
             return
         drawer = self.drawer
         if not self._continues(node, plan) or drawer is None:
-            points = Points(plan, self._origin.secrets, drawer and drawer.lasting_labels())
+            points = Points(plan, self._origin.secrets, drawer.lasting_labels() if drawer else None)
             drawer = Drawer(points, self._origin.secrets.hide, bins=self._asked.bins, ranked=isinstance(node, TopK))
         if not self.is_repeating:
             self.drawer = drawer
