@@ -19,14 +19,11 @@ from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.config.diff import Plan, plan
 from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.config_changes import ConfigRequest, request_change, request_rollback
 from streamweave_lab.engine.events import Observing
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.losses import is_unwatched, warn_of_losses
+from streamweave_lab.engine.losses import has_no_viewer, warn_of_losses
 from streamweave_lab.engine.protocol import Verb, check_verb
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.run import on_own_loop
@@ -344,7 +341,7 @@ class ClusterRun:
         if (failure := self.failure) is not None:
             raise failure
         status = self.status()
-        if is_unwatched() and not self._has_warned:
+        if has_no_viewer(self) and not self._has_warned:
             self._has_warned = True
             warn_of_losses(self.name, status.losses)
         return status

@@ -5,6 +5,7 @@ from __future__ import annotations
 import warnings
 from collections.abc import Sequence
 from contextlib import suppress
+from weakref import WeakSet
 
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.events import is_process_observed, warn
@@ -12,6 +13,8 @@ from streamweave_lab.engine.loop import in_kernel
 from streamweave_lab.showing import printable
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.losses import Loss, advice_of, losses_of_node, warns_of_data, with_advice
+
+RUNS_WITH_CONSOLES: WeakSet[object] = WeakSet()
 
 
 def read_losses(core: Core) -> tuple[Loss, ...]:
@@ -28,6 +31,11 @@ def read_losses(core: Core) -> tuple[Loss, ...]:
 def is_unwatched() -> bool:
     """Return whether this process has neither consoles nor a log that would show the events of its runs."""
     return not in_kernel() and not is_process_observed()
+
+
+def has_no_viewer(run: object) -> bool:
+    """Return whether no console or log has shown the losses of this run."""
+    return run not in RUNS_WITH_CONSOLES if in_kernel() else not is_process_observed()
 
 
 def warn_if_unwatched(run: str, happened: EventStatus) -> None:

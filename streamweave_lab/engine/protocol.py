@@ -7,9 +7,7 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Literal, Protocol, get_args, runtime_checkable
 
 from streamweave_lab.config.diff import Plan
-from streamweave_lab.durations import (
-    Duration,
-)
+from streamweave_lab.durations import Duration
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.tap import Tapped

@@ -8,9 +8,7 @@ from os import PathLike
 from pathlib import Path
 from typing import Any, NoReturn, cast
 
-from streamweave_lab.durations import (
-    Duration,
-)
+from streamweave_lab.durations import Duration
 from streamweave_lab.engine.lifecycle import Lifecycle
 from streamweave_lab.engine.protocol import Run, Verb, check_verb
 from streamweave_lab.engine.reports import Drained, Stopped

@@ -42,6 +42,8 @@ class CheckpointOptions:
     def __post_init__(self) -> None:
         if self.store is not None and not isinstance(self.store, Store):
             raise StateError(f"store= needs a store, such as sw.SqliteStore(path), not {show(self.store)}")
+        if not isinstance(self.resume, int | Checkpoint | None):
+            raise StateError(f"resume= needs True for the newest checkpoint, or an id, not {show(self.resume, 80)}")
         if self.at_end not in ("close", "suspend"):
             raise ValueError(f'at_end must be "close" or "suspend", not {show(self.at_end)}')
         if self.store is None and self.at_end == "suspend":

@@ -13,10 +13,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast
 from streamweave_lab.config.diff import Plan, plan
 from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.checkpoint_writer import CheckpointWriter
 from streamweave_lab.engine.checkpointing import CheckpointScheduler
 from streamweave_lab.engine.config_changes import Changes, ConfigRequest, request_change
@@ -24,7 +21,7 @@ from streamweave_lab.engine.drain import Drain, Suspend
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.former_names import former_attribute
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.losses import is_unwatched, read_losses, warn_of_losses
+from streamweave_lab.engine.losses import has_no_viewer, read_losses, warn_of_losses
 from streamweave_lab.engine.protocol import OwnRun, Verb, check_verb
 from streamweave_lab.engine.record import EndedRun, without_frames
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
@@ -500,7 +497,7 @@ class LocalRun:
         await self.execution.over()
         self.raise_failure()
         status = self.status()
-        if is_unwatched() and not self._has_warned:
+        if has_no_viewer(self) and not self._has_warned:
             self._has_warned = True
             warn_of_losses(self.name, status.losses)
         return status

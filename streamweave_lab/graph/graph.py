@@ -9,10 +9,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, overload
 
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StreamweaveError
 from streamweave_lab.graph.checks import check_drawing, check_start
 from streamweave_lab.graph.functions import check_callback

@@ -8,12 +8,7 @@ from math import inf
 from numbers import Real
 from typing import Any, Self
 
-from streamweave_lab.durations import (
-    Duration,
-    Seconds,
-    seconds_from_zero,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, Seconds, seconds_from_zero, seconds_if_duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.names.picking import is_named

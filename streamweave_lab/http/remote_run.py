@@ -14,10 +14,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 from streamweave_lab.actor import actor
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import History
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.protocol import Verb, check_verb
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped

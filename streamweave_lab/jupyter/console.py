@@ -12,6 +12,7 @@ import traitlets
 
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.losses import RUNS_WITH_CONSOLES
 from streamweave_lab.engine.numbers import NumberReader, Numbers
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.snapshot import read_counters
@@ -84,6 +85,7 @@ class Console(HearingWidget):
 
     def __init__(self, run: Run) -> None:
         self._run: Run | None = run
+        RUNS_WITH_CONSOLES.add(run)
         self._last = status = run.status()
         self._feed = Feed()
         self._reader = NumberReader(run.execution) if isinstance(run, LocalRun) else None

@@ -7,10 +7,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterator
 from typing import Any
 
-from streamweave_lab.durations import (
-    Duration,
-    seconds_above_zero,
-)
+from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.names.picking import Names, picker

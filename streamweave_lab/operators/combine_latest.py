@@ -7,9 +7,7 @@ from collections.abc import Callable, Hashable, Iterator, Mapping
 from heapq import heappop, heappush
 from typing import Any
 
-from streamweave_lab.durations import (
-    Duration,
-)
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, HoldFullError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.names.picking import Names, picker

@@ -10,10 +10,7 @@ from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import (
-    Duration,
-    seconds_above_zero,
-)
+from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, HoldFullError, UnmatchedError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import check_function

@@ -29,6 +29,7 @@ Table = dict[Any, list[Any]]
 """The values of each column."""
 
 _DEEPEST = 20
+_EXACT_IN_FLOATS = 2**53
 _NUMBERS = ({int, float}, {int, Decimal})
 """The only types that may be mixed in an Arrow column. Of others, pyarrow would turn one into the other unasked."""
 
@@ -38,7 +39,7 @@ def data_frame_of(node: Any) -> Any:
     import pandas
 
     table = _table_of(node, "to_pandas()")
-    return pandas.DataFrame({name: _for_pandas(values) for name, values in table.items()})
+    return pandas.DataFrame({name: _for_pandas(pandas, values) for name, values in table.items()})
 
 
 def arrow_table_of(node: Any) -> Any:
@@ -127,15 +128,26 @@ def _row(item: Any, moment: Callable[[float], datetime | None]) -> dict[Any, Any
 # --- One column ---
 
 
-def _for_pandas(values: list[Any]) -> list[Any]:
+def _for_pandas(pandas: Any, values: list[Any]) -> Any:
     kinds = set(map(type, values)) - {NoneType}
     if not kinds:
         return [nan] * len(values)  # so that a column without values can be calculated with
-    if kinds == {datetime}:
-        zones = {value.tzinfo for value in values if value is not None}
-        if len(zones) > 1 and None not in zones:  # a column of pandas has one zone
-            return [value and value.astimezone(UTC) for value in values]
-    return values
+    if kinds == {int} and None in values and any(abs(each) > _EXACT_IN_FLOATS for each in values if each):
+        try:
+            return pandas.array(values, "Int64")  # pandas would make floats of them
+        except (OverflowError, TypeError, ValueError):
+            return pandas.array(values, object)
+    return _in_one_zone(values, kinds)
+
+
+def _in_one_zone(values: list[Any], kinds: set[type]) -> list[Any]:
+    """Return times of several zones in UTC, because a column has one zone. Return other values as they are."""
+    if not all(issubclass(kind, datetime) for kind in kinds):
+        return values
+    zones = [value.tzinfo for value in values if value is not None]
+    if None in zones or all(zone is zones[0] or str(zone) == str(zones[0]) for zone in zones):
+        return values
+    return [value and value.astimezone(UTC) for value in values]
 
 
 def _arrow_array(pa: Any, values: list[Any]) -> Any:
@@ -149,7 +161,7 @@ def _arrow_array(pa: Any, values: list[Any]) -> Any:
             values = [None if type(value) is float and value != value else value for value in values]
             kinds = set(map(type, values)) - {NoneType}
         if _have_one_type(values, kinds):
-            return pa.array(values)
+            return pa.array(_in_one_zone(values, kinds))
     return pa.array([None if value is None else _text(value) for value in values], pa.string())
 
 

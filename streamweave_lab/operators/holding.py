@@ -8,10 +8,7 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Any
 
-from streamweave_lab.durations import (
-    Duration,
-    seconds_above_zero,
-)
+from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node

@@ -7,10 +7,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
-from streamweave_lab.durations import (
-    Duration,
-    seconds_above_zero,
-)
+from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.holding import do_in_turns
 from streamweave_lab.operators.timers import Alarm

@@ -13,10 +13,7 @@ from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.names.picking import Names, picker

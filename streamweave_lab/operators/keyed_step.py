@@ -12,11 +12,7 @@ from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import (
-    Duration,
-    Seconds,
-    as_seconds,
-)
+from streamweave_lab.durations import Duration, Seconds, as_seconds
 from streamweave_lab.errors import HoldFullError, NoEventTimeError, NotRunningError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.copying import CONTAINER_TYPES, IMMUTABLE_TYPES, copy_containers

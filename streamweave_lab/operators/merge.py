@@ -11,9 +11,7 @@ from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import (
-    Duration,
-)
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import HoldFullError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.node import Node, Step

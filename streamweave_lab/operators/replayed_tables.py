@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 import sys
+import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from datetime import date, time, timedelta
@@ -13,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
 from streamweave_lab.errors import GraphError, user_failure
+from streamweave_lab.graph.dict_rows import dict_builder
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.showing import show
 
@@ -24,6 +27,9 @@ _AT_ONCE = 256
 
 _STEPS = 4
 """A fingerprint goes from the first row to the last in so many steps. Checkpoints hold it, so this must not change."""
+
+_FILE_NAME = re.compile(r"\w\.(csv|tsv|parquet|jsonl?|xlsx)(\.gz)?$", re.IGNORECASE)
+_FOR_FILES = "for a file, use sw.connectors.CSV or sw.connectors.Parquet"
 
 _Rows = slice | Sequence[int]
 
@@ -105,8 +111,7 @@ class _PandasTable(ReplayedTable):
         return {name: each.to_numpy() if _has_plain_numbers(each) else each.array for name, each in columns.items()}
 
     def _rows(self, whole: dict[Any, Any], rows: _Rows) -> list[Any]:
-        cells = [_cells(array[rows]) for array in whole.values()]
-        return [dict(zip(whole, row, strict=False)) for row in zip(*cells, strict=True)]
+        return dict_builder(whole)([_cells(array[rows]) for array in whole.values()])
 
     def _column(self, whole: dict[Any, Any], rows: slice, name: str) -> Any:
         import pyarrow as pa
@@ -183,7 +188,9 @@ def table_in(owner: object, items: Any, time: object) -> ReplayedTable | None:
     if _is_a(items, "polars", "LazyFrame"):
         raise GraphError(f"{owner} needs a DataFrame, not a LazyFrame; add .collect()")
     if isinstance(items, str | PathLike) and isinstance(time, str):
-        raise GraphError(f"{owner} replays items, and reads no file; use sw.connectors.CSV or sw.connectors.Parquet")
+        raise GraphError(f"{owner} replays items, and reads no file; {_FOR_FILES}")
+    if isinstance(items, str) and _FILE_NAME.search(items):  # an error would stop programs that mean the characters
+        warnings.warn(f"{owner} replays the characters of {show(items, 80)}; {_FOR_FILES}", stacklevel=3)
     if _is_a(items, "pandas", "Series") and isinstance(time, str) and time in ("index", *items.index.names):
         items = items.to_frame("value" if items.name is None else items.name)
     if _is_a(items, "pandas", "DataFrame") and isinstance(time, str) and time == "index" and time not in items.columns:

@@ -8,10 +8,7 @@ from itertools import islice
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.durations import (
-    Duration,
-    seconds_above_zero,
-)
+from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, NotAwaitedError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.port import I_contra, O_co

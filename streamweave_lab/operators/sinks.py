@@ -11,9 +11,7 @@ from copy import copy
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, overload
 
-from streamweave_lab.durations import (
-    Duration,
-)
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, NotRunningError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.names.picking import Names, picker

@@ -8,10 +8,7 @@ from collections.abc import Callable, Hashable, Iterator
 from heapq import heapify, heappop, heappush
 from typing import Any
 
-from streamweave_lab.durations import (
-    Duration,
-    seconds_above_zero,
-)
+from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import HoldFullError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.names.picking import Names, picker

@@ -8,10 +8,7 @@ from heapq import heappop, heappush
 from itertools import repeat
 from typing import Any
 
-from streamweave_lab.durations import (
-    Duration,
-    seconds_above_zero,
-)
+from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, T

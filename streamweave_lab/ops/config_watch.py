@@ -12,10 +12,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import files_of
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import ConfigError, IllegalMoveError
 from streamweave_lab.extras import needing
 from streamweave_lab.ops.config_files import QUIET, Contents, read_contents, same_texts, wait_until_complete

@@ -11,10 +11,7 @@ from typing import Self
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.events import observe_all
 from streamweave_lab.engine.loop import in_kernel
 from streamweave_lab.engine.registry import runs

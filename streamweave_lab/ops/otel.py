@@ -11,10 +11,7 @@ from typing import Any, Self
 from weakref import WeakSet
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.protocol import Run
 from streamweave_lab.extras import needing
 from streamweave_lab.ops.events import emit_event

@@ -15,10 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Literal, TypeVar, get_args
 from weakref import WeakKeyDictionary
 
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import DrillRefusedError, IllegalMoveError
 from streamweave_lab.testing.faults import FAULTS, Fault
 

@@ -11,10 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import OwnNames

@@ -11,10 +11,7 @@ from operator import attrgetter
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.core.watermarks import Watermarker
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.copying import IMMUTABLE_TYPES

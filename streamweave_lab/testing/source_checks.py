@@ -11,10 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.splits.source import SplitSource
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.operators.copies import copy_state

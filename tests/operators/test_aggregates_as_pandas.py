@@ -143,7 +143,7 @@ def test_sums_and_means_of_timedeltas_are_those_of_pandas_also_when_resumed(size
             assert row["sum"] == pane["temp"].sum()
             assert abs(row["mean"] - pane["temp"].mean()) <= timedelta(microseconds=1)
         else:
-            assert (row["sum"], row["mean"]) == (0, None)
+            assert (bool(row["sum"]), row["mean"]) == (False, None)
 
 
 @pytest.mark.parametrize("fold", [sw.sum, sw.mean])
@@ -152,6 +152,22 @@ def test_timedeltas_and_numbers_are_not_added_to_each_other(fold, values):
     drive = Drive(sw.Window("stats", fold("v"), sw.Tumbling("9s"))).batch([{"v": v} for v in values], [0, 1]).finish()
     assert [each.value for each in drive.out["out"]] == values[:1]
     assert len(drive.failures) == 1
+
+
+def test_the_sum_of_no_timedeltas_is_a_timedelta_also_when_resumed():
+    rows = [{"at": float(n), "v": None if n % 3 else timedelta(1)} for n in range(30)]
+    out = resumed(lambda: sw.Window("stats", {"sum": sw.sum("v")}, sw.Tumbling("1s")), rows, seed=1)
+    assert [row["sum"] for row in out] == [row["v"] or timedelta() for row in rows]
+
+
+@pytest.mark.parametrize("fold", [sw.std, lambda field: sw.quantiles(field, 0.5)])
+def test_aggregates_that_take_no_timedeltas_name_a_remedy_that_works(fold):
+    def driven(field):
+        rows = [{"v": timedelta(seconds=n)} for n in (1, 2, 3)]
+        return Drive(sw.Window("stats", {"x": fold(field)}, sw.Tumbling("9s"))).batch(rows, [0, 1, 2]).finish()
+
+    assert "sw.col('name') / datetime.timedelta(seconds=1)" in str(driven("v").failures[0].error)
+    assert driven(sw.col("v") / timedelta(seconds=1)).out["out"][0]["x"] in (1, 2)
 
 
 def test_windows_by_the_clock_give_what_pandas_gives():

@@ -139,6 +139,18 @@ def test_an_arrow_column_holds_its_values_or_else_their_text(values, cells):
     assert pa.table(holding([{"x": value} for value in values]))["x"].to_pylist() == cells
 
 
+@pytest.mark.parametrize("large", [2**60, -(2**60), 2**70])
+def test_large_whole_numbers_beside_a_missing_one_stay_exact_in_pandas(large):
+    column = holding([{"id": large + 1}, {"id": large + 2}, {"id": None}]).to_pandas()["id"]
+    assert (column.dropna().tolist(), column.isna().tolist()) == ([large + 1, large + 2], [False, False, True])
+
+
+def test_times_on_both_sides_of_a_clock_change_are_in_utc_for_arrow_too():
+    times = [datetime.fromisoformat(text) for text in ("2024-10-26T23:30+02:00", "2024-10-28T23:30+01:00")]
+    column = pa.table(holding([{"at": at} for at in times]))["at"]
+    assert (column.type.tz, column.to_pylist()) == ("UTC", times)
+
+
 def test_times_of_several_zones_are_one_column_of_times():
     out = holding([EPOCH.astimezone(timezone(timedelta(hours=2))), EPOCH])
     assert str(out.to_pandas()["value"].dt.tz) == "UTC"

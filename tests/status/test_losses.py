@@ -101,6 +101,20 @@ def test_a_script_that_waits_for_the_end_is_warned_once():
     assert len(caught) == 1
 
 
+@pytest.mark.parametrize("has_console", [False, True])
+def test_a_notebook_that_waits_for_the_end_is_warned_unless_the_run_has_a_console(monkeypatch, has_console):
+    async def main():
+        run = lossy().start()
+        if has_console:
+            sw.console(run)
+        await run.done()
+
+    monkeypatch.setattr("streamweave_lab.engine.losses.in_kernel", lambda: True)
+    with warnings.catch_warnings(record=True, action="always") as caught:
+        run_virtual(main())
+    assert ["5 items dropped" in str(each.message) for each in caught] == ([] if has_console else [True])
+
+
 def test_late_items_that_go_to_a_sink_are_not_lost():
     tens = sw.Window("tens", sw.count(), sw.Tumbling(seconds=10))
     graph = sw.Graph(

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 __all__ = ["RowTypes", "Spelling"]
 
-_GUESSED = {name: kind if kind is str else kind | None for name, kind in KINDS.items()}
+_GUESSED = {name: kind | None for name, kind in KINDS.items() if kind is not str}
 _NAMES_SHOWN = 50
 _UNDECIDED = ""
 """Stands for the decimal mark where some values prove the one and some the other."""
@@ -38,7 +38,7 @@ class RowTypes:
     """Converts the rows of one table. Call `learn` or `restore` first, or else the first row decides.
 
     Each row also gets those columns of `added` that the table lacks. `others` has what other files have shown.
-    `given` has the types of the columns that "guess" shall not guess.
+    `given` has the types of the columns that "guess" shall not guess. With it, an empty guessed text is None.
     Raises: ValueError if a required field or a given type has no column, or if several columns fit a field.
     """
 
@@ -56,7 +56,7 @@ class RowTypes:
         own, self._width = set(names), len(names)
         self._added = {name: value for name, value in (added or {}).items() if name not in own}
         self._names = [*names, *self._added]
-        self._given = given or {}
+        self._given, self._guessed_text = given or {}, str if given is None else str | None
         _check_given(self._given, self._names)
         if isinstance(types, type):
             self._fields = self._match(types)
@@ -175,7 +175,7 @@ class RowTypes:
         if (kind := self._given.get(field.name)) is not None:
             types, field = None, field._replace(kind=kind if kind is str else kind | None)
         elif types == "guess":
-            field = field._replace(kind=_GUESSED.get(guessed, str))
+            field = field._replace(kind=_GUESSED.get(guessed, self._guessed_text))
             make = UndecidedColumn if guessed == BY_CELL else Column
         if index < self._width:
             return make(index, field, spelling, types, self._note_comma)

@@ -17,13 +17,52 @@ def comparer(compare: Callable[[Any, Any], Any], constant: Any) -> Callable[[Any
     raises TypeError for a number and the text of a number, or for times of which only one has a zone: these are never
     equal, so a Filter would drop every item without a word.
     """
+    stand_in = _stand_in(constant)
+    return lambda value: compare(value, stand_in(value))
+
+
+def member_of(constants: frozenset[Any]) -> Callable[[Any], bool]:
+    """Return a function that says whether a value equals a constant, as `comparer` judges it.
+
+    It raises TypeError if the value can be compared with none of them.
+    """
+    stand_ins, kinds = [*map(_stand_in, constants)], set(map(type, constants))
+    plain = (int, float) if kinds <= {int, float} else (str,) if kinds == {str} else ()
+    last: tuple[object, set[Any]] = None, set()
+
+    def is_in(value: Any) -> bool:
+        nonlocal last
+        if type(value) in plain:
+            return value in constants
+        kind, known = (type(value), getattr(value, "tzinfo", None), _is_numeral(value)), last
+        if known[0] != kind:
+            known = last = kind, _comparable(value, stand_ins)
+        return value in known[1]
+
+    return is_in
+
+
+def _comparable(value: Any, stand_ins: list[Callable[[Any], Any]]) -> set[Any]:
+    found, problem = set(), None
+    for stand_in in stand_ins:
+        try:
+            found.add(stand_in(value))
+        except TypeError as error:
+            problem = error
+    if problem is not None and not found:
+        raise problem
+    return found
+
+
+def _stand_in(constant: Any) -> Callable[[Any], Any]:
+    """Return a function that gives what a value is compared with in the place of `constant`."""
     moment = None
     if isinstance(constant, str):
         with suppress(ValueError):
             moment = from_iso(constant)
     is_number, is_numeral = _is_number(constant), _is_numeral(constant)
 
-    def compared(value: Any) -> Any:
+    def for_value(value: Any) -> Any:
         other = _like(value, moment) if moment is not None and isinstance(value, date) else constant
         if (is_number and _is_numeral(value)) or (is_numeral and other is constant and _is_number(value)):
             raise TypeError("a number is compared with the text of a number")
@@ -33,9 +72,9 @@ def comparer(compare: Callable[[Any, Any], Any], constant: Any) -> Callable[[Any
             and (other.tzinfo is None) != (value.tzinfo is None)
         ):
             raise TypeError("only one of the two times has a zone")
-        return compare(value, other)
+        return other
 
-    return compared
+    return for_value
 
 
 def _like(value: date, moment: datetime) -> date:

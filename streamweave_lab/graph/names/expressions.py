@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.comparing import comparer
+from streamweave_lab.graph.names.comparing import comparer, member_of
 from streamweave_lab.graph.names.fields import field_reader, is_missing
 from streamweave_lab.showing import show
 
@@ -203,9 +203,26 @@ def _function(expression: Expression) -> Function:
         return _logic(first, others[0], decides=symbol == "|")
     if others:
         return _calculation(expression, first, others[0])
+    if symbol == "is_in":
+        return _membership(expression, first)
     unary: dict[str, Function] = {"~": operator.not_, "negative": operator.neg, "abs": abs}
-    apply: Function = operands[1].__contains__ if symbol == "is_in" else unary[symbol]
+    apply = unary[symbol]
     return lambda item: None if (value := first(item)) is None else apply(value)
+
+
+def _membership(expression: Expression, read: Function) -> Function:
+    constants = expression.operands[1]
+    is_member = member_of(constants)
+
+    def is_in(item: Any) -> bool | None:
+        if (value := read(item)) is None:
+            return None
+        try:
+            return is_member(value)
+        except TypeError as error:
+            raise _unfit(expression, value, next(iter(constants), value), error) from None
+
+    return is_in
 
 
 def _logic(left: Function, right: Function, *, decides: bool) -> Function:

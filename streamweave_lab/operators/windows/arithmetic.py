@@ -37,6 +37,11 @@ def not_a_number(owner: str, value: object) -> TypeError:
             f"{owner} needs numbers, not the text {show(value, 80)}; "
             f"if it comes from a CSV file, give the column's type, as in types={{'name': float}}"
         )
+    if isinstance(value, timedelta):
+        return TypeError(
+            f"{owner} needs numbers here, not the duration {show(value, 80)}; "
+            f"for seconds, divide the field, as in sw.col('name') / datetime.timedelta(seconds=1)"
+        )
     return TypeError(f"{owner} needs numbers that can be added to each other, not {show(value, 80)}")
 
 

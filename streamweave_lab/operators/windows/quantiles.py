@@ -7,6 +7,7 @@ import sys
 from array import array
 from collections.abc import Callable
 from dataclasses import replace
+from datetime import timedelta
 from typing import Any, TypeVar, overload
 
 from streamweave_lab.errors import GraphError
@@ -84,7 +85,7 @@ def _skipping(fold: Fold[Any, Any], f: Callable[[Any], Any]) -> Fold[Any, Any]:
     def present(values: list[Any]) -> list[Any]:
         found = [value for value in values if value is not None]
         for value in found:
-            if isinstance(value, str | bytes):
+            if isinstance(value, str | bytes | timedelta):
                 raise not_a_number(written("quantiles", f), value)
         return found
 

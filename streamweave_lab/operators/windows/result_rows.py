@@ -163,6 +163,8 @@ class _Sum:
 
 
 def _zero_like(value: Any) -> Any:
+    if isinstance(value, timedelta):
+        return timedelta()
     return 0 if hasattr(value, "__index__") else Decimal(0) if isinstance(value, Decimal) else 0.0
 
 

@@ -16,11 +16,7 @@ from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.base.splits.reader_calls import MOST_SPLITS, ReaderCalls
 from streamweave_lab.connectors.base.splits.split import Split, Steps
 from streamweave_lab.connectors.base.splits.splits import LEAD, Splits
-from streamweave_lab.durations import (
-    Duration,
-    Seconds,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, Seconds, seconds_if_duration
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, time_function
 from streamweave_lab.graph.source import lag_and_idle_after

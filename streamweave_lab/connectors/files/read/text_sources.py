@@ -129,8 +129,9 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
     With `pad_rows`, a row that has too few fields gets empty ones.
 
     `types` is a dataclass, TypedDict, msgspec Struct or pydantic model, "guess" for dicts with numbers and dates, or
-    "text" for dicts of texts. The default is "guess" if `time` is given by name, and otherwise "text". A mapping such
-    as `{"temp": float}` gives the types of some columns, and the others are guessed.
+    "text" for dicts of texts. A mapping such as `{"temp": float}` gives the types of some columns; the others are
+    guessed, and their empty cells are None, also among texts. The default is `{}` if `time` is given by name, and
+    otherwise "text".
     `decimal` ("." or ","), `date_format` (as for strptime) and `missing` (texts such as "NA") describe the values.
 
     Empty rows are skipped. A row that is not valid CSV or does not fit the columns leaves by the port `error`, as text.
@@ -179,14 +180,14 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
             partitions=partitions,
             storage_options=storage_options,
         )
-        given_types: dict[str, Any] = {}
+        given_types: dict[str, Any] | None = None
         self._wants_texts = types == "text"
         if isinstance(types, Mapping):
             given_types, types = dict(types), "guess"
         elif types == "text":
             types = None
         elif types is None and named_time_of(self.time) is not None:
-            types = "guess"
+            given_types, types = {}, "guess"
         check_types(self, types)
         table = HeaderOptions(header, columns, skip_rows, field_names(types), pad_rows)
         dialect = {"delimiter": delimiter, "quote": quote, "escape": escape, "skip_spaces": skip_spaces}
@@ -196,7 +197,7 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
             problem := _problem_with(given)
             or table.problem()
             or spelling.problem(types)
-            or given_types_problem(given_types)
+            or given_types_problem(given_types or {})
         ):
             raise GraphError(f"{self!r}: {problem}")
         self.columns, self.delimiter = None if columns is None else list(columns), delimiter

@@ -14,10 +14,7 @@ from streamweave_lab.connectors.base.output_paths import Mode, check_mode_and_li
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.write.file_names import check_no_lines, file_of_shard, files_by_shard, orphans
-from streamweave_lab.durations import (
-    Duration,
-    seconds_if_duration,
-)
+from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement
 

@@ -17,9 +17,7 @@ from streamweave_lab.connectors.base.undoable import Undoable
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.lines.destination import LinesDestination
 from streamweave_lab.connectors.files.write.lines.journal import LinesJournal
-from streamweave_lab.durations import (
-    Duration,
-)
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.plain_values import PLAIN_TYPES
 

@@ -22,9 +22,7 @@ from streamweave_lab.connectors.base.row_fields import check_no_others, checked_
 from streamweave_lab.connectors.files.write.spooled.formulas import escaped, has_formula
 from streamweave_lab.connectors.files.write.spooled.spools import BLOCK, RowFormat
 from streamweave_lab.connectors.files.write.spooled.table_file import TableFile
-from streamweave_lab.durations import (
-    Duration,
-)
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
