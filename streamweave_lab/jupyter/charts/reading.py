@@ -26,7 +26,7 @@ _SAMPLE = 250
 """How many of the first rows, and of the last, decide the plan."""
 _STEP = 4096
 _SHORT_STEP = 500
-"""The rows of one step when a node is read again."""
+"""The rows of one step of a node that is read again, or has keys: more entries would wake the garbage collector."""
 _PAUSE = 0.0005
 """Seconds between two steps, in which the kernel's loop has Python to itself."""
 
@@ -94,7 +94,7 @@ class Reader:
             drawer = Drawer(points, self._origin.secrets.hide, bins=self._asked.bins, ranked=isinstance(node, TopK))
         if not self.is_repeating:
             self.drawer = drawer
-        size = _SHORT_STEP if self.is_repeating else _STEP
+        size = _SHORT_STEP if self.is_repeating or not isinstance(node, Collect) else _STEP
         for step, (items, column) in enumerate(self._steps(node, iter(entries), drawer.points.rows, size)):
             if step:
                 drawer.take_in(self.drawer or drawer)
