@@ -50,8 +50,13 @@ async def misses(planted: Planted, status: Callable[[], sw.Status], slow: str = 
     return wrong
 
 
-@pytest.mark.parametrize("shards", [0, 3], ids=["one loop", "shards"])
-@pytest.mark.parametrize("cause", CAUSES)
+@pytest.mark.parametrize(
+    ("cause", "shards"),
+    [
+        *((cause, 0) for cause in CAUSES),
+        *(pytest.param(cause, 3, marks=pytest.mark.long if cause in SLOW[1:] else ()) for cause in CAUSES),
+    ],
+)
 def test_the_planted_cause_is_named_in_98_percent_of_the_looks_after_three_seconds(cause: str, shards: int) -> None:
     async def main(planted: Planted) -> list[str]:
         async with running(planted, shards) as (status, _):
