@@ -234,7 +234,9 @@ class Splits:
             fewest = min(_OF_EACH, split.room // 2)
             if len(split.items) < fewest and key > -inf:
                 yield from self._fill(split, len(split.items) + 1)
-            count = min(max(fewest, self._merged // max(self._crowd, crowd)), len(split.keys))
+            # A first merge of whole blocks of columns would hold the loop. With rows, a small one needs more memory.
+            sharing = self._crowd if self._columns is None else max(self._crowd, crowd)
+            count = min(max(fewest, self._merged // sharing), len(split.keys))
             items, is_whole = items + count, split.has_ended and count == len(split.keys)
             crowd += not is_whole
             if not is_whole or items >= self._merged:  # small files that follow each other go into one merge
