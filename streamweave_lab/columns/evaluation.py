@@ -12,7 +12,7 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.vector import EXACT, Array, Vector, largest, microseconds_of
 from streamweave_lab.graph.event_time import from_iso
-from streamweave_lab.graph.names.comparing import comparer, member_of
+from streamweave_lab.graph.names.comparing import comparer
 from streamweave_lab.graph.names.expressions import ARITHMETIC, COMPARISONS, Expression
 from streamweave_lab.graph.on_columns import NeedsRows
 
@@ -37,7 +37,7 @@ def values_of(expression: Expression, columns: Columns) -> Vector:
     try:
         with np.errstate(all="ignore"):
             if symbol == "is_in":
-                return Vector("bool", _each_value(member_of(operands[1]), first), first.missing)
+                return Vector("bool", _each_value(expression._is_member, first), first.missing)
             if symbol in COMPARISONS:
                 return Vector("bool", _compared(expression, first, others[0]), _either_missing(first, others[0]))
             return _calculated(symbol, first, *others)

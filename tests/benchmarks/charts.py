@@ -1,4 +1,4 @@
-"""What a chart of a large sink costs the kernel: its first drawing, and each update while 1,000 rows arrive."""
+"""Measure the kernel's time for a chart of a large sink: the first drawing, and each update with 1,000 new rows."""
 
 from __future__ import annotations
 

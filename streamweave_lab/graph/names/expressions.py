@@ -174,6 +174,11 @@ class Expression:
         function.__name__ = function.__qualname__ = repr(self)
         return function
 
+    @cached_property
+    def _is_member(self) -> Callable[[Any], bool]:
+        """The test of an `is_in`. It is made once, because columns need it for each block and a list may be long."""
+        return member_of(self.operands[1])
+
     def _fields(self) -> Iterator[str]:
         if self.symbol == "field":
             yield self.operands[0]
@@ -211,8 +216,7 @@ def _function(expression: Expression) -> Function:
 
 
 def _membership(expression: Expression, read: Function) -> Function:
-    constants = expression.operands[1]
-    is_member = member_of(constants)
+    constants, is_member = expression.operands[1], expression._is_member
 
     def is_in(item: Any) -> bool | None:
         if (value := read(item)) is None:

@@ -66,7 +66,7 @@ class Reader:
         return self._has_all and not self._only_grows and not self._origin.ended
 
     def forget_round(self) -> None:
-        """Let the next `read` begin with the node as it is then."""
+        """Drop the unfinished round, so that the next `read` starts a new one."""
         self._round = None
 
     def read(self, present_node: Callable[[], Any], seconds: float) -> bool:
