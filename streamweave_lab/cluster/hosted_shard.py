@@ -4,27 +4,25 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from copy import copy
 from dataclasses import replace
 from functools import partial
 from math import inf
-from statistics import median
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.block_reader import BlockReader, ShardBlocks
 from streamweave_lab.cluster.exchange import Outgoing
 from streamweave_lab.cluster.messages import Job, Orders, ShardAnswer, machine
+from streamweave_lab.cluster.pacing import commit_regularly
 from streamweave_lab.cluster.reaches import Reaches, reaches_of
 from streamweave_lab.cluster.shard_log import ClusterRecord, ShardLog, ShardRecord, Wanted
 from streamweave_lab.cluster.shard_writer import ShardWriter
 from streamweave_lab.cluster.shards import graph_of_shard
 from streamweave_lab.config.history import Version, restore_version
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.core.interfaces import NO_ITEM
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop import scheduler_of
 from streamweave_lab.engine.parts import Resume
@@ -46,14 +44,8 @@ _FREE_STARTS = 3
 _LONGEST_WAIT = 60.0
 _STALE_SECONDS = 5.0
 _RETRY_SECONDS = 1.0
-_TICK_SECONDS = 0.1
 _SLICE_SECONDS = 0.006
 """Longer than in a kernel, because no cell waits for this loop."""
-_COMMIT_SHARE = 0.1
-"""The share of a worker's time that commits may cost before they become less frequent."""
-_LONGEST_INTERVAL = 5.0
-_HURRY = 5
-"""How many times as often a shard commits while other shards wait for that."""
 
 
 class Host(Protocol):
@@ -246,7 +238,7 @@ class HostedShard:
         """Run an open shard as the orders say. Return whether to start it again."""
         run, writer, _, blocks = opened
         self._host.reader.add(blocks)
-        commits = asyncio.create_task(self._commit_regularly(*opened))
+        commits = asyncio.create_task(commit_regularly(self._host, *opened))
         try:
             while not run.settled:
                 self.changed.clear()
@@ -304,28 +296,6 @@ class HostedShard:
             self._asked_version = self._version  # it was paused meanwhile: ask again later
             return
         self._acknowledged = orders.config_version
-
-    async def _commit_regularly(
-        self, run: LocalRun, writer: ShardWriter, outgoing: Outgoing, blocks: ShardBlocks
-    ) -> None:
-        assert run.checkpointer is not None  # noqa: S101 - it was started with a writer
-        writer.every = outgoing.commit_seconds = every = least = self._host.job.commit_every
-        costs = deque([0.0] * 5, maxlen=5)
-        last = SYSTEM_CLOCK.now()
-        while True:
-            await asyncio.sleep(min(_TICK_SECONDS, every))
-            state = run.lifecycle.state
-            if blocks.error is not None:
-                run.execution.failed("", NO_ITEM, blocks.error)
-            hurries = outgoing.is_full or state is State.DRAINING
-            is_due = SYSTEM_CLOCK.now() - last >= (every / _HURRY if hurries else every)
-            if not is_due or state not in (State.RUNNING, State.DRAINING):
-                continue
-            await run.checkpointer.take("interval")
-            last = SYSTEM_CLOCK.now()
-            costs.append(writer.seconds)
-            affordable = median(costs) * len(self._host.shards) / _COMMIT_SHARE
-            writer.every = outgoing.commit_seconds = every = max(least, round(min(affordable, _LONGEST_INTERVAL), 1))
 
     # --- Ending ---
 
