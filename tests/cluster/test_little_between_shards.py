@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.flow import Allowance, Passage
+from streamweave_lab.cluster.exchange.flow import Allowance, Passage
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.cluster.virtual import VirtualShards
 from streamweave_lab.testing.loop import run_virtual

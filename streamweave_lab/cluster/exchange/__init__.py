@@ -1,0 +1,13 @@
+"""The two ends of an edge that leads from one shard to another.
+
+A `Send` gathers what a node sends, in a block for each receiving shard. A block is published together with the
+checkpoint of the sender, so a sender that dies before has sent nothing. A `Receive` brings the items of all blocks in,
+and its position is part of the receiver's checkpoint. So nothing is lost or doubled, whichever of them dies.
+"""
+
+from streamweave_lab.cluster.blocks import Block, End, Entry
+from streamweave_lab.cluster.exchange.outgoing import Outgoing, Reading
+from streamweave_lab.cluster.exchange.receive import Blocks, Marks, Receive
+from streamweave_lab.cluster.exchange.send import Route, Send
+
+__all__ = ["Block", "Blocks", "End", "Entry", "Marks", "Outgoing", "Reading", "Receive", "Route", "Send"]

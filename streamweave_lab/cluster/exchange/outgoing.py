@@ -1,0 +1,107 @@
+"""The blocks that a shard has closed and not yet published, and how far the others have been read."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from math import inf
+from typing import NamedTuple
+
+from streamweave_lab.cluster.blocks import Block, Entry, encode_entries
+from streamweave_lab.cluster.reaches import Reaches
+
+
+@dataclass(frozen=True)
+class Reading:
+    """How far the receivers of an edge have come with what one shard has sent, as of its last commit."""
+
+    unread: int = 0
+    """Items that wait for the receivers that have not stopped."""
+    stopped: frozenset[int] = frozenset()
+    """The receivers that need no more items."""
+    blocks: Mapping[int, tuple[int, int]] = field(default_factory=dict)
+    """By sender: the numbers of its oldest and newest unread block."""
+
+
+NOTHING_SENT = Reading()
+
+
+class _Sealed(NamedTuple):
+    number: int
+    items: int
+    blocks: dict[int, Block]
+    """By receiver."""
+
+
+class Outgoing:
+    """The blocks of one shard that are not published yet, and what became of the others.
+
+    The event loop adds blocks while the thread that commits takes them away.
+    """
+
+    def __init__(self, run: int = 1, encode: Callable[[Sequence[Entry]], bytes] = encode_entries) -> None:
+        self.run = run
+        """The number of the present run of the graph."""
+        self.readings: dict[str, Reading] = {}
+        """By edge. Replace it as a whole at each commit, before `drop`."""
+        self.adapting: set[str] = set()
+        """The edges without a capacity. Their `readings` must have the blocks of this shard."""
+        self.later_edges: set[str] = set()
+        """The edges after them. Their `readings` must have the blocks of all senders."""
+        self.assured: Callable[[], Mapping[str, int]] = dict
+        """Returns by edge how many items all senders together may have on their way, in view of the nodes' speed."""
+        self.reaches: Callable[[], Reaches] = dict
+        """Returns how far the shards have come with the splits of their sources."""
+        self.is_full = False
+        """Whether sources wait for the receivers of an edge. Only a commit can let them continue."""
+        self.commit_seconds = 0.5
+        """The usual time between two commits of a shard. The longer it is, the more items must be on their way."""
+        self._encode = encode
+        self._full: set[str] = set()
+        self._sealed: dict[str, tuple[_Sealed, ...]] = {}
+        self._changing = threading.Lock()
+
+    def reading(self, edge: str) -> Reading:
+        """Return how far the receivers of an edge have come."""
+        return self.readings.get(edge, NOTHING_SENT)
+
+    def seal(self, edge: str, number: int, entries: Mapping[int, Sequence[Entry]]) -> None:
+        """Add a block for each receiver that has entries."""
+        blocks = {receiver: Block(number, tuple(some)) for receiver, some in entries.items() if some}
+        sealed = _Sealed(number, sum(block.items for block in blocks.values()), blocks)
+        with self._changing:
+            self._sealed[edge] = (*self._sealed.get(edge, ()), sealed)
+
+    def up_to(self, edge: str, number: int) -> list[tuple[int, Block]]:
+        """Return the blocks up to a number, encoded and with their receivers. Raises: StateError."""
+        found: list[tuple[int, Block]] = []
+        for sealed in self._sealed.get(edge, ()):
+            if sealed.number <= number:
+                for receiver, block in sealed.blocks.items():
+                    if not block.data:
+                        sealed.blocks[receiver] = block._replace(data=self._encode(block.entries))
+                found += sealed.blocks.items()
+        return found
+
+    def waiting(self, edge: str) -> int:
+        """Return how many items of an edge are in blocks that are not published yet."""
+        return sum(sealed.items for sealed in self._sealed.get(edge, ()))
+
+    def first_unpublished(self, edge: str) -> float:
+        """Return the number of the oldest block of an edge that is not published yet; infinity if there is none."""
+        return next((sealed.number for sealed in self._sealed.get(edge, ())), inf)
+
+    def unpublished(self, edge: str) -> int:
+        """Return how many blocks of an edge are not published yet for one receiver, at most."""
+        return len(self._sealed.get(edge, ()))
+
+    def drop(self, edge: str, number: int) -> None:
+        """Forget the blocks up to a number, because they have been published."""
+        with self._changing:
+            self._sealed[edge] = tuple(each for each in self._sealed.get(edge, ()) if each.number > number)
+
+    def note_full(self, edge: str, is_full: bool) -> None:
+        """Note whether the sources of an edge wait for its receivers."""
+        (self._full.add if is_full else self._full.discard)(edge)
+        self.is_full = bool(self._full)
