@@ -7,7 +7,9 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal, Protocol, runtime_checkable
 
 from streamweave_lab.errors import StateError
+from streamweave_lab.state import deltas
 from streamweave_lab.state.codec import decode, decode_pickled, encode, encode_pickled
+from streamweave_lab.state.pieces import Pieces
 
 FORMAT_VERSION = 1
 """The version of the layout in which checkpoints are written, and the newest that can be read."""
@@ -17,11 +19,16 @@ Reason = Literal["start", "interval", "demand", "suspend", "drain", "end"]
 
 @dataclass(frozen=True, slots=True)
 class EncodedState:
-    """One node's snapshot as bytes. `version` is the node's `state_version`, `encoding` "msgpack" or "pickle"."""
+    """One node's snapshot as bytes. `version` is the node's `state_version`.
+
+    `encoding` is "msgpack", "pickle" or "tables".
+    """
 
     version: int
     encoding: str
     data: bytes = field(repr=False)
+    _before: Pieces | None = field(default=None, repr=False)
+    """The bytes that come before `data`. Only the stores of this package are given any, and none returns any."""
 
     @classmethod
     def of(cls, value: Any, version: int = 1, *, pickled: bool = False) -> EncodedState:
@@ -36,6 +43,8 @@ class EncodedState:
             return decode_pickled(self.data)
         if self.encoding in ("msgpack", "pickle"):
             return decode(self.data)
+        if self.encoding == deltas.ENCODING:
+            return deltas.decode_tables(self.data)
         raise StateError(f"this state has an unknown encoding: {self.encoding!r}")
 
 
