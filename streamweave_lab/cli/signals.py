@@ -19,7 +19,7 @@ from streamweave_lab.cli.early_signals import EARLY, SAME_SECONDS
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import files_of
 from streamweave_lab.engine.loop import in_kernel
-from streamweave_lab.engine.protocol import OwnRun
+from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import IllegalMoveError

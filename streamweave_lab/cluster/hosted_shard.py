@@ -18,10 +18,10 @@ from streamweave_lab.cluster.exchange import Outgoing
 from streamweave_lab.cluster.messages import Job, Orders, ShardAnswer, machine
 from streamweave_lab.cluster.pacing import commit_regularly
 from streamweave_lab.cluster.reaches import Reaches, reaches_of
+from streamweave_lab.cluster.shard_config import ShardConfig
 from streamweave_lab.cluster.shard_log import ClusterRecord, ShardLog, ShardRecord, Wanted
 from streamweave_lab.cluster.shard_writer import ShardWriter
 from streamweave_lab.cluster.shards import graph_of_shard
-from streamweave_lab.config.history import Version, restore_version
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop import scheduler_of
@@ -88,10 +88,7 @@ class HostedShard:
         self._epoch = 0
         self._problem: str | None = None
         self._stored_wanted: Wanted = "run"
-        self._config, self._version = host.job.config, 0
-        self._asked_version = self._acknowledged = 0
-        self._refusal: tuple[str, ...] = ()
-        self._configuring: set[asyncio.Task[None]] = set()
+        self._settings = ShardConfig(host.job.config)
         self._ending: asyncio.Future[Any] | None = None
         self._gate: asyncio.Event | None = None
         """Set while the shard waits until all others are prepared."""
@@ -109,10 +106,10 @@ class HostedShard:
             status = run.status()
             status = None if run.settled else status.model_copy(update={"events": (), "config": None})
         drain = run and run.execution.draining and run.execution.draining.report
-        is_verifying = run is not None and self._configuring and run.config == self._host.config
+        settings = self._settings
         return ShardAnswer(
-            self._epoch, status, problem, self._asked_version if is_verifying else self._version,
-            self._acknowledged, self._refusal, drain.phases if drain else {},
+            self._epoch, status, problem, settings.version,
+            settings.acknowledged, settings.refusal, drain.phases if drain else {},
             run.execution.last_checkpoint if run else None, bool(scheduler and scheduler.is_prepared), reaches_of(run),
         )  # fmt: skip
 
@@ -155,21 +152,6 @@ class HostedShard:
         self._epoch, self._stored_wanted = taken.epoch, record.wanted
         return record, taken
 
-    def _choose_config(self, record: ClusterRecord) -> None:
-        """Start with the newest configuration, unless this shard has refused it."""
-        host, number = self._host, record.config_version
-        if self._config is None or (self._refusal and self._acknowledged >= number):
-            return
-        if host.orders.config_version >= number:
-            self._config, self._refusal = host.config, ()
-            self._version = self._asked_version = self._acknowledged = host.orders.config_version
-            return
-        self._version = number  # not acknowledged yet: the store has no secrets, and the next orders bring them
-        if record.config is not None:
-            schema = type(self._config).schema_version
-            stored = Version(number, number, "applied", 0.0, values=record.config, schema_version=schema)
-            self._config = restore_version(self._config, stored, None)[0]
-
     async def _run_first(self) -> bool:
         """Open the shard before the store has made way for this run, so that a start that fails changes nothing.
 
@@ -194,7 +176,7 @@ class HostedShard:
             self.run = self._gate = None
             opened.run.execution.stop()
             return await self._run_once(record, taken)
-        self._choose_config(record)
+        self._settings.choose(record, self._host.orders, self._host.config)
         self._gate = None
         gate.set()
         return await self._follow(opened)
@@ -211,7 +193,7 @@ class HostedShard:
     async def _run_once(self, record: ClusterRecord, taken: ShardRecord) -> bool:
         """Run the shard in one epoch. Return whether to start it again."""
         last = await self._in_store(self._log.last_commit, taken)
-        self._choose_config(record)
+        self._settings.choose(record, self._host.orders, self._host.config)
         return await self._follow(self._open(taken.epoch, last, None))
 
     def _open(self, epoch: int, last: Checkpoint | None, gate: asyncio.Event | None) -> _Opened:
@@ -221,7 +203,9 @@ class HostedShard:
         assert graph is not None  # noqa: S101 - only shards with something to do are started
         writer = ShardWriter(self._log, graph, self.number, epoch, outgoing)
         resumed = partial(_resume_from, last, graph)
-        self.run = run = open_shard(graph, self._config, writer, resumed, gate=gate, observer=self._host.report)
+        self.run = run = open_shard(
+            graph, self._settings.config, writer, resumed, gate=gate, observer=self._host.report
+        )
         scheduler_of(asyncio.get_running_loop()).slice_seconds = _SLICE_SECONDS
         self._problem = self._ending = None
         run.on_end(self.changed.set)
@@ -248,10 +232,8 @@ class HostedShard:
         finally:
             commits.cancel()
             self._host.reader.remove(blocks)
-        was_configuring = bool(self._configuring)
         await run.execution.over()
-        await asyncio.gather(*self._configuring)
-        return await self._after_end(run, writer, refused=was_configuring and run.failure is not None)
+        return await self._after_end(run, writer, refused=await self._settings.is_to_blame(run, self._host.orders))
 
     # --- Running ---
 
@@ -277,27 +259,7 @@ class HostedShard:
         else:
             if state is State.PAUSED:
                 await run.resume()
-            if orders.config_version > self._asked_version and orders.config_version >= self._version:
-                self._asked_version = orders.config_version
-                task = asyncio.create_task(self._configure(run, self._host.config, orders))
-                self._configuring.add(task)
-                task.add_done_callback(self._configuring.discard)
-
-    async def _configure(self, run: LocalRun, config: Config | None, orders: Orders) -> None:
-        report = None if config == run.config else await run.configure(config, orders.verify)
-        if report is None or report.applied:
-            self._config, self._version, self._refusal = config, orders.config_version, ()
-        elif run.failure is not None:
-            self._refusal = (f"{run.failure.node}: {run.execution.error_shown(run.failure.error)}",)
-        elif run.lifecycle.state is State.RUNNING:
-            # The last sentence of a rollback names the version by this shard's own count.
-            self._refusal = report.refused[:-1] if report.rolled_back else report.refused
-        else:
-            self._asked_version = self._version  # it was paused meanwhile: ask again later
-            return
-        self._acknowledged = orders.config_version
-
-    # --- Ending ---
+            self._settings.follow(run, orders, self._host.config)
 
     async def _after_end(self, run: LocalRun, writer: ShardWriter, *, refused: bool) -> bool:
         """Decide what the end of a run means for the shard. Return whether to start it again."""

@@ -24,7 +24,7 @@ from streamweave_lab.engine import registry
 from streamweave_lab.engine.abandoned import say, set_exit_code
 from streamweave_lab.engine.loop import BEAT_SECONDS
 from streamweave_lab.engine.losses import warn_if_unwatched
-from streamweave_lab.engine.protocol import OwnRun
+from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.errors import AbandonedError, IllegalMoveError, StateError
 from streamweave_lab.extras import needing

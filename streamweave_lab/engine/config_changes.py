@@ -1,132 +1,42 @@
-"""Change the configuration of a run at a barrier, watch whether the run does worse, and roll the change back if so."""
+"""Change the configuration of a run, watch whether the run does worse, and roll the change back if so.
+
+This is the same on one event loop and on workers. Only the way to the nodes differs: see `config_target`.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field, replace
-from typing import Any
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, replace
+from typing import Any, Protocol
 
 from streamweave_lab.actor import actor
 from streamweave_lab.clock import Clock, VirtualClock
 from streamweave_lab.config.diff import Change, Plan, plan_change
 from streamweave_lab.config.history import History, Version, changed_secrets, restore_version
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.execution import Execution
-from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.config.secrets import Secrets
+from streamweave_lab.engine.config_target import ConfigTarget, Proposal, Refused, why_not_now
+from streamweave_lab.engine.events import Events
+from streamweave_lab.engine.lifecycle import Lifecycle, State
+from streamweave_lab.engine.parts import Reloads
 from streamweave_lab.engine.reports import Reloaded
-from streamweave_lab.engine.snapshot import why_not_ready
+from streamweave_lab.engine.verifying import Health, Verdict, since, worse
 from streamweave_lab.errors import ConfigError, user_failure
 from streamweave_lab.showing import show_error
-from streamweave_lab.status.document import LoopStatus
 
 SECONDS_BETWEEN_LOOKS = 0.25
-FEWEST_ERRORS = 3
-"""Fewer new errors of a node than this do not count as worse."""
-MARGIN = 0.01
-"""The share of rejected items may double, and rise by this much more, before that counts as worse."""
-
-ENOUGH_ITEMS = 100
-"""After this many items the usual share of rejected items of a node is known."""
 
 
-@dataclass(frozen=True)
-class Work:
-    """What one node has done since the run began."""
+class RunParts(Protocol):
+    """What the Execution of a run on one loop and the Coordinator of a run on workers both have."""
 
-    items: int = 0
-    errors: int = 0
-    restarts: int = 0
-
-
-@dataclass(frozen=True)
-class Health:
-    """How a run is doing at one moment."""
-
-    nodes: Mapping[str, Work] = field(default_factory=dict)
-    reasons: tuple[str, ...] = ()
-    """Why the run is not ready."""
-
-
-@dataclass(frozen=True)
-class Verdict:
-    """The result of watching a run after a change."""
-
-    seconds: float
-    worse: tuple[str, ...] = ()
-    """A sentence for each way in which the run does worse."""
-    cut_short: str | None = None
-    """Why watching ended early; "" if it did not."""
-
-
-def since(last: Health, now: Health) -> Health:
-    """Return what a run has done since its last change, to judge the next one.
-
-    A node that has done little since then is judged by everything it has done.
-    """
-    nodes = {}
-    for name, work in now.nodes.items():
-        past = last.nodes.get(name, Work())
-        fresh = Work(work.items - past.items, work.errors - past.errors, work.restarts - past.restarts)
-        nodes[name] = fresh if fresh.items >= ENOUGH_ITEMS else work
-    return Health(nodes, now.reasons)
-
-
-def worse(before: Health, applied: Health, now: Health) -> tuple[str, ...]:
-    """Describe in which ways a run does worse since a change was applied than before it was requested."""
-    found = [f"it is not ready: {reason}" for reason in now.reasons if reason not in before.reasons]
-    for name, work in now.nodes.items():
-        start, past = applied.nodes.get(name, Work()), before.nodes.get(name, Work())
-        errors, items = work.errors - start.errors, work.items - start.items
-        share, usual = _share(errors, items), _share(past.errors, past.items)
-        if errors >= FEWEST_ERRORS and share > 2 * usual + MARGIN:
-            found.append(f"{name} refuses {share:.0%} of its items, up from {usual:.1%}")
-        if work.restarts > start.restarts:
-            found.append(f"{name} has failed and begins again")
-    return tuple(found)
-
-
-def health(run: Execution) -> Health:
-    """Return how `run` is doing now. Called on its event loop."""
-    resting = run.core.restarting
-    nodes = {
-        state.node.name: Work(
-            sum(state.items_in.values()) if state.items_in else sum(state.items_out.values()),
-            state.errors,
-            state.restarts + bool(resting & state.bit),
-        )
-        for state in run.core.states
-    }
-    loop = run.monitor.status() if run.monitor is not None else LoopStatus()
-    return Health(nodes, tuple([reason.said for reason in why_not_ready(run, loop, run.lifecycle.state)]))
-
-
-async def watched(run: Execution, before: Health, seconds: float, hurried: Callable[[], bool]) -> Verdict:
-    """Watch `run` after a change for `seconds`, or until it does worse, ends, or another change is waiting."""
-    clock, applied = run.core.clock, health(run)
-    began = clock.now()
-    while (left := began + seconds - clock.now()) > 0:
-        await asyncio.sleep(min(left, SECONDS_BETWEEN_LOOKS))
-        since, state = clock.now() - began, run.lifecycle.state
-        if state is State.FAILED:
-            return Verdict(since, (_failed(run),))
-        if state is not State.RUNNING:
-            return Verdict(since, cut_short=f"the run is {state.value}")
-        if found := worse(before, applied, health(run)):
-            return Verdict(since, found)
-        if hurried():
-            return Verdict(since, cut_short="another change was asked for")
-    return Verdict(seconds)
-
-
-def _failed(run: Execution) -> str:
-    """Describe the failure without the text of the error, which may quote an item: histories and journals keep this."""
-    failure = run.failure
-    return "failed" if failure is None else f"failed: {failure.node}: {type(failure.error).__name__}"
-
-
-def _share(errors: int, items: int) -> float:
-    return errors / max(items, errors, 1)
+    config: Config | None
+    reloads: Reloads
+    lifecycle: Lifecycle
+    events: Events
+    secrets: Secrets
 
 
 @dataclass(frozen=True)
@@ -136,6 +46,8 @@ class ConfigRequest:
     make: Callable[[Config], Config]
     restores: int | None = None
     notes: tuple[str, ...] = ()
+    is_way_back: bool = False
+    """Whether it undoes a change that did harm."""
 
 
 def request_change(config: Config | Mapping[str, Any] | None, changes: Mapping[str, Any]) -> ConfigRequest:
@@ -156,33 +68,11 @@ def request_rollback(history: History, target: Version, present: Config) -> Conf
     return ConfigRequest(lambda then: restore_version(then, target, kept)[0], target.version, notes)
 
 
-def new_version(history: History, clock: Clock, outcome: str, config: Config | None, **facts: object) -> Version:
-    """Return a new entry for a history, with the author of the present request."""
-    asks = actor()
-    if config is not None:
-        facts = {
-            "schema_version": type(config).schema_version, "fingerprint": config.fingerprint(),
-            "values": config.public(), "sources": config.provenance(),
-        } | facts  # fmt: skip
-    known = {"version": None, "who": asks.who, "why": asks.why, "request_id": asks.request_id} | facts
-    return Version(id=history.next_id(), outcome=outcome, at=clock.wall(), **known)  # type: ignore[arg-type]
-
-
-def why_not_now(config: Config | None, state: State) -> Iterable[str]:
-    """Yield why a run accepts no configuration at all now."""
-    if config is None:
-        yield "it was started without a configuration; pass config= to start"
-    elif state is State.PAUSED:
-        yield "the run is paused, and takes no configuration meanwhile; resume it first, then ask again"
-    elif state is not State.RUNNING:
-        yield f"the run is {state.value}; a configuration is applied while it runs"
-
-
 class Changes:
-    """Changes the configuration of one run, one request after another."""
+    """Changes the configuration of one run, one request after another. It keeps the history and the counters."""
 
-    def __init__(self, run: Execution) -> None:
-        self._run = run
+    def __init__(self, run: RunParts, target: ConfigTarget, clock: Clock) -> None:
+        self._run, self._target, self._clock = run, target, clock
         self.history = History()
         self._turn = asyncio.Lock()
         self._waiting = 0
@@ -190,6 +80,8 @@ class Changes:
         """The configuration after all requests under way and waiting."""
         self._last = Health()
         """How the run was doing when its configuration was last changed."""
+        self._way_back: tuple[Config, int] | None = None
+        """The version before the present one, with its number. None if the present one has undone a change itself."""
         if run.config is not None:
             self.history.put(self.described("started", run.config, version=1, epoch=0), run.config)
 
@@ -200,7 +92,7 @@ class Changes:
         if self._turn.locked() and (never := self._never(wanted)) is not None:
             return await self._refused(never.refused, never.changes)
         # Shielded, because a barrier that is under way must be waited for even if the caller gives up.
-        return await asyncio.shield(asyncio.ensure_future(self._in_turn(wanted, verify)))
+        return await asyncio.shield(asyncio.ensure_future(self._changed_and_watched(wanted, verify)))
 
     async def go_back(self, number: int | None, verify: float) -> Reloaded:
         """Restore the values of version `number`, or of the version before the present one."""
@@ -219,9 +111,23 @@ class Changes:
             return await self._refused(error.problems)
         return await self.carry_out(wanted, verify)
 
+    async def take_back(self, number: int) -> None:
+        """Roll back version `number` if a shard has refused it after its report, unless a newer one is in force."""
+        async with self._in_turn():
+            refusals = self._target.refusals()
+            if refusals and self._way_back is not None and self._run.reloads.version == number:
+                await self._put_back(Reloaded(True, number), Verdict(0.0, refusals), *self._way_back)
+
     def described(self, outcome: str, config: Config | None, **facts: object) -> Version:
         """Return a new entry for the history, with the author of the present request."""
-        return new_version(self.history, self._run.core.clock, outcome, config, **facts)
+        asks = actor()
+        if config is not None:
+            facts = {
+                "schema_version": type(config).schema_version, "fingerprint": config.fingerprint(),
+                "values": config.public(), "sources": config.provenance(),
+            } | facts  # fmt: skip
+        known = {"version": None, "who": asks.who, "why": asks.why, "request_id": asks.request_id} | facts
+        return Version(id=self.history.next_id(), outcome=outcome, at=self._clock.wall(), **known)  # type: ignore[arg-type]
 
     # Inside
 
@@ -236,23 +142,28 @@ class Changes:
         self._expected = new
         return None
 
-    async def _in_turn(self, wanted: ConfigRequest, verify: float) -> Reloaded:
+    @asynccontextmanager
+    async def _in_turn(self) -> AsyncIterator[None]:
         self._waiting += 1
         try:
             await self._turn.acquire()
         finally:
             self._waiting -= 1
         try:
-            before = since(self._last, health(self._run))
-            present, number = self._run.config, self._run.reloads.version
-            report = await self._change(wanted)
-            if not report.applied or report.version == number or verify <= 0 or present is None:
-                return report
-            return await self._verified(report, before, verify, present, number)
+            yield
         finally:
             self._turn.release()
 
-    async def _change(self, wanted: ConfigRequest) -> Reloaded:
+    async def _changed_and_watched(self, wanted: ConfigRequest, verify: float) -> Reloaded:
+        async with self._in_turn():
+            before = since(self._last, self._target.health())
+            present, number = self._run.config, self._run.reloads.version
+            report = await self._change(wanted, verify)
+            if not report.applied or report.version == number or present is None:
+                return report
+            return await self._judged(report, await self._watched(before, verify), present, number)
+
+    async def _change(self, wanted: ConfigRequest, verify: float = 0.0) -> Reloaded:
         run = self._run
         if reasons := tuple(self._not_now()):
             return await self._refused(reasons, wrong=False)
@@ -264,57 +175,68 @@ class Changes:
             return await self._refused(planned.refused, planned.changes)
         if new == run.config and wanted.restores is None:
             return self._unchanged(new, planned.notes)
-        proposed = self.described(
-            "proposed", new, version=run.reloads.version + 1, changes=planned.changes,
+        proposal = Proposal(new, run.reloads.version + 1, verify, wanted.is_way_back)
+        version = self.described(
+            "proposed", new, version=proposal.version, changes=planned.changes,
             restores=wanted.restores, notes=(*wanted.notes, *planned.notes),
         )  # fmt: skip
-        await self._keep(proposed, new)
-        return await self._passed(proposed, new, planned)
-
-    async def _passed(self, proposed: Version, new: Config, planned: Plan) -> Reloaded:
-        run = self._run
+        await self._keep(version, new)
         run.secrets.learn(new)  # before the first node has the new secrets
-        async with run.changing, run.ending_for("configuration"):
-            reasons = not_now = tuple(self._not_now())
-            met = None if reasons else await run.send_barrier(config=new)
-            if not reasons and met is None:
-                how = "ended" if run.failure is None else "failed"
-                reasons = (f"the run {how} before every node had met epoch {run.core.epoch}",)
-            if met is not None:
-                self._in_force(proposed, new, met.epoch)
-        if met is None:
-            return await self._refused(reasons, planned.changes, proposed, wrong=not not_now)
-        await self._keep(replace(proposed, outcome="applied", epoch=met.epoch))
-        return Reloaded(True, run.reloads.version, met.epoch, planned.changes, notes=proposed.notes)
+        result = await self._target.apply(proposal)
+        if isinstance(result, Refused):
+            return await self._refused(result.reasons, planned.changes, version, wrong=result.is_wrong)
+        version = replace(version, outcome="applied", epoch=result.epoch, notes=(*version.notes, *result.notes))
+        self._in_force(proposal, version)
+        await self._keep(version)
+        return Reloaded(True, proposal.version, result.epoch, planned.changes, notes=version.notes)
 
-    def _in_force(self, version: Version, new: Config, epoch: int) -> None:
+    def _in_force(self, proposal: Proposal, version: Version) -> None:
         """Put a version into force. This awaits nothing, so nothing else can happen on the loop meanwhile."""
-        run = self._run
-        run.config, run.reloads.epoch = new, epoch
-        self._last = health(run)
-        run.reloads.version = version.version or run.reloads.version
-        run.reloads.applied += not version.restores
-        run.reloads.rolled_back += bool(version.restores)
-        run.reloads.last_successful, run.reloads.last_at = True, run.core.clock.wall()
+        run, reloads = self._run, self._run.reloads
+        self._way_back = None if proposal.is_way_back or run.config is None else (run.config, reloads.version)
+        run.config, reloads.version, reloads.epoch = proposal.config, proposal.version, version.epoch or 0
+        self._last = self._target.health()
+        if self._way_back is not None and self._target.refusals():
+            return  # it is rolled back at once, and counts only as that
+        reloads.applied += not version.restores
+        reloads.rolled_back += bool(version.restores)
+        reloads.last_successful, reloads.last_at = not proposal.is_way_back, self._clock.wall()
         event = "config.rolled_back" if version.restores else "config.applied"
+        epoch = "" if version.epoch is None else f" since epoch {version.epoch}"
         back = f" with the values of version {version.restores}" if version.restores else ""
         said = "; ".join([*map(str, version.changes), *version.notes]) or "nothing changed"
-        run.events.add(event, f"version {run.reloads.version} active since epoch {epoch}{back}: {said}")
+        level = "warning" if proposal.is_way_back else "info"
+        self._target.tell(event, f"version {reloads.version} active{epoch}{back}: {said}", level)
 
     def _unchanged(self, new: Config, notes: tuple[str, ...]) -> Reloaded:
         """Record that the values are the same, even if they come from other places. No node needs to be told."""
-        run = self._run
-        run.config = new
-        run.reloads.applied += 1
-        run.reloads.last_successful, run.reloads.last_at = True, run.core.clock.wall()
-        run.events.add("config.unchanged", "; ".join([f"version {run.reloads.version} stays: nothing changed", *notes]))
-        return Reloaded(True, run.reloads.version, run.reloads.epoch, notes=notes)
+        self._run.config, reloads = new, self._run.reloads
+        reloads.applied += 1
+        reloads.last_successful, reloads.last_at = True, self._clock.wall()
+        self._target.tell("config.unchanged", "; ".join([f"version {reloads.version} stays: nothing changed", *notes]))
+        return Reloaded(True, reloads.version, reloads.epoch, notes=notes)
 
-    async def _verified(
-        self, report: Reloaded, before: Health, seconds: float, present: Config, number: int
-    ) -> Reloaded:
+    async def _watched(self, before: Health, seconds: float) -> Verdict:
+        """Watch the run after a change for `seconds`, or until it does worse, ends, or another change is waiting."""
+        target, began = self._target, self._clock.now()
+        if (refusals := target.refusals()) or seconds <= 0:
+            return Verdict(0.0, refusals)
+        applied = target.health()
+        while (left := began + seconds - self._clock.now()) > 0:
+            await asyncio.sleep(min(left, SECONDS_BETWEEN_LOOKS))
+            passed, state = self._clock.now() - began, self._run.lifecycle.state
+            if state is State.FAILED:
+                return Verdict(passed, (target.failure(),))
+            if state is not State.RUNNING:
+                return Verdict(passed, cut_short=f"the run is {state.value}")
+            if found := target.refusals() or worse(before, applied, target.health()):
+                return Verdict(passed, found)
+            if self._waiting:
+                return Verdict(passed, cut_short="another change was asked for")
+        return Verdict(seconds)
+
+    async def _judged(self, report: Reloaded, verdict: Verdict, present: Config, number: int) -> Reloaded:
         run = self._run
-        verdict = await watched(run, before, seconds, lambda: self._waiting > 0)
         report = replace(report, verified=verdict.seconds)
         if verdict.cut_short:
             return replace(report, notes=(*report.notes, f"not watched to the end: {verdict.cut_short}"))
@@ -331,12 +253,13 @@ class Changes:
     async def _put_back(self, report: Reloaded, verdict: Verdict, present: Config, number: int) -> Reloaded:
         """Roll back a change after which the run did worse. Secrets go back too, because they worked a moment ago."""
         run, bad = self._run, self.history.of(report.version)
-        reasons = (*verdict.worse, f"so version {bad.version} was rolled back after {verdict.seconds:.1f} s")
+        after = f" after {verdict.seconds:.1f} s" if verdict.seconds else ""
+        reasons = (*verdict.worse, f"so version {bad.version} was rolled back{after}")
         assert run.config is not None  # noqa: S101 - it has just been changed
         secrets = tuple(f"{name} went back too" for name in changed_secrets(run.config, present))
-        back = await self._change(ConfigRequest(lambda _: present, number, (*reasons, *secrets)))
-        run.reloads.last_successful = False
+        back = await self._change(ConfigRequest(lambda _: present, number, (*reasons, *secrets), is_way_back=True))
         if not back.applied:
+            run.reloads.last_successful = False
             problems = ("it could not be rolled back: " + "; ".join(back.refused),)
             await self._keep(replace(bad, notes=(*bad.notes, *verdict.worse, *problems)))
             return replace(report, refused=(*verdict.worse, *problems), version=run.reloads.version)
@@ -358,7 +281,7 @@ class Changes:
         if wrong:
             run.reloads.rejected += 1
             run.reloads.last_successful = False
-        run.events.add("config.rejected" if wrong else "config.not_applied", "; ".join(reasons), level="warning")
+        self._target.tell("config.rejected" if wrong else "config.not_applied", "; ".join(reasons), "warning")
         version = proposed or self.described("refused", None, changes=changes)
         await self._keep(replace(version, outcome="refused", version=None, notes=(*version.notes, *reasons)))
         return Reloaded(False, run.reloads.version, None, changes, reasons)
@@ -371,14 +294,13 @@ class Changes:
             return
         try:
             # A verb of an ended run must not wait, and in virtual time a wait would move the clock.
-            if run.lifecycle.over or isinstance(run.core.clock, VirtualClock):
+            if run.lifecycle.over or isinstance(self._clock, VirtualClock):
                 keeper(version)
             else:
                 await asyncio.to_thread(keeper, version)
         except user_failure() as error:
-            run.events.add(
-                "config.journal_failed", f"not written to {self.history.place}: {show_error(error)}", level="error"
-            )
+            problem = f"not written to {self.history.place}: {show_error(error)}"
+            self._target.tell("config.journal_failed", problem, "error")
 
 
-__all__ = ["Changes", "ConfigRequest"]
+__all__ = ["Changes", "ConfigRequest", "RunParts"]

@@ -14,9 +14,6 @@ from streamweave_lab.engine.tap import Tapped
 from streamweave_lab.status.document import EventStatus, Status
 
 if TYPE_CHECKING:
-    from asyncio import AbstractEventLoop
-
-    from streamweave_lab.config.history import History
     from streamweave_lab.config.model import Config
 
 Verb = Literal[
@@ -111,20 +108,4 @@ class Run(Protocol):
         """See LocalRun."""
 
 
-class OwnRun(Run, Protocol):
-    """A run that this process has started: on one of its event loops, or on workers."""
-
-    @property
-    def loop(self) -> AbstractEventLoop | None:
-        """The event loop on which its verbs are carried out."""
-
-    @property
-    def config(self) -> Config | None:
-        """The configuration in force."""
-
-    @property
-    def history(self) -> History:
-        """Its configuration versions."""
-
-
-__all__ = ["VERBS", "OwnRun", "Run", "Verb", "check_verb"]
+__all__ = ["VERBS", "Run", "Verb", "check_verb"]

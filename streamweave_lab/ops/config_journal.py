@@ -30,8 +30,8 @@ from streamweave_lab.showing import show
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from streamweave_lab.engine.own_run import OwnRun
     from streamweave_lab.engine.parts import Reloads
-    from streamweave_lab.engine.protocol import OwnRun
 
 
 FORMAT = 1

@@ -19,7 +19,7 @@ from streamweave_lab.ops.config_files import QUIET, Contents, read_contents, sam
 
 if TYPE_CHECKING:
     from streamweave_lab.config.diff import Plan
-    from streamweave_lab.engine.protocol import OwnRun
+    from streamweave_lab.engine.own_run import OwnRun
     from streamweave_lab.engine.reports import Reloaded
 
 
