@@ -117,6 +117,9 @@ class FolderStore(OwnNames):
 
     def graphs(self) -> tuple[str, ...]:
         """Return the names of the graphs that have readable checkpoints here."""
+        return tuple(name for name in self._stored_names() if "@" not in name)  # see savepoints.py
+
+    def _stored_names(self) -> tuple[str, ...]:
         with self._working("read"):
             return tuple(sorted({graph for number in self._numbers() if (graph := self._graph(number)) is not None}))
 

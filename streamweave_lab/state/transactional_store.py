@@ -114,6 +114,9 @@ class TransactionalStore(OwnNames, ABC):
 
     def graphs(self) -> tuple[str, ...]:
         """Return the names of the graphs that have checkpoints here."""
+        return tuple(name for name in self._stored_names() if "@" not in name)  # see savepoints.py
+
+    def _stored_names(self) -> tuple[str, ...]:
         with self._reading() as db:
             rows = db.execute("SELECT DISTINCT graph FROM streamweave_checkpoints ORDER BY 1").fetchall()
             return tuple(graph for (graph,) in rows)

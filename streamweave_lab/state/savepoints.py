@@ -1,0 +1,229 @@
+"""Savepoints: named states of a whole run, which are never pruned.
+
+A savepoint is a copy of a checkpoint in the same store, under the graph name `graph@name`, which no graph can have. So
+every Store can keep savepoints, and they share nothing with checkpoints that could be damaged or pruned.
+
+A savepoint of workers has a head under that name, and the checkpoint of each shard under `graph@name/shard`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from threading import RLock
+from typing import cast
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.errors import StateError
+from streamweave_lab.showing import show
+from streamweave_lab.state import deltas
+from streamweave_lab.state.folder_store import FolderStore
+from streamweave_lab.state.store import Checkpoint, EncodedState, Info, Reason, Store
+from streamweave_lab.state.transactional_store import Database, TransactionalStore
+
+_OF_WORKERS = cast("Reason", "workers")
+"""The reason of the head of a savepoint of workers. Its epoch is the number of shards."""
+_DELETED = cast("Reason", "deleted")
+"""The reason of an empty checkpoint that replaces a savepoint, because a Store cannot delete its newest one."""
+
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
+_LARGEST_PLAIN = 200_000_000
+"""Bytes of a node's state up to which a savepoint has it in the encoding that every release can read."""
+
+_changing = RLock()
+"""Stands in for a transaction in stores that have none."""
+
+
+@dataclass(frozen=True, slots=True)
+class Savepoint:
+    """A named state of a whole run. A run never continues from one with `problems`.
+
+    `taken_at` is seconds since 1970-01-01 UTC, or 0.0 if it cannot be read. `shards` is 0 for the state of one loop.
+    """
+
+    graph: str
+    name: str
+    taken_at: float
+    bytes: int
+    shards: int = 0
+    problems: tuple[str, ...] = ()
+
+
+def check_name(name: object) -> str:
+    """Return `name` if a savepoint can have it. Raises: StateError."""
+    if not isinstance(name, str) or not _NAME.fullmatch(name):
+        raise StateError(
+            f"{show(name, 80)} cannot be the name of a savepoint; use up to 64 letters A to Z, digits, '_', '.' and "
+            f"'-', beginning with a letter or digit, as in 'before-1.5'"
+        )
+    if name.isdigit():
+        raise StateError(f"{name!r} would be taken for the id of a checkpoint; add a word, as in 'before-{name}'")
+    if name.lower() in ("true", "false", "latest", "newest"):
+        raise StateError(
+            f"{name!r} cannot be the name of a savepoint; use a name such as 'before-1.5', or resume=True for the "
+            f"newest checkpoint"
+        )
+    return name
+
+
+def stored_name(graph: str, name: str, shard: int | None = None) -> str:
+    """Return the graph name under which a store has a savepoint, or one shard of it."""
+    return f"{graph}@{name}" if shard is None else f"{graph}@{name}/{shard}"
+
+
+# --- Writing ---
+
+
+def check_free(store: Store, graph: str, name: str) -> None:
+    """Raise StateError unless `name` is valid and no savepoint of `graph` has it."""
+    if _head(store, graph, check_name(name)) is not None:
+        raise _taken(graph, name)
+
+
+def write_savepoint(store: Store, name: str, checkpoint: Checkpoint) -> Savepoint:
+    """Keep a whole checkpoint of one loop, as a store returns it, under `name`. This is slow. Raises: StateError."""
+    graph = checkpoint.graph
+    check_free(store, graph, name)
+    nodes = {node: _plain(state) for node, state in checkpoint.nodes.items()}
+    copy = _copy(replace(checkpoint, nodes=nodes), stored_name(graph, name))
+    if isinstance(store, TransactionalStore):
+        with store.transaction() as db:
+            _check_free_in(store, db, graph, name)
+            store.write_in(db, copy)
+    else:
+        with _changing:
+            check_free(store, graph, name)
+            _remember(store, graph, name)
+            store.write(copy)
+            store.prune(copy.graph, 1)
+    return Savepoint(graph, name, copy.taken_at, copy.bytes)
+
+
+def write_of_workers(
+    store: TransactionalStore, db: Database, name: str, head: Checkpoint, parts: Mapping[int, Checkpoint], shards: int
+) -> Savepoint:
+    """Keep the state of a graph that is divided among `shards`, in a transaction that is under way and alone.
+
+    `parts` are the checkpoints by shard. `head` names the graph, and has all else in its `nodes`. Raises: StateError.
+    """
+    graph = head.graph
+    _check_free_in(store, db, graph, check_name(name))
+    for shard, part in parts.items():
+        store.write_in(db, _copy(part, stored_name(graph, name, shard)))
+    store.write_in(db, replace(_copy(head, stored_name(graph, name)), reason=_OF_WORKERS, epoch=shards))
+    return Savepoint(graph, name, head.taken_at, head.bytes + sum(part.bytes for part in parts.values()), shards)
+
+
+def _copy(checkpoint: Checkpoint, stored_as: str) -> Checkpoint:
+    return replace(checkpoint, graph=stored_as, id=0, passed_over=())
+
+
+def _plain(state: EncodedState) -> EncodedState:
+    if state.encoding == deltas.ENCODING and len(state.data) <= _LARGEST_PLAIN:
+        with suppress(StateError):  # the command may lack the classes in the state, and a copy needs none
+            return EncodedState.of(state.value(), state.version)
+    return state
+
+
+def _check_free_in(store: TransactionalStore, db: Database, graph: str, name: str) -> None:
+    if store._ids(db, stored_name(graph, name)):
+        raise _taken(graph, name)
+
+
+def _taken(graph: str, name: str) -> StateError:
+    return StateError(f"{graph} has a savepoint {name!r} already; choose another name, or delete that one first")
+
+
+# --- Reading ---
+
+
+def read_savepoint(store: Store, graph: str, name: str, shard: int | None = None) -> Checkpoint:
+    """Return a savepoint as a checkpoint of `graph`; of workers its head, or the part of one `shard`.
+
+    Raises: StateError naming the damage, or the savepoints that exist.
+    """
+    head = _head(store, graph, check_name(name))
+    if head is None:
+        raise _missing(store, graph, name)
+    stored_as = stored_name(graph, name, shard)
+    found = head if shard is None else next(iter(store.list(stored_as)), None)
+    if found is None or found.problems:
+        why = f"shard {shard} is missing" if found is None else "; ".join(found.problems)
+        raise StateError(f"savepoint {name!r} of {graph} is damaged: {why}; use another one, or a copy of the store")
+    return replace(store.read(stored_as, found.id), graph=graph)
+
+
+def shards_of(head: Checkpoint | Info) -> int:
+    """Return among how many shards the state of a savepoint is divided; 0 if it is that of one loop."""
+    return head.epoch if head.reason == _OF_WORKERS else 0
+
+
+def list_savepoints(store: Store, graph: str) -> tuple[Savepoint, ...]:
+    """Verify and return the savepoints of the graph named `graph`, the newest first. Raises: StateError."""
+    stored = _stored_names(store, graph)
+    found = []
+    for name in _names_in(stored, graph):
+        if (head := _head(store, graph, name)) is not None:
+            infos = [head, *(info for part in _parts_in(stored, graph, name) for info in store.list(part))]
+            size, problems = sum(info.bytes for info in infos), tuple(p for info in infos for p in info.problems)
+            found.append((head.id, Savepoint(graph, name, head.taken_at, size, shards_of(head), problems)))
+    return tuple(savepoint for _, savepoint in sorted(found, key=lambda each: -each[0]))
+
+
+def _head(store: Store, graph: str, name: str) -> Info | None:
+    stored_as = stored_name(graph, name)
+    if isinstance(store, FolderStore) and stored_as not in store._stored_names():
+        return None  # its lists have the checkpoints that are too damaged to say their graph
+    infos = store.list(stored_as)
+    newest = next((info for info in infos if not info.problems), infos[0] if infos else None)
+    return None if newest is None or newest.reason == _DELETED else newest
+
+
+def _missing(store: Store, graph: str, name: str) -> StateError:
+    there = ", ".join(repr(each.name) for each in list_savepoints(store, graph))
+    return StateError(f"{graph} has no savepoint {name!r} in {show(store)}; there are: {there or 'none'}")
+
+
+# --- Deleting ---
+
+
+def delete_savepoint(store: Store, graph: str, name: str) -> None:
+    """Delete a savepoint of the graph named `graph`, also a damaged one. Raises: StateError if there is none."""
+    if _head(store, graph, check_name(name)) is None:
+        raise _missing(store, graph, name)
+    head = stored_name(graph, name)
+    if isinstance(store, TransactionalStore):
+        parts = _parts_in(store._stored_names(), graph, name)
+        with store.transaction() as db:
+            store._delete(db, tuple(id_ for each in (head, *parts) for id_ in store._ids(db, each)))
+    else:
+        with _changing:
+            store.write(Checkpoint(head, 0, SYSTEM_CLOCK.wall(), reason=_DELETED))
+            store.prune(head, 1)
+
+
+# --- Which names are in use ---
+
+
+def _stored_names(store: Store, graph: str) -> Sequence[str]:
+    if isinstance(store, TransactionalStore | FolderStore):
+        return store._stored_names()
+    known = store.latest(stored_name(graph, ""))
+    return () if known is None else tuple(known.positions)
+
+
+def _remember(store: Store, graph: str, name: str) -> None:
+    """Add a name to the list that is kept in a user's store, because the protocol has no way to list graphs."""
+    if not isinstance(store, FolderStore):
+        names = dict.fromkeys((*_stored_names(store, graph), stored_name(graph, name)), 0)
+        store.write(Checkpoint(stored_name(graph, ""), 0, SYSTEM_CLOCK.wall(), positions=names))
+
+
+def _names_in(stored: Iterable[str], graph: str) -> list[str]:
+    return [name for each in stored if _NAME.fullmatch(name := each.removeprefix(f"{graph}@")) and name != each]
+
+
+def _parts_in(stored: Iterable[str], graph: str, name: str) -> list[str]:
+    return [each for each in stored if each.startswith(f"{stored_name(graph, name)}/")]
