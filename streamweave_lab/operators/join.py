@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict
 from heapq import heappop, heappush
 from itertools import islice
+from operator import itemgetter
 from typing import Any, Generic
 
 from typing_extensions import TypeVar
@@ -21,6 +22,8 @@ from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.exact_time import TimeBound, last_instant, plus
 from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import HoldingNode, do_in_turns
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.windows.dealing import renumbered
 from streamweave_lab.operators.windows.sizes import Tumbling
 
 L = TypeVar("L", bound=Any, default=Any)
@@ -28,7 +31,7 @@ R = TypeVar("R", bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
 
 
-class _Join(HoldingNode, Outlet[tuple[L, R]], Generic[L, R]):
+class _Join(HoldingNode, Outlet[tuple[L, R]], Divisible, Generic[L, R]):
     """The ports and keys that both joins have."""
 
     left: In[L]
@@ -39,6 +42,8 @@ class _Join(HoldingNode, Outlet[tuple[L, R]], Generic[L, R]):
     error: Out[Failure[Any]]
     late: Out[L | R]
 
+    _is_restored = False
+
     def __init__(self, name: str, left_key: Callable[[L], K] | Names, right_key: Callable[[R], K] | Names) -> None:
         super().__init__(name)
         left_key = picker(self, "left_key", left_key, needed=True)
@@ -48,6 +53,16 @@ class _Join(HoldingNode, Outlet[tuple[L, R]], Generic[L, R]):
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
         return {f"{side}_key": key for side, key in self._keys.items()}
+
+    def advanced(self, frontier: float) -> None:
+        """Advance if the frontier has passed another multiple of `every`, and always after a restore.
+
+        A state that was dealt out has the latest frontier of the old shards, by which items of the others may be due.
+        """
+        if self._is_restored and -math.inf < self._reached >= self._floor(frontier):
+            self._advance_to(self._reached)
+        self._is_restored = False
+        super().advanced(frontier)
 
     def _tail(self) -> Out[tuple[L, R]]:
         return self.out
@@ -169,6 +184,25 @@ class IntervalJoin(_Join[L, R]):
         self._reached, self._number = state["reached"], state["number"]
         self._buffers = {port: _JoinBuffer.restored(state[port]) for port in ("left", "right")}
         self.holds = sum(map(len, self._buffers.values()))
+        self._is_restored = True
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        numbers = renumbered([*state["left"][0], *state["right"][0]] for state in states)
+        common = {"reached": _latest_reached(states), "number": sum(map(len, numbers))}
+        dealt: dict[int, Any] = {shard: {**common, "left": ({}, set()), "right": ({}, set())} for shard in deal.shards}
+        for state, new in zip(states, numbers, strict=True):
+            for port in ("left", "right"):
+                rows, matched = state[port]
+                for number, row in rows.items():
+                    own_rows, own_matched = dealt[deal.shard_of(row[1])][port]
+                    own_rows[new[number]] = row
+                    if number in matched:
+                        own_matched.add(new[number])
+        return dealt
+
+
+def _latest_reached(states: Sequence[Any]) -> float:
+    return max((float(state["reached"]) for state in states), default=-math.inf)
 
 
 _Row = tuple[float, Any, Any]
@@ -379,3 +413,13 @@ class WindowJoin(_Join[L, R]):
         self._reached = state["reached"]
         self._windows = {start: items[:] for start, items in state["windows"].items()}
         self.holds = sum(map(len, self._windows.values()))
+        self._is_restored = True
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        windows: dict[int, dict[float, _WindowItems]] = {shard: {} for shard in deal.shards}
+        for start in sorted({start for state in states for start in state["windows"]}):
+            for shard, items in deal.lists((s["windows"].get(start, ()) for s in states), itemgetter(1)).items():
+                if items:
+                    windows[shard][start] = items
+        size = next(({"size": state["size"]} for state in states if "size" in state), {})  # for `restore` to check
+        return {shard: {"reached": _latest_reached(states), "windows": own, **size} for shard, own in windows.items()}

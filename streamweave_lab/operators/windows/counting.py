@@ -12,6 +12,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.reduce import Accumulators
+from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.window_state import (
     DuePane,
     WindowOptions,
@@ -28,6 +29,8 @@ have none), accumulator."""
 
 class CountingState(WindowState):
     """Has one open pane for each key, until the pane has all its items."""
+
+    dealt = staticmethod(dealing.counted_panes)
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
         super().__init__(node, options)

@@ -13,6 +13,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.exact_time import Grid, common, last_instant
 from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.reduce import Accumulators
+from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.sizes import Sliding, Tumbling
 from streamweave_lab.operators.windows.window_state import (
     KEEP_ITEMS,
@@ -31,6 +32,8 @@ _COPIED_AT_ONCE = 16
 
 class EventTimeState(WindowState):
     """The state of tumbling and sliding windows, which differ only in how they take items."""
+
+    dealt = staticmethod(dealing.fixed_windows)
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
         super().__init__(node, options)
@@ -111,6 +114,13 @@ class EventTimeState(WindowState):
             self.node.holds += window.held
             if isinstance(window.panes, TrackedAccumulators):
                 window.panes.changed = dict.fromkeys(window.panes)
+        self.node.holds += sum(window.held for window in self.windows.overdue)
+        self.is_overdue = bool(self.windows.overdue)
+
+    def send_overdue(self) -> None:
+        """Send the overdue windows."""
+        for window in self.windows.take_overdue():
+            self.send(self.counting_down(window.panes, window.start, window.end, last_instant(window.end), window.held))
 
     def keep_closed(self, promised: float) -> None:
         """Keep the windows closed that ended by `promised`."""
@@ -182,6 +192,8 @@ class OpenWindows:
         """When each window becomes due, or closes after that, and its start: a heap."""
         self.closed: list[OpenWindow] = []
         """Closed windows. The caller of `advance` and `close` must free them, piece by piece if they are large."""
+        self.overdue: list[OpenWindow] = []
+        """Restored windows that were due and not sent. An open window may have the panes that other shards sent."""
         self.on_time = -math.inf
         """The start of the earliest tumbling window that is not due yet. Items from then on are on time."""
         self._on_time_until = -math.inf
@@ -189,7 +201,7 @@ class OpenWindows:
         self._promised = -math.inf
 
     def __len__(self) -> int:
-        return len(self._windows)
+        return len(self._windows) + len(self.overdue)
 
     def is_closed(self, instant: float) -> bool:
         """Return whether the last window of `instant` is closed, so that an item of that time is late."""
@@ -233,8 +245,8 @@ class OpenWindows:
         return due
 
     def all(self) -> tuple[OpenWindow, ...]:
-        """Return the open windows. From any thread."""
-        return tuple(self._windows.values())
+        """Return the open and the overdue windows. From any thread."""
+        return (*self.overdue, *self._windows.values())
 
     def unsent(self) -> list[OpenWindow]:
         """Return the windows that were not sent yet, the earliest first."""
@@ -260,19 +272,31 @@ class OpenWindows:
 
     def save(self, save_panes: Callable[[dict[Any, Any]], Any]) -> _SavedWindows:
         """Return everything as plain data."""
-        rows = [(w.start, w.end, w.sent, w.held, save_panes(w.panes)) for w in self._windows.values()]
+        rows = [(w.start, w.end, w.sent, w.held, save_panes(w.panes)) for w in self.all()]
         return self._frontier, rows
 
     def load(self, saved: _SavedWindows, load_panes: Callable[[Any], dict[Any, Any]]) -> None:
         """Continue from what `save` returned."""
         frontier, rows = saved
         for start, end, sent, held, panes in rows:
-            window = self._windows[start] = OpenWindow(start, end, sent, self._new_panes())
+            window = OpenWindow(start, end, sent, self._new_panes())
             window.held = held
             window.panes.update(load_panes(panes))
-            self._watch(window)
+            if not sent and end <= frontier:
+                self.overdue.append(window)
+            else:
+                self._windows[start] = window
+                self._watch(window)
         if frontier > -math.inf:
             self.advance(frontier)
+
+    def take_overdue(self) -> list[OpenWindow]:
+        """Return the overdue windows, to be sent. Their panes stay open for late items that are allowed."""
+        overdue, self.overdue = self.overdue, []
+        for window in overdue:
+            if self._closes_at(window.end) > self._frontier:
+                self._open(window.start, window.end).panes.update(window.panes)
+        return overdue
 
     def keep_closed(self, promised: float) -> None:
         """After a resume, keep the windows closed that ended by `promised`, the frontier promised downstream before.

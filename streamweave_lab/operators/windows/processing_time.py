@@ -11,6 +11,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.timers import TICK, WallTime
+from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.sizes import Tumbling
 from streamweave_lab.operators.windows.window_state import (
     TrackedAccumulators,
@@ -25,6 +26,8 @@ from streamweave_lab.operators.windows.window_state import (
 class ProcessingTimeState(WindowState):
     """Has one open window or none, and a wakeup for its end."""
 
+    dealt = staticmethod(dealing.clock_windows)
+
     def __init__(self, node: Node, options: WindowOptions) -> None:
         super().__init__(node, options)
         self._bounds = Tumbling(seconds=options.size.seconds).bounds
@@ -32,6 +35,8 @@ class ProcessingTimeState(WindowState):
         self._sent_until = -inf
         """The end of the last window that was sent."""
         self._promised = -inf
+        self._overdue: list[tuple[float, float, float, int, dict[Any, Any]]] = []
+        """Earlier windows as they were saved: start, end, latest event time, number of items, panes."""
         self._open(-inf, -inf)
 
     def _open(self, start: float, end: float) -> None:
@@ -95,20 +100,30 @@ class ProcessingTimeState(WindowState):
     def snapshot(self) -> Any:
         """Return the open window."""
         panes = save_accumulators(self.fold, self._panes)
-        return self._start, self._end, self._sent_until, self._promised, self._latest, self.node.holds, panes
+        times = self._start, self._end, self._sent_until, self._promised, self._latest
+        return *times, self._items, panes, *self._overdue
 
     def restore(self, state: Any) -> None:
         """Continue with this window. If it has ended meanwhile, it is sent soon."""
-        start, end, self._sent_until, self._promised, latest, self.node.holds, panes = state
+        start, end, self._sent_until, self._promised, latest, items, panes, *self._overdue = state
+        self.node.holds = items + sum(window[3] for window in self._overdue)
+        self.is_overdue = bool(self._overdue)
         # If the clock was set back since, no window waits until it has caught up, and none is sent twice.
         self._time.continue_from(max(start, self._sent_until))
         self._open(start, end)
-        self._latest, self._items = latest, self.node.holds
+        self._latest, self._items = latest, items
         self._panes.update(load_accumulators(self.fold, panes))
         if isinstance(self._panes, TrackedAccumulators):
             self._panes.changed = dict.fromkeys(self._panes)
         if self._panes:
             self._set_wakeup()
+
+    def send_overdue(self) -> None:
+        """Send the windows before the open one."""
+        overdue, self._overdue = self._overdue, []
+        for start, end, latest, items, saved in overdue:
+            panes = load_accumulators(self.fold, saved)
+            self.send(self.counting_down(panes, start, end, None if latest == -inf else latest, items))
 
     def _set_wakeup(self) -> None:
         self._time.wake_at(max(self._time.now(), self._end))
@@ -116,7 +131,7 @@ class ProcessingTimeState(WindowState):
     def _send_if_over(self) -> bool:
         over = bool(self._panes) and self._time.now() >= self._end - TICK
         if over:
-            self._sent_until = self._end
+            self._sent_until = max(self._sent_until, self._end)
             self._send_all()
         return over
 

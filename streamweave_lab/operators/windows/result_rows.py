@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from datetime import UTC, datetime, timedelta, tzinfo
@@ -120,6 +120,14 @@ class RowMaker:
             known = (state or {}).get(name)
             if known is not None and isinstance(known, tuple) == isinstance(learner.known, tuple):  # the same aggregate
                 learner.known = known
+
+
+def learned_by_all(states: Iterable[dict[str, Any] | None]) -> dict[str, Any] | None:
+    """Return one snapshot of a RowMaker for those of several. What one has learned replaces another's first guess."""
+    known = [state for state in states if state is not None]
+    guesses = {name: value for state in known for name, value in state.items()}
+    learned = {name: v for state in known for name, v in state.items() if v != () and type(v) is not float}
+    return guesses | learned if known else None
 
 
 class _ItemColumns:

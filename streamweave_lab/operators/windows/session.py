@@ -18,6 +18,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.exact_time import last_instant, plus
 from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.reduce import Accumulators
+from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.operators.windows.session_list import OpenSession, SessionList
 from streamweave_lab.operators.windows.sizes import Session, Tumbling
@@ -51,6 +52,8 @@ class SessionState(WindowState):
     The frontier counts only up to the last multiple of the gap that it has passed, because only there it is the same
     for every size of batches. So these sizes do not change which sessions are sent, joined or late.
     """
+
+    dealt = staticmethod(dealing.sessions)
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
         self._numbered = False
@@ -298,8 +301,13 @@ class SessionState(WindowState):
             for session in mine:
                 self._watch(key, session)
                 self.node.holds += session[4]
+                self.is_overdue |= session[2] <= self._passed and not session[3]
                 if self.options.early:
                     self._changed[session[0]] = key
+
+    def send_overdue(self) -> None:
+        """Send the overdue sessions."""
+        self.send(filter(None, self._sending_due(self._all_due(-inf))))
 
     def _with_values(
         self, convert: Callable[..., dict[Any, Any]], sessions: dict[Any, tuple[OpenSession, ...]]

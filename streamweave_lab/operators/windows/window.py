@@ -21,12 +21,13 @@ from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra, O_co, Out
 from streamweave_lab.operators.copies import copy_state, returns_copy
 from streamweave_lab.operators.exact_time import granularity
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds import Fold, WindowResult, fields_ordered
 from streamweave_lab.operators.windows.on_columns.needs import fields_needed
 from streamweave_lab.operators.windows.processing_time import ProcessingTimeState
-from streamweave_lab.operators.windows.result_rows import RowLayout
+from streamweave_lab.operators.windows.result_rows import RowLayout, learned_by_all
 from streamweave_lab.operators.windows.session import SessionState
 from streamweave_lab.operators.windows.several import combined, refuse_uncalled
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Size, Sliding, Tumbling
@@ -49,7 +50,7 @@ _STATES: dict[type, type[WindowState]] = {
 }
 
 
-class Window(Step[I_contra, O_co], TakesColumns, OrdersFields):
+class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, Divisible):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -257,11 +258,17 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields):
     def _expect(self, items: Sequence[Any]) -> None:
         if self._resumed:
             self._resumed = False
+            self._send_overdue()
             self._state.keep_closed(getattr(self._outbox, "promised", -math.inf))
         if self._state.rows:
             self._state.rows.learn(items)
         if self._early is not None and self._early_at is None:
             self._set_early_wakeup()
+
+    def _send_overdue(self) -> None:
+        if self._state.is_overdue:
+            self._state.is_overdue = False
+            self._state.send_overdue()
 
     def _fields_ordered(self) -> list[str]:
         return fields_ordered(self._options.how)
@@ -277,10 +284,12 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields):
 
     def advanced(self, frontier: float) -> None:
         """Send the panes that are due."""
+        self._send_overdue()
         self._state.advanced(frontier)
 
     def finished(self) -> None:
         """Send every pane that was not sent yet."""
+        self._send_overdue()
         self._state.finished()
 
     def frontier_out(self, frontier: float) -> float:
@@ -289,6 +298,7 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields):
 
     def woken(self, now: float) -> None:
         """Send the panes that are due by the clock, and early results if it is time for them."""
+        self._send_overdue()
         self._state.woken(now)
         if self._early_at is not None and now >= self._early_at:
             self._early_at = None
@@ -334,8 +344,19 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields):
         if self._state.rows:
             self._state.rows.restore(state.get("rows"))
         self._resumed = True
+        if self._state.is_overdue:
+            self.wake_at(self.clock.now())
         if self._early is not None and self.holds:
             self._set_early_wakeup()
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        size = repr(self._size)
+        for state in states:
+            if _with_floats(state["size"]) != _with_floats(size):
+                return dict.fromkeys(deal.shards, state)  # `restore` refuses it, and says why
+        rows = {"rows": learned_by_all(state.get("rows") for state in states)} if self._row_layout else {}
+        dealt = _STATES[type(self._size)].dealt([state["open"] for state in states], deal)
+        return {shard: {"size": size, "open": own, **rows} for shard, own in dealt.items()}
 
     def _set_early_wakeup(self) -> None:
         assert self._early is not None  # noqa: S101 - the callers have checked

@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
 from types import CoroutineType
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, ClassVar, Generic, NamedTuple, TypeVar
 
 from streamweave_lab.errors import NoEventTimeError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.function import check_value
 from streamweave_lab.operators.holding import do_in_turns
+from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.result_rows import RowLayout
@@ -68,6 +69,10 @@ class WindowState:
 
     partly_late: int = 0
     """How many items were too late for some of their windows, and are in the others."""
+    is_overdue = False
+    """Whether restored panes were already due. That happens when the states of shards were dealt out anew."""
+    dealt: ClassVar[Callable[[Sequence[Any], Deal], dict[int, Any]]]
+    """Deals snapshots out among other shards."""
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
         self.node, self.options = node, options
@@ -127,6 +132,9 @@ class WindowState:
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
         raise NotImplementedError
+
+    def send_overdue(self) -> None:
+        """Send the overdue panes. They go at once and not in turns, because the caller goes on to change panes."""
 
     def keep_closed(self, promised: float) -> None:
         """After a resume, keep the windows closed that ended by `promised`, the frontier promised downstream before."""
