@@ -13,6 +13,7 @@ from streamweave_lab.cluster.blocks import Block
 from streamweave_lab.cluster.exchange import Outgoing, Reading, Receive, Send
 from streamweave_lab.engine.checkpoint_writer import CheckpointWriter, Cut
 from streamweave_lab.errors import StoreHeldError
+from streamweave_lab.state.pieces import takes_pieces
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
@@ -72,6 +73,11 @@ class ShardWriter(CheckpointWriter):
     def lost(self) -> bool:
         """Whether a commit has found the shard taken over."""
         return isinstance(self.error, StaleShardError)
+
+    @property
+    def takes_pieces(self) -> bool:
+        """Whether the commits go to a store that keeps state in pieces. In virtual time they stay in memory."""
+        return takes_pieces(getattr(self._log, "store", None))
 
     def write(self, cut: Cut) -> Info:
         """Commit the snapshots, and the blocks that belong to them. Raises: StaleShardError, StateError."""

@@ -10,10 +10,12 @@ from functools import partial
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.core.state_log import LoggedState
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import StateError, StoreHeldError, user_failure
 from streamweave_lab.showing import show, show_text
 from streamweave_lab.state.outages import is_locked_or_away
+from streamweave_lab.state.pieces import takes_pieces
 from streamweave_lab.state.store import Checkpoint, EncodedState, GraphLease, Info, Reason, Store
 
 
@@ -55,10 +57,16 @@ class Cut:
         )
         return self._encoded
 
+    def logged(self) -> list[LoggedState]:
+        """Return the states that have only what has changed."""
+        return [each.state for each in self.snapshots.values() if isinstance(each.state, LoggedState)]
+
 
 def _encoded(name: str, kept: NodeSnapshot) -> EncodedState:
     whole = {"state": kept.state, "marks": kept.marks, "position": kept.position}
     try:
+        if isinstance(kept.state, LoggedState):
+            return kept.state.encoded(whole, kept.version)
         return EncodedState.of(whole, kept.version, pickled=kept.pickled)
     except StateError as error:
         raise UnkeptError(name, error) from error
@@ -88,6 +96,11 @@ class CheckpointWriter(ABC):
     @abstractmethod
     def write(self, cut: Cut) -> Info:
         """Write a checkpoint. Called in a worker thread. Raises: StateError, OSError."""
+
+    @property
+    def takes_pieces(self) -> bool:
+        """Whether a checkpoint may have only what has changed since the one before."""
+        return False
 
     @property
     def has_place(self) -> bool:
@@ -141,6 +154,11 @@ class StoreWriter(CheckpointWriter):
     def lost(self) -> bool:
         """Whether another run has the lease, or its file is gone."""
         return self._place is not None and self._place.is_lost
+
+    @property
+    def takes_pieces(self) -> bool:
+        """Whether the store is one of this package."""
+        return takes_pieces(self.store)
 
     def write(self, cut: Cut) -> Info:
         """Encode and write a checkpoint; see `CheckpointWriter`."""

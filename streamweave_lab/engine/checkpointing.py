@@ -13,7 +13,7 @@ from functools import partial
 from streamweave_lab.engine.checkpoint_writer import CheckpointWriter, Cut, UnkeptError
 from streamweave_lab.engine.commits import STORE, Commits, NodeError
 from streamweave_lab.engine.core.interfaces import NO_ITEM, NodeSnapshot
-from streamweave_lab.engine.core.node_snapshot import capture
+from streamweave_lab.engine.core.node_snapshot import capture, log_changes
 from streamweave_lab.engine.core.opening import take_first_snapshots
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
@@ -23,6 +23,7 @@ from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.redaction import show_item
 from streamweave_lab.state.file_errors import is_disk_full, is_outage
 from streamweave_lab.state.outages import is_locked_or_away, never_answered
+from streamweave_lab.state.pieces import LostPiecesError
 from streamweave_lab.state.store import Info, Reason
 
 CHECKPOINT_SECONDS = 30.0
@@ -57,6 +58,8 @@ class CheckpointScheduler:
         self._is_asked = self._is_taking = self._ends = False
         run.on_end(self._cancel_timer)
         run.core.keeping = writer is not None or self.commits.are_needed
+        for state in run.core.states if writer is not None and writer.takes_pieces else ():
+            log_changes(state)
 
     # --- The start ---
 
@@ -297,7 +300,11 @@ class CheckpointScheduler:
         try:
             info = await self.commits.insist(STORE, partial(self._write, writer, cut), partial(self._waits_for, cut))
         except (StateError, OSError) as error:
+            for state in cut.logged() if isinstance(error, LostPiecesError) else ():
+                state.lost()
             return Checkpointed(False, epoch=cut.epoch, problem=self._problem(error))
+        for state in cut.logged():
+            state.saved()
         writer.positions = cut.positions
         self.commits.pace(clock.now() - began)
         return Checkpointed(True, info.id, cut.epoch, 0.0, info.bytes)

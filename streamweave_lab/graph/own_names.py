@@ -84,6 +84,12 @@ def declares(owner: Any, name: str) -> bool:
     return meanings.overrides if is_class else is_our_value(name, members[name], is_read=meanings.is_read)
 
 
+def users_hook(node: object, hooks: Iterable[str]) -> str | None:
+    """Return one of `hooks` that a user has defined for a node, in its class or on itself; None if there is none."""
+    owners = [node, *(kind for kind in type(node).__mro__ if not _is_ours(kind))]
+    return next((hook for hook in hooks for owner in owners if hook in vars(owner)), None)
+
+
 def _is_ours(kind: type) -> bool:
     return kind.__module__.startswith(_PACKAGE)
 
@@ -237,4 +243,4 @@ class _TwoMeanings:
         return defined[0].__get__(node, kind) if hasattr(type(defined[0]), "__get__") else defined[0]
 
 
-__all__ = ["OwnNames", "as_defined", "declares", "keep_apart", "keep_attributes_apart"]
+__all__ = ["OwnNames", "as_defined", "declares", "keep_apart", "keep_attributes_apart", "users_hook"]

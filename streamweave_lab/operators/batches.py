@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 from collections import OrderedDict
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from operator import itemgetter
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
@@ -12,13 +13,16 @@ from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.port import T
+from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.holding import check_at_least_one, do_in_turns
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.waiting import WaitingStep, with_times
 
 
-class Batches(WaitingStep[T, list[T]]):
+class Batches(WaitingStep[T, list[T]], HasTables, Divisible):
     """Sends the items of each key as a list, once there are `items` of them or the first has waited `seconds`.
 
         sw.Batches("pairs", items=2, seconds=5)  # 1, 2, 3 → [1, 2], [3]
@@ -61,6 +65,7 @@ class Batches(WaitingStep[T, list[T]]):
         super().opened()
         self._open: OrderedDict[Any, tuple[float, list[Any], list[float]]] = OrderedDict()
         """For each key, oldest first: when its list began, its items, and the event times of those that have one."""
+        self._key_table = KeyedTable(self._open, "rows")
 
     def accepts(self, port: str) -> bool:
         """Return True: the node makes room by sending a list, because only further items may complete one."""
@@ -69,6 +74,7 @@ class Batches(WaitingStep[T, list[T]]):
     def on_batch(self, port: str, batch: Batch) -> None:
         """Add each item to the list of its key, and send the lists that are complete."""
         now, key_of, lists = self._alarm.now(), self._key or no_key, self._open
+        touch = self._key_table.toucher()
         for item, time in with_times(batch):
             try:
                 key = key_of(item)
@@ -78,6 +84,8 @@ class Batches(WaitingStep[T, list[T]]):
             except user_failure() as error:
                 self.reject(item, error, time)
                 continue
+            if touch is not None:
+                touch(key)
             _, items, times = lists[key]
             items.append(item)
             self.holds += 1
@@ -107,9 +115,16 @@ class Batches(WaitingStep[T, list[T]]):
         """Return the function that gives the key of an item."""
         return self._key
 
+    @returns_copy
     def snapshot(self) -> Any:
         """Return the lists that are not complete."""
-        return [(key, began, items[:], times[:]) for key, (began, items, times) in self._open.items()]
+        return self._key_table
+
+    def _state_tables(self) -> Sequence[Table]:
+        return (self._key_table,)
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        return {shard: sorted(rows, key=itemgetter(1)) for shard, rows in deal.lists(states, itemgetter(0)).items()}
 
     def restore(self, state: Any) -> None:
         """Continue with these lists."""
@@ -134,7 +149,8 @@ class Batches(WaitingStep[T, list[T]]):
         self._set_alarm()
 
     def _send_list(self, key: Any) -> None:
-        _, items, times = self._open.pop(key)
+        _, items, times = self._open[key]
+        self._key_table.remove(key)
         self._earliest.remove(times[0] if times else None)
         self.holds -= len(items)
         self._put_out(items, float(max(times)) if times else None)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Hashable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
 from typing import Any
 
@@ -12,9 +12,11 @@ from streamweave_lab.errors import GraphError, HoldFullError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.port import In, Out, Outlet
+from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.holding import WAITING, HoldingNode, do_in_turns, warn_of_no_effect
-from streamweave_lab.operators.idle_keys import ExpiringNode
+from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.waiting import with_times
 
@@ -83,7 +85,7 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
     def opened(self) -> None:
         """Start without items."""
         super().opened()
-        self._latest: dict[Any, dict[str, Any]] = {}
+        self._latest: dict[Any, dict[str, Any]] = self._keep_by_key({})
         """The items of each key by input."""
         self._waiting: list[tuple[float, int, int, Any]] = []
         self._number = 0
@@ -120,14 +122,26 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
         """Return the function that gives the key of an item."""
         return self._keys.get(port)
 
+    @returns_copy
     def snapshot(self) -> Any:
         """Return the latest and the waiting items, and how far the frontier has advanced."""
-        latest = self._save_key_ages(self._latest.copy())
-        return {"latest": latest, "waiting": self._waiting[:], "number": self._number, "reached": self._reached}
+        latest = self._table_with_ages()
+        return {"latest": latest, "waiting": self._waiting, "number": self._number, "reached": self._reached}
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        def key_of(entry: tuple[float, int, int, Any]) -> Any:
+            return (self._keys[self._ports[entry[1]]] or no_key)(entry[3])
+
+        latest = super()._dealt([state["latest"] for state in states], deal)
+        reached = min(state["reached"] for state in states)
+        return {
+            shard: {"latest": latest[shard], "waiting": waiting, "number": len(waiting), "reached": reached}
+            for shard, waiting in deal.heaps([state["waiting"] for state in states], key_of, number_at=2).items()
+        }
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
-        self._latest = self._load_key_ages(state["latest"]).copy()
+        self._latest = self._keep_by_key(self._load_key_ages(state["latest"]).copy())
         self._waiting, self._number, self._reached = state["waiting"][:], state["number"], state["reached"]
         self.holds = len(self._waiting)
 
@@ -152,13 +166,10 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
         except user_failure() as error:
             self.reject(item, error, time)
             return
-        self._latest[key] = latest = {**self._latest.get(key, {}), port: item}
+        self._key_table.set(key, latest := {**self._latest.get(key, {}), port: item})
         if self._key_expiry:
             self._key_expiry.touch(key)
         if len(latest) == len(self._ports):
             items, times = self._emitted.setdefault("out", ([], []))
             items.append(tuple(map(latest.get, self._ports)))
             times.append(time)
-
-    def _drop_idle_key(self, key: Any) -> bool:
-        return self._latest.pop(key, None) is not None

@@ -17,6 +17,7 @@ from operator import is_
 from typing import Any, TypeVar
 
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.keyed.table import HasTables, Table
 from streamweave_lab.operators.value_shapes import DICTS, SCALARS, Shape, opaque_size, shape_of
 
 T = TypeVar("T")
@@ -38,20 +39,36 @@ class TooLargeError(Exception):
     """A value does not fit into one piece."""
 
 
-def copying_state(state: T) -> Generator[None, None, T]:
-    """Return a copy of `state`, and yield after each piece of the work. A small state needs no pause."""
-    copier = _Copier(of_state=True)
+def copying_state(
+    state: T, tables: Iterable[Table] = (), marks: dict[int, Any] | None = None
+) -> Generator[None, None, T]:
+    """Return a copy of `state`, and yield after each piece of the work. A small state needs no pause.
+
+    The copy has plain data in the places of `tables`, and `marks` in those of the objects with these ids.
+    """
+    copier, plain = _Copier(of_state=True), {}
+    copier.copies.update(marks or {})
+    for table in tables:
+        plain[id(table)] = yield from table.as_snapshot()
     try:
+        for place, entries in plain.items():
+            copier.copies[place] = yield from copier.in_pieces(entries)
+            yield
         made: T = yield from copier.in_pieces(state)
     except RecursionError:  # it contains itself, which pickled state may
-        made = _by_its_own_rules(state, {})
+        copies = {place: _by_its_own_rules(entries, {}) for place, entries in plain.items()}
+        made = _by_its_own_rules(state, copies | (marks or {}))
     yield from copier.freeing()
     return made
 
 
 def copy_state(state: T) -> T:
     """Return a copy of `state` at once."""
-    work = copying_state(state)
+    return at_once(copying_state(state))
+
+
+def at_once(work: Generator[None, None, T]) -> T:
+    """Do work without its pauses, and return its result."""
     while True:
         try:
             next(work)
@@ -107,16 +124,21 @@ def returns_copy(snapshot: Callable[[N], Any]) -> Callable[[N], Any]:
 
     @wraps(snapshot)
     def copied(self: N) -> Any:
-        return copy_state(snapshot(self))
+        return at_once(copying_state(snapshot(self), _tables_of(self)))
 
     _UNCOPIED[copied] = snapshot
     return copied
 
 
-def uncopied_snapshot(node: Node) -> Any:
-    """Return the snapshot of `node` for a caller that copies it before the node continues."""
-    uncopied = _UNCOPIED.get(getattr(node.snapshot, "__func__", None))
-    return uncopied(node) if uncopied else node.snapshot()
+def copying_snapshot(node: Node, marks: dict[int, Any] | None = None) -> Generator[None, None, Any]:
+    """Return a copy of the snapshot of `node`, as `copying_state` does. `marks` replace its tables, by their ids."""
+    if (uncopied := _UNCOPIED.get(getattr(node.snapshot, "__func__", None))) is None:
+        return (yield from copying_state(node.snapshot()))
+    return (yield from copying_state(uncopied(node), _tables_of(node) if marks is None else (), marks))
+
+
+def _tables_of(node: Node) -> Iterable[Table]:
+    return node._state_tables() if isinstance(node, HasTables) else ()
 
 
 class _Copier:

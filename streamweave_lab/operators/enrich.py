@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from heapq import heappop, heappush
+from operator import itemgetter
 from types import CoroutineType
 from typing import Any, Generic
 
@@ -17,10 +18,12 @@ from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, In, O_co, Out
+from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import HoldingNode, do_in_turns, warn_of_no_effect
-from streamweave_lab.operators.idle_keys import ExpiringNode, TouchedValues
+from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
 
 R_contra = TypeVar("R_contra", contravariant=True, bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
@@ -101,7 +104,7 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
     def opened(self) -> None:
         """Start without rows."""
         super().opened()
-        self._current: dict[Any, tuple[float, Any]] = TouchedValues(self._key_expiry) if self._key_expiry else {}
+        self._current: dict[Any, tuple[float, Any]] = self._keep_by_key({})
         self._items: list[Entry] = []
         self._rows: list[Entry] = []
         self._number = 0
@@ -154,7 +157,7 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
                 check_value(self, "table_key", key)
             if key in self._current and self._current[key][0] > time:
                 return False
-            self._current[key] = (time, row)
+            self._keep_row(key, (time, row))
         except user_failure() as error:
             self.reject(row, error, time)
         return True
@@ -165,7 +168,7 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
 
     def _sending(self, reached: float) -> Iterator[None]:
         """Send the results of the items before `reached`, some at a time."""
-        items = self._items
+        items, find = self._items, self._row_finder()
         while items and items[0][0] < reached:
             out: list[Any] = []
             times: list[float] = []
@@ -175,7 +178,7 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
                     break
                 time, _, key, item = heappop(items)
                 self._use_rows_until(time)
-                found = self._current.get(key)
+                found = find(key)
                 try:
                     recent = found is not None and found[0] >= plus(time, -self._within)
                     out.append(self._combined(item, found if recent else None))
@@ -190,10 +193,10 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         self.holds -= held - len(self._rows)
 
     def _use_rows_until(self, time: float) -> None:
-        rows, current = self._rows, self._current
+        rows = self._rows
         while rows and rows[0][0] <= time:
             at, _, key, row = heappop(rows)
-            current[key] = (at, row)
+            self._keep_row(key, (at, row))
 
     def frontier_out(self, frontier: float) -> float:
         """Return the last multiple of `every` that the frontier has passed; with `as_of=False` the frontier itself."""
@@ -216,22 +219,42 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
                 key = self._table_key(row)
                 if type(key) in NOT_VALUES:
                     check_value(self, "table_key", key)
-                self._current[key] = (-math.inf, row)
+                self._keep_row(key, (-math.inf, row))
             except user_failure() as error:
                 self.reject(row, error, batch.times[index] if batch.times else None)
 
     def _send_items(self, batch: Batch) -> None:
-        current, out, indexes = self._current, [], []
+        find, out, indexes = self._row_finder(), [], []
         for index, item in enumerate(batch.items):
             try:
                 key = self._key(item)
                 if type(key) in NOT_VALUES:
                     check_value(self, "key", key)
-                out.append(self._combined(item, current.get(key)))
+                out.append(self._combined(item, find(key)))
                 indexes.append(index)
             except user_failure() as error:
                 self.reject(item, error, batch.times[index] if batch.times else None)
         self.send("out", out, [batch.times[index] for index in indexes] if batch.times else None)
+
+    def _keep_row(self, key: Any, timed: tuple[float, Any]) -> None:
+        self._key_table.set(key, timed)
+        if self._key_expiry:
+            self._key_expiry.touch(key)
+
+    def _row_finder(self) -> Callable[[Any], tuple[float, Any] | None]:
+        """Return the function that looks up the row of a key. A row that is found counts as used."""
+        current, expiry = self._current, self._key_expiry
+        if expiry is None and self._key_table.touched is None:
+            return current.get
+
+        def find(key: Any) -> tuple[float, Any] | None:
+            if (found := current.get(key)) is not None:
+                self._key_table.touch((key,))  # `how` may change the row in place
+                if expiry:
+                    expiry.touch(key)
+            return found
+
+        return find
 
     def _combined(self, item: Any, found: tuple[float, Any] | None) -> Any:
         result = self._otherwise(item) if found is None else self._how(item, found[1])
@@ -250,10 +273,23 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         """Return the function that gives the key of an item."""
         return self._table_key if port == "table" else self._key
 
+    @returns_copy
     def snapshot(self) -> Any:
         """Return the last row of every key, the waiting items and rows, and how far the frontier has advanced."""
-        waiting = {"items": self._items[:], "rows": self._rows[:], "number": self._number}
-        return {"reached": self._reached, "current": self._save_key_ages(self._current.copy()), **waiting}
+        waiting = {"items": self._items, "rows": self._rows, "number": self._number}
+        return {"reached": self._reached, "current": self._table_with_ages(), **waiting}
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        current = super()._dealt([state["current"] for state in states], deal)
+        items, rows = (deal.heaps([state[name] for state in states], itemgetter(2)) for name in ("items", "rows"))
+        reached = min(state["reached"] for state in states)
+        return {
+            shard: {
+                "reached": reached, "current": current[shard], "items": items[shard], "rows": rows[shard],
+                "number": max(len(items[shard]), len(rows[shard])) + 1,
+            }
+            for shard in deal.shards
+        }  # fmt: skip
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
@@ -261,8 +297,3 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         self._current.update(self._load_key_ages(state["current"]))
         self._items, self._rows = state["items"][:], state["rows"][:]
         self.holds = len(self._items) + len(self._rows)
-
-    def _drop_idle_key(self, key: Any) -> bool:
-        known = key in self._current
-        self._current.pop(key, None)
-        return known

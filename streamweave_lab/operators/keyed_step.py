@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
 from itertools import chain
+from operator import itemgetter
+from types import MappingProxyType
 from typing import Any, Generic
 
 from typing_extensions import TypeVar
@@ -23,7 +25,9 @@ from streamweave_lab.graph.port import I_contra, O_co, Out
 from streamweave_lab.operators.copies import TooLargeError, copy_state, copy_to_send, returns_copy, warn_of_shared_value
 from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import WAITING, HoldingNode, do_in_turns
-from streamweave_lab.operators.idle_keys import ExpiringNode
+from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.expiry import ExpiringNode, dealt_ages
+from streamweave_lab.operators.keyed.table import KeyedTable, Table
 from streamweave_lab.operators.per_key import per_key_names
 from streamweave_lab.operators.timers import TICK, Timers, WallTime
 
@@ -32,6 +36,7 @@ K = TypeVar("K", bound=Any, default=Any)
 T = TypeVar("T")
 
 _NO_KEY: Any = object()
+_KEYS_TOUCHED_AT_ONCE = 1000
 
 
 @dataclass(frozen=True)
@@ -141,6 +146,8 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     def kept(self) -> dict[K, dict[str, Any]]:
         """The current values of all keys, such as `{"ann": {"clicks": 3}}`, to look at. This is slow for many keys."""
         values = self._values or {}
+        for table in self._per_key_tables.values():  # the caller may change any value in place
+            table.forget_changes()
         keys = dict.fromkeys(key for of_name in values.values() for key in of_name)
         return {key: {name: of[key] for name, of in values.items() if key in of} for key in keys}
 
@@ -195,7 +202,13 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     _last_subject: Any = None
     _values: dict[str, dict[Any, Any]] | None = None
     """The values of each key, by the name of their PerKey; None before `opened`."""
-    _internal_attributes = HoldingNode._internal_attributes | {"_handed_out", "_last_subject", "_values", "_waiting"}
+    _per_key_tables: Mapping[str, KeyedTable] = MappingProxyType({})
+    _keys_used: list[Any] | None = None
+    """The keys that the logic has had and that the tables do not know of yet; None until the first snapshot."""
+    _hooks_that_touch = ("restore",)  # other hooks reach the values only by PerKey and `kept`
+    _internal_attributes = HoldingNode._internal_attributes | {
+        "_handed_out", "_keys_used", "_last_subject", "_per_key_tables", "_values", "_waiting",
+    }  # fmt: skip
 
     def opened(self) -> None:
         """Start without keys and timers."""
@@ -206,7 +219,7 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         if self.in_order and (as_seconds(self, "every", self.every), self.hold) != (self._every.seconds, self._hold):
             said = f"{self.name}: every and hold have no effect if set after super().__init__(); set them before it"
             self.tell("node.option_ignored", said, "warning")
-        self._values = {name: {} for name in per_key_names(type(self))}
+        self._keep_values({name: {} for name in per_key_names(type(self))})
         self._timers, self._timeouts = Timers(), Timers()
         self._waiting: list[tuple[float, int, Any]] = []
         self._arrived = 0
@@ -272,19 +285,21 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     def gathered(self, parts: Sequence[Any]) -> Any:
         """Return a node whose `kept` has the keys of several shards."""
         whole = super().gathered(parts)
-        whole._values = {
-            name: {key: value for part in parts for key, value in part._values[name].items()}
-            for name in per_key_names(type(self))
-        }
+        whole._keep_values(
+            {
+                name: {key: value for part in parts for key, value in part._values[name].items()}
+                for name in self._per_key_tables
+            }
+        )
         return whole
 
     @returns_copy
     def snapshot(self) -> Any:
         """Return values, timers and waiting items."""
         return {
-            "values": self._values or {},
-            "timers": self._timers.entries(),
-            "timeouts": self._timeouts.entries(),
+            "values": dict(self._per_key_tables),
+            "timers": self._timers.table,
+            "timeouts": self._timeouts.table,
             "clock": (self._clock.now(), self.clock.wall()),
             "frontier": self._reached,
             "waiting": self._waiting,
@@ -299,9 +314,9 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
                 f"{self.name}: its saved state has values for {', '.join(unknown)}, and {self.kind} declares no such "
                 f"PerKey; increase its state_version and define migrate(state, version)"
             )
-        self._values = copy_state({name: state["values"].get(name, {}) for name in names})
+        self._keep_values(values := copy_state({name: state["values"].get(name, {}) for name in names}))
         if self._key_expiry:
-            self._key_expiry.restore(state.get("ages"), chain(*self._values.values()))
+            self._key_expiry.restore(state.get("ages"), chain(*values.values()))
         self._timers = Timers(state["timers"])
         # Another process may have another clock. What counts is the time that has passed, unless that is negative.
         now, wall = state["clock"]
@@ -314,6 +329,43 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         self.holds = len(self._waiting)
 
     # Inside
+
+    def _keep_values(self, values: dict[str, dict[Any, Any]]) -> None:
+        self._values, self._per_key_tables = values, {name: KeyedTable(of_name) for name, of_name in values.items()}
+        self._keys_used = None
+
+    def _state_tables(self) -> Sequence[Table]:
+        self._touch_keys_used()
+        ages = (self._key_expiry.ages,) if self._key_expiry else ()
+        return (*self._per_key_tables.values(), self._timers.table, self._timeouts.table, *ages)
+
+    def _touch_keys_used(self) -> None:
+        used, self._keys_used = self._keys_used or (), []
+        for table in self._per_key_tables.values():
+            table.touch(used)
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        names = dict.fromkeys(name for state in states for name in state["values"])
+        values = {name: deal.dicts(state["values"].get(name, {}) for state in states) for name in names}
+        clock = max((state["clock"] for state in states), key=itemgetter(1))
+        timeouts = [  # each shard had a clock of its own
+            [(due + (clock[0] - clock[1] - (now - wall)), key) for due, key in state["timeouts"]]
+            for state in states
+            for now, wall in [state["clock"]]
+        ]
+        parts = {
+            "timers": deal.lists((state["timers"] for state in states), itemgetter(1)),
+            "timeouts": deal.lists(timeouts, itemgetter(1)),
+            "waiting": deal.heaps((state["waiting"] for state in states), lambda entry: self._key_of(entry[2])),
+        }
+        if all("ages" in state for state in states):
+            parts["ages"] = dealt_ages([state["ages"] for state in states], deal)
+        same = {"clock": clock, "frontier": min(state["frontier"] for state in states)}
+        return {
+            shard: {"values": {name: values[name][shard] for name in names}, **same}
+            | {name: dealt[shard] for name, dealt in parts.items()}
+            for shard in deal.shards
+        }
 
     def _touched_key(self, item: Any) -> Any:
         return self._touching_keys(self._key_of)(item)
@@ -410,6 +462,10 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     def _call_hook(self, logic: Callable[[Any], object], argument: Any, subject: Any) -> None:
         """Call a method of the subclass. If it raises, `subject` leaves by `error`."""
         self._last_subject = subject
+        if (used := self._keys_used) is not None:
+            used.append(self._key)
+            if len(used) >= _KEYS_TOUCHED_AT_ONCE:
+                self._touch_keys_used()
         try:
             if (answer := logic(argument)) is not None:
                 raise ignored_result_error(self.kind, logic, answer)

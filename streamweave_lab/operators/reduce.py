@@ -29,7 +29,8 @@ from streamweave_lab.operators.copies import (
 )
 from streamweave_lab.operators.function import NOT_VALUES, C, Failed, FunctionNode, check_key, check_value
 from streamweave_lab.operators.holding import check_at_least_one
-from streamweave_lab.operators.idle_keys import ExpiringNode
+from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.tabular import Tabular
 from streamweave_lab.operators.value_shapes import SCALARS
 from streamweave_lab.operators.windows.folds import Fold, fields_ordered
@@ -145,7 +146,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
-        self._values: dict[Any, Any] = {}  # Python looks up keys faster in a dict than in a subclass of it
+        # Python looks up keys faster in a dict than in a subclass of it.
+        self._values: dict[Any, Any] = self._keep_by_key({}, self._fold.save if self._fold else None)
         self._first_values = Accumulators(self._fold.initial if self._fold else self._initial)
         self._row_maker = self._row_layout and self._row_layout.maker(copies=True)
         self._has_warned_of_sharing = False
@@ -163,16 +165,14 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
     @returns_copy
     def snapshot(self) -> Any:
         """Return the value of each key."""
-        if not self._fold or not self._row_maker or not self._values:
-            return self._save_key_ages(self._values)
-        save = self._fold.save
-        values = {key: save(value) for key, value in self._values.items()} if save else self._values
-        return [self._save_key_ages(values), self._row_maker.snapshot()]
+        if not self._row_maker or not self._values:
+            return self._table_with_ages()
+        return [self._table_with_ages(), self._row_maker.snapshot()]
 
-    def _drop_idle_key(self, key: Any) -> bool:
-        known = key in self._values
-        self._values.pop(key, None)
-        return known
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        dealt = super()._dealt([state[0] if isinstance(state, list) else state for state in states], deal)
+        learned = [state[1] for state in states if isinstance(state, list)]
+        return {shard: [state, learned[0]] for shard, state in dealt.items()} if learned else dealt
 
     def restore(self, state: Any) -> None:
         """Continue with these values. They are copied, because the function may change them in place."""
@@ -194,9 +194,12 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
         failed: Failed = []
         scalar: type = int  # the type of the last value that needed no copy: quicker to check than a set of types
         flat: Any = tuple  # the same for tuples and named tuples, which need no copy if they hold only scalars
+        touch = self._key_table.toucher()
         for item in batch.items:
             try:
                 k = key(item)
+                if touch is not None:  # first, because a function that fails may have changed the value
+                    touch(k)
                 try:
                     before = values[k]
                 except KeyError:
@@ -224,9 +227,12 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
         step, make, key, values = self._logic, maker.make, self._touching_keys(self._key or no_key), self._values
         out: list[Any] = []
         failed: Failed = []
+        touch = self._key_table.toucher()
         for item in batch.items:
             try:
                 k = key(item)
+                if touch is not None:
+                    touch(k)
                 seen = step(values.get(k) or self._first_values[k], item)
                 out.append(make(k, seen))
                 values[k] = seen
@@ -334,7 +340,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, OrdersFi
         """Start without keys."""
         super().opened()
         # For each key the values of `by`, worst first, and the items.
-        self._best: dict[Any, tuple[tuple[Any, ...], tuple[Any, ...]]] = {}
+        self._best: dict[Any, tuple[tuple[Any, ...], tuple[Any, ...]]] = self._keep_by_key({})
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Send a ranking for each item that enters one."""
@@ -368,7 +374,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, OrdersFi
         index = bisect_left(values, value)
         values = (*values[:index], value, *values[index:])[-self._k :]
         items = (*items[:index], item, *items[index:])[-self._k :]
-        self._best[key] = (values, items)
+        self._key_table.set(key, (values, items))
         return Ranking(key, items[::-1])
 
     def made_with(self) -> dict[str, object]:
@@ -382,22 +388,18 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, OrdersFi
     def gathered(self, parts: Sequence[Any]) -> Any:
         """Return a node with the rankings of several shards."""
         whole = super().gathered(parts)
-        whole._best = {key: best for part in parts for key, best in part._best.items()}
+        whole._best = whole._keep_by_key({key: best for part in parts for key, best in part._best.items()})
         return whole
 
+    @returns_copy
     def snapshot(self) -> Any:
         """Return the best items of each key."""
-        return self._save_key_ages(self._best.copy())
-
-    def _drop_idle_key(self, key: Any) -> bool:
-        known = key in self._best
-        self._best.pop(key, None)
-        return known
+        return self._table_with_ages()
 
     def restore(self, state: Any) -> None:
         """Continue with these items."""
         state = self._load_key_ages(state)
-        self._best = state.copy()
+        self._best = self._keep_by_key(state.copy())
         for key, (values, items) in state.items():
             if not _are_ordered(values):  # earlier versions accepted such values, and no other item could pass them
                 sound = [pair for pair in zip(values, items, strict=True) if _are_ordered(pair[:1])]

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Sequence
 from copy import copy
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Generic, overload
+from typing import TYPE_CHECKING, Any, Generic, cast, overload
 
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, NotRunningError, user_failure
@@ -17,8 +17,11 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.port import I_contra
+from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.function import NOT_VALUES, C, FunctionNode, check_value, is_async
-from streamweave_lab.operators.idle_keys import ExpiringNode
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
 from streamweave_lab.operators.map import check_concurrency
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.tabular import Tabular
@@ -35,7 +38,7 @@ else:
     T = TypeVar("T", bound=Any)
 
 
-class Collect(Sink[T], Tabular, Generic[T]):
+class Collect(Sink[T], Tabular, HasTables, Divisible, Generic[T]):
     """Keeps every item in the list `items`.
 
         run = sw.Graph("g", sw.Replay("numbers", [1, 2]) >> sw.Collect("all")).run_to_end()
@@ -46,6 +49,7 @@ class Collect(Sink[T], Tabular, Generic[T]):
 
     guarantee = "effectively once"
     _items: list[T] | None = None
+    _item_table: GrowingList | None = None
 
     spread = "anywhere"
 
@@ -70,9 +74,18 @@ class Collect(Sink[T], Tabular, Generic[T]):
         whole.restore([item for part in parts for item in part.items])
         return whole
 
+    @returns_copy
     def snapshot(self) -> list[T]:
         """Return the items so far."""
-        return self.items.copy()
+        return cast(list[T], self._state_tables()[0])
+
+    def _state_tables(self) -> Sequence[Table]:
+        if self._item_table is None or self._item_table.values is not self.items:
+            self._item_table = GrowingList(self.items)
+        return (self._item_table,)
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        return deal.to_first([item for items in states for item in items], [])
 
     def restore(self, state: list[T]) -> None:
         """Continue after these items."""
@@ -113,7 +126,7 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
-        self._items = {}
+        self._items = self._keep_by_key({})
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep the last item of each key."""
@@ -122,14 +135,17 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
             key = self._key_expiry.touching(key or no_key)
         if key is None:
             if batch.items:
-                items[None] = batch.items[-1]
+                self._key_table.set(None, batch.items[-1])
             return
+        touch = self._key_table.toucher()
         for item in batch.items:
             try:
                 k = key(item)
                 if type(k) in NOT_VALUES:
                     check_value(self, "key", k)
                 items[k] = item
+                if touch is not None:
+                    touch(k)
             except user_failure() as error:
                 self.reject(item, error)
 
@@ -144,24 +160,20 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
     def gathered(self, parts: Sequence[Latest[T]]) -> Latest[T]:
         """Return a sink with the items of several shards."""
         whole: Latest[T] = super().gathered(parts)
-        whole._items = {key: item for part in parts for key, item in part.items.items()}
+        whole._items = whole._keep_by_key({key: item for part in parts for key, item in part.items.items()})
         return whole
 
+    @returns_copy
     def snapshot(self) -> Any:
         """Return the last item of each key."""
-        return self._save_key_ages(self.items.copy())
+        return self._table_with_ages()
 
     def restore(self, state: Any) -> None:
         """Continue with these items."""
-        self._items = dict(self._load_key_ages(state))
-
-    def _drop_idle_key(self, key: Any) -> bool:
-        known = key in self.items
-        self.items.pop(key, None)
-        return known
+        self._items = self._keep_by_key(dict(self._load_key_ages(state)))
 
 
-class Count(Sink[object], Tabular):
+class Count(Sink[object], Tabular, Divisible):
     """Counts items in `count`, and keeps none of them."""
 
     guarantee = "effectively once"
@@ -197,6 +209,9 @@ class Count(Sink[object], Tabular):
     def restore(self, state: int) -> None:
         """Continue counting."""
         self._count = state
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        return deal.to_first(sum(states), 0)
 
 
 class ForEach(Sink[I_contra], FunctionNode):

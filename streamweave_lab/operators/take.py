@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from hashlib import blake2b
 from random import Random
 from typing import Any
@@ -14,10 +14,12 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
+from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import HoldingNode, check_at_least_one
-from streamweave_lab.operators.idle_keys import ExpiringNode
+from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
 
 
 class Take(Step[T, T]):
@@ -173,7 +175,7 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
-        self._last: dict[Any, float] = {}
+        self._last: dict[Any, float] = self._keep_by_key({})
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Send the items that are not duplicates."""
@@ -193,6 +195,8 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
             elif len(last) >= self._hold:
                 raise HoldFullError(self.name, self._hold, "keys")
             last[key] = 0.0 if time is None else time
+            if (touched := self._key_table.touched) is not None:
+                touched.add(key)
         except user_failure() as error:
             self.reject(item, error, time)
             return False
@@ -207,7 +211,7 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
     def _advance_to(self, reached: float) -> None:
         if not self._forever:
             over = plus(reached, -self._within)
-            self._last = {key: time for key, time in self._last.items() if time > over}
+            self._last = self._key_table.keep_only({key: time for key, time in self._last.items() if time > over})
 
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier, because no items are held back."""
@@ -221,15 +225,16 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
         """Return the function that gives the key of an item."""
         return self._key
 
+    @returns_copy
     def snapshot(self) -> Any:
         """Return when each key was last sent, and how far the frontier has advanced."""
-        return {"reached": self._reached, "last": self._save_key_ages(self._last.copy())}
+        return {"reached": self._reached, "last": self._table_with_ages()}
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        # The later of two frontiers, because that shard has forgotten the keys of earlier items.
+        reached, last = max(state["reached"] for state in states), super()._dealt([s["last"] for s in states], deal)
+        return {shard: {"reached": reached, "last": last[shard]} for shard in deal.shards}
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
-        self._reached, self._last = state["reached"], self._load_key_ages(state["last"]).copy()
-
-    def _drop_idle_key(self, key: Any) -> bool:
-        known = key in self._last
-        self._last.pop(key, None)
-        return known
+        self._reached, self._last = state["reached"], self._keep_by_key(self._load_key_ages(state["last"]).copy())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from heapq import heapify, heappop, heappush
 from typing import Any
 
@@ -14,13 +14,16 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
+from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import check_at_least_one, do_in_turns
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.timers import TICK, WallTime
 
 
-class _ClockStep(Step[T, T]):
+class _ClockStep(Step[T, T], HasTables, Divisible):
     """A step that goes by the run's clock. It saves times of day, because another process may continue from them."""
 
     def _set_rate(self, seconds: Duration, key: Callable[[T], Hashable] | Names | None) -> None:
@@ -31,10 +34,26 @@ class _ClockStep(Step[T, T]):
     def opened(self) -> None:
         """Start following the clock."""
         self._time = WallTime(self)
+        self._key_table = KeyedTable({})
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
         return {"key": self._key}
+
+    def key_for(self, port: str) -> Callable[[Any], Any] | None:
+        """Return the function that gives the key of an item."""
+        return None if self._key is no_key else self._key
+
+    @returns_copy
+    def snapshot(self) -> Any:
+        """Return what is kept for each key."""
+        return self._key_table
+
+    def _state_tables(self) -> Sequence[Table]:
+        return (self._key_table,)
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        return deal.dicts(states)
 
 
 class Throttle(_ClockStep[T]):
@@ -61,7 +80,7 @@ class Throttle(_ClockStep[T]):
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
-        self._sent: dict[Any, tuple[float, int]] = {}
+        self._sent: dict[Any, tuple[float, int]] = self._key_table.values
         """When each key's current period began, and how many items were sent since."""
         self._clean_up_at = -math.inf
 
@@ -69,7 +88,8 @@ class Throttle(_ClockStep[T]):
         """Send the items that are within the limit."""
         now, times = self._time.now(), batch.times
         if now >= self._clean_up_at:
-            self._sent = {key: sent for key, sent in self._sent.items() if sent[0] + self._seconds > now}
+            going_on = {key: sent for key, sent in self._sent.items() if sent[0] + self._seconds > now}
+            self._sent = self._key_table.keep_only(going_on)
             self._clean_up_at = now + self._seconds
         indexes: dict[str, list[int]] = {"out": [], "excess": []}
         for index, item in enumerate(batch.items):
@@ -88,21 +108,14 @@ class Throttle(_ClockStep[T]):
             since, sent = now, 0
         if sent >= self._items:
             return False
-        self._sent[key] = (since, sent + 1)
+        self._key_table.set(key, (since, sent + 1))
         return True
-
-    def key_for(self, port: str) -> Callable[[Any], Any] | None:
-        """Return the function that gives the key of an item."""
-        return None if self._key is no_key else self._key
-
-    def snapshot(self) -> Any:
-        """Return how many items of each key were sent, and since when."""
-        return self._sent.copy()
 
     def restore(self, state: Any) -> None:
         """Continue counting."""
         now = self._time.now()  # the clock may have been set back meanwhile, and a virtual one starts anew
         self._sent = {key: (min(since, now), sent) for key, (since, sent) in state.items()}
+        self._key_table = KeyedTable(self._sent)
 
 
 _Held = tuple[Any, float | None, float]
@@ -139,7 +152,7 @@ class Debounce(_ClockStep[T]):
     def opened(self) -> None:
         """Start without items."""
         super().opened()
-        self._held: dict[Any, _Held] = {}
+        self._held: dict[Any, _Held] = self._key_table.values
         self._due: deque[tuple[Any, _Held]] = deque()
         """Keys and their held items in the order in which they are due. Many entries may be outdated."""
         self._earliest = EarliestTime()
@@ -157,7 +170,7 @@ class Debounce(_ClockStep[T]):
 
     def _take(self, batch: Batch, now: float) -> None:
         due, times = now + self._seconds, batch.times
-        held, in_order = self._held, self._due
+        held, in_order, touch = self._held, self._due, self._key_table.toucher()
         for index, item in enumerate(batch.items):
             time = times[index] if times else None
             try:
@@ -171,6 +184,8 @@ class Debounce(_ClockStep[T]):
                     raise HoldFullError(self.name, self._hold, "keys")
                 # The dictionary is in the order in which items are due as well, because a snapshot is a copy of it.
                 held[key] = entry = (item, time, due)
+                if touch is not None:
+                    touch(key)
                 in_order.append((key, entry))
                 self._earliest.add(time)
             except user_failure() as error:
@@ -208,7 +223,7 @@ class Debounce(_ClockStep[T]):
         """Send the items due by `until`, one by one. Only then take the next batch, which may replace held items."""
         while self._held and self._next_due() <= until:
             key, (item, time, _) = self._due.popleft()
-            del self._held[key]
+            self._key_table.remove(key)
             self._earliest.remove(time)
             self.holds -= 1
             items, times = self._emitted.setdefault("out", ([], []))
@@ -224,19 +239,15 @@ class Debounce(_ClockStep[T]):
         """Return the frontier, or the earliest event time of a held item if that is before it."""
         return min(frontier, self._earliest.time)
 
-    def key_for(self, port: str) -> Callable[[Any], Any] | None:
-        """Return the function that gives the key of an item."""
-        return None if self._key is no_key else self._key
-
-    def snapshot(self) -> Any:
-        """Return the held items, and when each is due."""
-        return self._held.copy()
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        by_due = sorted((entry for state in states for entry in state.items()), key=lambda entry: entry[1][2])
+        return deal.dicts([dict(by_due)])
 
     def restore(self, state: Any) -> None:
         """Continue with these items. Those that have become due meanwhile are sent soon."""
         latest = self._time.now() + self._seconds  # the clock may have been set back, as in Throttle
         self._held = {key: (item, time, min(due, latest)) for key, (item, time, due) in state.items()}
-        self._due = deque(self._held.items())
+        self._key_table, self._due = KeyedTable(self._held), deque(self._held.items())
         for _, time, _ in self._held.values():
             self._earliest.add(time)
         self.holds = len(self._held)

@@ -10,6 +10,7 @@ from typing import Any
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.keyed.table import KeyedTable
 
 _FEW = 64
 """How many cancelled entries the heap may always contain."""
@@ -24,6 +25,8 @@ class Timers:
 
     def __init__(self, entries: Iterable[tuple[float, Any]] = ()) -> None:
         self._set: dict[int, tuple[float, Any]] = {}
+        self.table = KeyedTable(self._set, "values")
+        """In a snapshot it stands for `entries()`."""
         self._of: defaultdict[Any, dict[float, int]] = defaultdict(dict)
         self._heap: list[tuple[float, int]] = []
         self._count = 0
@@ -45,12 +48,16 @@ class Timers:
             self._count += 1
             own[instant] = self._count
             self._set[self._count] = instant, key
+            if self.table.touched is not None:
+                self.table.touch((self._count,))
             heappush(self._heap, (instant, self._count))
 
     def cancel(self, key: Any) -> None:
         """Cancel every timer of `key`."""
         for number in self._of.pop(key, {}).values():
             del self._set[number]
+            if self.table.touched is not None:
+                self.table.touch((number,))
         # A key that moves its timer with every item would fill the heap with cancelled entries.
         if len(self._heap) > 2 * len(self._set) + _FEW:
             self._heap = [(instant, number) for number, (instant, _) in self._set.items()]
@@ -67,6 +74,8 @@ class Timers:
         self.next()
         instant, number = heappop(self._heap)
         _, key = self._set.pop(number)
+        if self.table.touched is not None:
+            self.table.touch((number,))
         own = self._of[key]
         del own[instant]
         if not own:

@@ -5,13 +5,14 @@ from __future__ import annotations
 import datetime as dt
 from array import array
 from collections import Counter, OrderedDict, defaultdict, deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from copy import copy
 from dataclasses import dataclass, is_dataclass
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
 from functools import lru_cache, partial
+from itertools import chain
 from pathlib import PurePath
 from types import MemberDescriptorType
 from typing import Any
@@ -134,3 +135,32 @@ def _object_shape(kind: type, new: Callable[[Any], Any], *, is_frozen: bool = Fa
         return made
 
     return Shape(parts, build, None if is_frozen else shallow, is_data)
+
+
+_WEIGHT_OF_NUMBER, _WEIGHT_OF_OBJECT = 8, 48
+_QUICK = frozenset((type(None), bool, int, float, str, bytes))
+
+
+def is_lighter(collections: Iterable[Collection[Any]], limit: int) -> bool:
+    """Return whether values, with all that is in them, weigh less than `limit`. This does no more work than that.
+
+    A weight is about the number of bytes in a store, and more for what is slow to encode.
+    """
+    pending = [*collections]
+    while pending:
+        if (limit := limit - _WEIGHT_OF_NUMBER * sum(map(len, pending))) <= 0:
+            return False
+        level, pending = [*chain.from_iterable(pending)], []
+        kinds: set[Any] = set(map(type, level))
+        for kind in kinds - (_QUICK - {str, bytes}):
+            values = level if len(kinds) == 1 else [value for value in level if type(value) is kind]
+            if kind in _QUICK:
+                limit -= sum(map(len, values))
+                continue
+            limit -= _WEIGHT_OF_OBJECT * len(values)
+            if (shape := shape_of(kind)) is None:
+                limit -= _WEIGHT_OF_NUMBER * sum(opaque_size(value) or 0 for value in values)
+            else:
+                pending += values if shape.parts is _itself else map(shape.parts, values)
+                pending += values if kind in DICTS else ()
+    return limit > 0

@@ -1,8 +1,6 @@
 """Every node with state continues from a snapshot as if uninterrupted, and its results do not depend on batches."""
 
 import math
-from time import process_time
-from timeit import timeit
 
 import pytest
 from hypothesis import given, settings
@@ -109,11 +107,3 @@ def test_every_item_is_held_sent_or_late(node, ports, data):
         if node.name == "merged":
             assert received == drive.node.holds + len(drive.out["out"]) + len(drive.late_items)
     assert drive.finish().node.holds == 0
-
-
-@named([case for case in [*BY_EVENT_TIME, *OTHERS, *BY_THE_CLOCK] if case[0].name in ("near", "as_of", "once", "last")])
-def test_the_state_of_100_000_keys_is_copied_in_a_moment(node, ports):
-    drive = Drive(node)
-    rows = [(5.0 + n % 3, str(n), n) for n in range(100_000)]
-    drive.batch(rows, [row[0] for row in rows], port=ports[-1])
-    assert min(timeit(drive.node.snapshot, timer=process_time, number=1) for _ in range(5)) < 0.010

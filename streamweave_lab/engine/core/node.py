@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from contextlib import suppress
 from heapq import heappop, heappush
 from math import inf
@@ -22,11 +22,12 @@ from streamweave_lab.engine.core.interfaces import (
 )  # fmt: skip
 from streamweave_lab.engine.core.long_work import LongWork, Pieces
 from streamweave_lab.engine.core.reopening import Reopening
+from streamweave_lab.engine.core.state_log import StateLog
 from streamweave_lab.engine.core.watermarks import Frontier
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Failure, Watermark
 from streamweave_lab.graph.node import Node, Sink
-from streamweave_lab.operators.copies import copying_state, uncopied_snapshot
+from streamweave_lab.operators.copies import copying_snapshot
 from streamweave_lab.status.losses import (
     Loss,
 )
@@ -94,6 +95,9 @@ class NodeRunner:
 
     copied_state: tuple[Any] | None = None
     """The copy of the node's snapshot, from when it is complete until its barrier passes."""
+
+    state_log: StateLog | None = None
+    """Set if the node's checkpoints may have only what has changed."""
 
     reopening: Reopening | None = None
     """The restart that has closed the node, and has not yet succeeded in opening it."""
@@ -348,7 +352,11 @@ class NodeRunner:
         self.do_in_turns(self._copying_snapshot())
 
     def _copying_snapshot(self) -> Pieces:
-        self.copied_state = ((yield from copying_state(uncopied_snapshot(self.node))),)
+        self.copied_state = ((yield from self.taking_snapshot()),)
+
+    def taking_snapshot(self) -> Generator[None, None, Any]:
+        """Return the node's state for a NodeSnapshot, and yield after each piece of the work."""
+        return copying_snapshot(self.node) if self.state_log is None else self.state_log.taking()
 
     def stay_ended(self) -> None:
         """End in the first turn, without `finished`: the node had ended before its shard was taken over."""

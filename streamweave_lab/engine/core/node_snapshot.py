@@ -10,16 +10,17 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.kept_counts import continue_counts, counts_of
 from streamweave_lab.engine.core.made_with import marks_of
 from streamweave_lab.engine.core.source import SourceRunner
+from streamweave_lab.engine.core.state_log import StateLog
 from streamweave_lab.engine.core.watermarks import Frontier
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Watermark
+from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.supervision import ESCALATE
-from streamweave_lab.operators.copies import copy_state, uncopied_snapshot
+from streamweave_lab.operators.copies import at_once, copy_state
 from streamweave_lab.showing import show_error
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.node import NodeRunner
-    from streamweave_lab.graph.node import Node
 
 
 class Restorable(Protocol):
@@ -50,9 +51,20 @@ def capture(state: NodeRunner) -> NodeSnapshot:
         position, marks["newest"] = state.source.position, state.watermarker.newest
         if state.reopening is not None and state.reopening.kept is not None:  # a closed source cannot say where it is
             return replace(state.reopening.kept, marks=marks)
-    (copied,) = state.copied_state or (copy_state(uncopied_snapshot(node)),)
+    (copied,) = state.copied_state or (at_once(state.taking_snapshot()),)
     state.copied_state = None
     return NodeSnapshot(node.state_version, copied, marks, position, node.pickled_state)
+
+
+def log_changes(state: NodeRunner) -> None:
+    """Have the node's snapshots hold only what has changed, if that can be known."""
+    if StateLog.suits(state.node):
+        is_asked = type(state.node).restart_from is not Sink.restart_from  # most sinks restart from their present state
+        state.state_log = StateLog(state.node, may_restart=is_asked and _may_restart(state))
+
+
+def _may_restart(state: NodeRunner) -> bool:
+    return state.core.graph.supervise.get(state.node.name, ESCALATE).policy in ("restart", "restart_group")
 
 
 def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
@@ -60,8 +72,7 @@ def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
     node, known = state.node, kept.state
     if known is not None:
         known = node.brought_up(known, kept.version)
-        may_restart = state.core.graph.supervise.get(node.name, ESCALATE).policy in ("restart", "restart_group")
-        _restore(node, copy_state(known) if may_restart else known, kept.marks.get("kind", node.kind))
+        _restore(node, copy_state(known) if _may_restart(state) else known, kept.marks.get("kind", node.kind))
     # If the node fails before the next checkpoint, it restarts from here.
     core.kept[node.name] = replace(kept, version=node.state_version, state=known)
     marks = kept.marks

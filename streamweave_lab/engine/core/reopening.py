@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from streamweave_lab.engine.core.state_log import plain_copy
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.operators.copies import copy_state
 
@@ -22,7 +23,7 @@ class Reopening:
         self.kept = kept
         """For a source: what a checkpoint saves of it while it is closed."""
         is_used = type(node).restart_from is not Sink.restart_from  # most sinks do not look at it
-        self._known = node.restart_from(copy_state(kept.state) if kept is not None and is_used else None)
+        self._known = node.restart_from(plain_copy(kept.state) if kept is not None and is_used else None)
         self._held = node.holds
 
     def attempt(self, state: NodeRunner, last_step: Callable[[NodeSnapshot | None], None]) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
@@ -40,20 +39,33 @@ class Deal:
                 dealt[shard].append(entry)
         return dealt
 
+    def heaps(
+        self, parts: Iterable[Iterable[tuple[Any, ...]]], key_of: Callable[[Any], Any], number_at: int = 1
+    ) -> dict[int, list[tuple[Any, ...]]]:
+        """Deal out heaps of tuples that are ordered by their first entries, the last of which is a number of arrival.
+
+        The entries of each shard get new numbers, from 1 on.
+        """
+        dealt = self.lists(parts, key_of)
+        for entries in dealt.values():
+            entries.sort(key=lambda entry: entry[: number_at + 1])
+            entries[:] = [(*each[:number_at], n, *each[number_at + 1 :]) for n, each in enumerate(entries, 1)]
+        return dealt
+
     def to_first(self, whole: T, empty: T) -> dict[int, T]:
         """Give everything to the first shard: for what has no key, such as a count."""
         return {shard: whole if shard == self.shards[0] else empty for shard in self.shards}
 
 
-class Divisible(ABC):
+class Divisible:
     """A node whose saved state can move to other shards.
 
     That does not hold for a user's subclass with a `snapshot` or `restore` of its own.
     """
 
-    @abstractmethod
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         """Return a snapshot for each shard of `deal`, so that together they continue as `states` would have.
 
         `states` are snapshots of this node's version, one from each shard that has one. The node has not been opened.
         """
+        raise NotImplementedError

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
-from itertools import islice, takewhile
+from itertools import filterfalse, islice, takewhile
 from typing import Any, Literal
 
 from streamweave_lab.graph.table_form import Form, in_form
 
 Change = tuple[Literal["append", "update", "remove"], Sequence[Any]]
 """What has happened to some keys. An appended key comes last in the table, also if it was there before."""
+
+_Keys = set[Any]
 
 _KEYS_AT_ONCE = 2048
 _SAVED_AT_ONCE = 16
@@ -68,7 +70,7 @@ class KeyedTable(Table):
     def __init__(self, values: dict[Any, Any], form: Form = "dict", save: Callable[[Any], Any] | None = None) -> None:
         super().__init__(form, save)
         self.values = values
-        self.touched: set[Any] | None = None
+        self.touched: _Keys | None = None
         """The keys that were used since the last checkpoint; None if the next one takes the table whole."""
 
     def __len__(self) -> int:
@@ -82,12 +84,37 @@ class KeyedTable(Table):
             except TypeError:  # a key that cannot be hashed: the node rejects its item, and the others are not noted
                 self.touched = None
 
+    def set(self, key: Any, value: Any) -> None:
+        """Set the value of a key, and touch it."""
+        self.values[key] = value
+        if self.touched is not None:
+            self.touched.add(key)
+
+    def remove(self, key: Any) -> bool:
+        """Remove a key and touch it. Return whether it was there."""
+        if key not in self.values:
+            return False
+        del self.values[key]
+        if self.touched is not None:
+            self.touch((key,))
+        return True
+
+    def keep_only(self, kept: dict[Any, Any]) -> dict[Any, Any]:
+        """Replace `values` by some of its entries, in their order, and return these."""
+        if self.touched is not None:
+            if 2 * len(kept) < len(self.values):
+                self.touched = None
+            elif len(kept) < len(self.values):
+                self.touch(filterfalse(kept.__contains__, self.values))
+        self.values = kept
+        return kept
+
     def toucher(self) -> Callable[[Any], None] | None:
         """Return a quick function that touches one key; None if there is no need. It is valid for one batch."""
         touched = self._still_touched()
         return None if touched is None else touched.add
 
-    def _still_touched(self) -> set[Any] | None:
+    def _still_touched(self) -> _Keys | None:
         # Keys that come and go must not fill the memory of a run that seldom takes a checkpoint.
         if self.touched is not None and len(self.touched) > 2 * len(self.values) + _FEW_KEYS:
             self.touched = None
@@ -108,7 +135,7 @@ class KeyedTable(Table):
         touched, self.touched = self.touched, set()
         return None if touched is None else self._changes(touched)
 
-    def _changes(self, touched: set[Any]) -> Iterator[Change]:
+    def _changes(self, touched: _Keys) -> Iterator[Change]:
         # Every key after the first new one is new too. So the touched keys at the end include all that have moved.
         values, at_end = self.values, []
         backwards = takewhile(touched.__contains__, reversed(values))
@@ -186,7 +213,7 @@ class GrowingList(Table):
 
     def as_snapshot(self) -> Generator[None, None, Any]:
         """See `Table`."""
-        yield
+        yield from ()
         return self.values
 
 

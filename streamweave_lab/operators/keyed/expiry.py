@@ -5,18 +5,24 @@ from __future__ import annotations
 import math
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any
+from operator import itemgetter
+from typing import Any, TypeVar
 
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.holding import do_in_turns
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
 from streamweave_lab.operators.timers import Alarm
 
 _TELL_EVERY = 60.0
 
 
-class ExpiringNode(Node):
-    """A node that can forget idle keys. Without `expire_after` its items take no extra work."""
+V = TypeVar("V")
+
+
+class ExpiringNode(Node, HasTables, Divisible):
+    """A node with a table of keys, which can forget idle keys. Without `expire_after` its items take no extra work."""
 
     expired_keys: int = 0
     """How many idle keys were forgotten because of `expire_after`."""
@@ -47,17 +53,33 @@ class ExpiringNode(Node):
             expire_after = seconds_above_zero(self, "expire_after", expire_after)
         self._idle_key_seconds = expire_after
 
+    def _keep_by_key(self, values: dict[Any, V], save: Callable[[V], Any] | None = None) -> dict[Any, V]:
+        """Make `values` the node's table, and return them."""
+        self._key_table = KeyedTable(values, save=save)
+        return values
+
+    def _state_tables(self) -> Sequence[Table]:
+        return (self._key_table, self._key_expiry.ages) if self._key_expiry else (self._key_table,)
+
     def _drop_idle_key(self, key: Any) -> bool:
         """Delete the state of a key, and return whether there was any."""
-        raise NotImplementedError
+        return self._key_table.remove(key)
 
     def _touching_keys(self, key_of: Callable[[Any], Any]) -> Callable[[Any], Any]:
         """Return the key function for one batch. It notes that each key is in use."""
         return self._key_expiry.touching(key_of) if self._key_expiry else key_of
 
-    def _save_key_ages(self, by_key: dict[Any, Any]) -> Any:
-        """Return a snapshot: the dictionary itself, or with `expire_after` a pair of it and the ages."""
-        return (by_key, self._key_expiry.snapshot()) if self._key_expiry else by_key
+    def _table_with_ages(self) -> Any:
+        """Return a snapshot: the table itself, or with `expire_after` a pair of it and the ages."""
+        return (self._key_table, self._key_expiry.snapshot()) if self._key_expiry else self._key_table
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        """Deal out snapshots as `_table_with_ages` returns them."""
+        dealt = deal.dicts(state[0] if isinstance(state, tuple) else state for state in states)
+        if not all(isinstance(state, tuple) for state in states):
+            return dealt
+        ages = dealt_ages([state[1] for state in states], deal)
+        return {shard: (dealt[shard], ages[shard]) for shard in deal.shards}
 
     def _load_key_ages(self, state: Any) -> dict[Any, Any]:
         """Restore the ages from either kind of snapshot, and return its dictionary."""
@@ -74,6 +96,7 @@ class IdleKeys:
         self._node, self._seconds = node, seconds
         self.alarm = Alarm(node)
         self._used: OrderedDict[Any, float] = OrderedDict()
+        self.ages = KeyedTable(self._used, "items")
         self._tell_at = -math.inf
         self._told = node.expired_keys = 0
 
@@ -84,6 +107,8 @@ class IdleKeys:
             self.alarm.set(now + self._seconds)
         self._used[key] = now
         self._used.move_to_end(key)
+        if self.ages.touched is not None:
+            self.ages.touched.add(key)
 
     def touching(self, key_of: Callable[[Any], Any]) -> Callable[[Any], Any]:
         """Return `key_of`, changed so that it touches each key with the present time."""
@@ -103,7 +128,7 @@ class IdleKeys:
             key, used = next(iter(self._used.items()))
             if used + self._seconds > until:
                 break
-            del self._used[key]
+            self.ages.remove(key)
             node.expired_keys += node._drop_idle_key(key)
             yield
         self._set_alarm()
@@ -117,7 +142,7 @@ class IdleKeys:
 
     def snapshot(self) -> Any:
         """Return how many keys have expired, and when the others were last used."""
-        return self._node.expired_keys, list(self._used.items())
+        return self._node.expired_keys, self.ages
 
     def restore(self, state: Any, keys: Iterable[Any]) -> None:
         """Continue from a snapshot. Without one, `keys` count as used now."""
@@ -125,6 +150,7 @@ class IdleKeys:
         self._told, used = state or (0, [(key, now) for key in keys])
         self._node.expired_keys = self._told
         self._used = OrderedDict((key, min(at, now)) for key, at in used)  # the clock may have been set back
+        self.ages = KeyedTable(self._used, "items")
         self._set_alarm()
 
     def _set_alarm(self) -> None:
@@ -132,19 +158,8 @@ class IdleKeys:
             self.alarm.set(next(iter(self._used.values())) + self._seconds)
 
 
-class TouchedValues(dict[Any, Any]):
-    """Values by key. A key is touched when its value is set, or found by `get`."""
-
-    def __init__(self, idle: IdleKeys) -> None:
-        super().__init__()
-        self._idle = idle
-
-    def __setitem__(self, key: Any, value: Any) -> None:
-        super().__setitem__(key, value)
-        self._idle.touch(key)
-
-    def get(self, key: Any, default: Any = None, /) -> Any:
-        """Return the value of a key, or `default`."""
-        if key in self:
-            self._idle.touch(key)
-        return super().get(key, default)
+def dealt_ages(snapshots: Sequence[Any], deal: Deal) -> dict[int, Any]:
+    """Deal out the snapshots of several IdleKeys."""
+    expired = deal.to_first(sum(count for count, _ in snapshots), 0)
+    used = deal.lists((used for _, used in snapshots), itemgetter(0))
+    return {shard: (expired[shard], sorted(used[shard], key=itemgetter(1))) for shard in deal.shards}
