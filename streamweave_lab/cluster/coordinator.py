@@ -171,7 +171,11 @@ class Coordinator:
             if member.refusal is not None:
                 raise GraphError(f"worker {member.name} cannot run {self.name!r}: {member.refusal}")
         if not self._available():
-            raise UnreachableError(f"the Dask scheduler at {self.workers.address} has no workers; start some first")
+            paused = ", ".join(each.name for each in members if each.is_paused)
+            but = paused and f" but those that have paused for lack of memory ({paused})"
+            raise UnreachableError(
+                f"the Dask scheduler at {self.workers.address} has no workers{but}; start some first"
+            )
 
     async def _prepare(self) -> None:
         """Have every shard open its nodes and check its sinks. The state in the store stays as it is."""
@@ -230,6 +234,9 @@ class Coordinator:
 
     async def _round(self) -> None:
         self._ordered.clear()
+        if self._lease is not None and self._lease.is_lost:
+            other = self._lease.lost_to or "an unknown process"
+            raise StateError(f"a newer run of {self.name!r} has taken over its store, so this one has ended: {other}")
         if SYSTEM_CLOCK.now() - self.round_at > RESTART_SECONDS:  # this process stood still: no worker is to blame
             for member in self._heartbeats.members.values():
                 member.asked_at = None
@@ -283,7 +290,7 @@ class Coordinator:
         for chore in self._chores.values():
             chore.cancel()
         status, wanted = self._status(), self.orders.wanted
-        farewells = [self.workers.call(address, worker.forget, self.job.id) for address in self._available()]
+        farewells = [self.workers.call(address, worker.forget, self.job.id) for address in self._answering()]
         leaving = asyncio.shield(self.in_store(self._leave_store))
         await asyncio.gather(*farewells, asyncio.wait_for(leaving, _STORE_SECONDS), return_exceptions=True)
         self._heartbeats.update(())
@@ -311,6 +318,9 @@ class Coordinator:
 
     def _available(self) -> list[str]:
         """Return the addresses of the workers that can take a shard now."""
+        return [address for address in self._answering() if not self._heartbeats.members[address].is_paused]
+
+    def _answering(self) -> list[str]:
         members = self._heartbeats.members.values()
         return [each.address for each in members if each.is_admitted and each.silent_seconds < MISSING_SECONDS]
 
@@ -387,7 +397,7 @@ class Coordinator:
         """Move one shard to a worker with fewer. It is suspended first, so nothing is processed twice."""
         available, placed = self._available(), self.roster.placed()
         move = next_move(available, placed, self._fixed)
-        is_calm = self.status.ready and set(placed.values()) <= set(available)
+        is_calm = self.status.ready and set(placed.values()) <= set(self._answering())
         if move is None or not is_calm or (shard := self.roster.shards[move[0]]).state != "running":
             return
         before, shard.is_moving = shard.worker, True

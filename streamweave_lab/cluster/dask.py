@@ -1,4 +1,4 @@
-"""The workers of a Dask cluster. The only file that imports Dask, apart from `local.py`."""
+"""The workers of a Dask cluster. The only file that imports Dask, apart from `local.py` and `owner_only.py`."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from uuid import uuid4
 import dask
 from distributed import Client, fire_and_forget, secede
 
+from streamweave_lab.cluster import owner_only  # noqa: F401 - it tells Dask of its addresses
 from streamweave_lab.cluster.local import LocalWorkers
 from streamweave_lab.cluster.messages import PackedJob, pack, unpack
-from streamweave_lab.cluster.worker import run_shard
+from streamweave_lab.cluster.worker import PAUSED, run_shard
 from streamweave_lab.errors import ConfigError, RemoteError, UnreachableError
 from streamweave_lab.showing import show_error
 
@@ -42,8 +43,8 @@ def configure() -> None:
 class DaskWorkers:
     """The workers of one cluster. Every method is called on the same event loop."""
 
-    def __init__(self, address: str) -> None:
-        self.address = address
+    def __init__(self, address: str, security: Any = None) -> None:
+        self.address, self._security = address, security
         self._client: Any = None
         self._connection: object = None
         self._futures: dict[int, Any] = {}
@@ -54,8 +55,9 @@ class DaskWorkers:
         await DaskWorkers.close(self)
         try:
             self._client = await Client(
-                self.address, asynchronous=True, set_as_default=False, timeout=CONNECT_SECONDS, name="streamweave_lab"
-            )
+                self.address, asynchronous=True, set_as_default=False, timeout=CONNECT_SECONDS, name="streamweave_lab",
+                security=self._security,
+            )  # fmt: skip
         except TypeError as error:  # Dask's answer to tls:// without certificates
             raise ConfigError(self.address, (_NO_CERTIFICATES,)) from error
         except (OSError, ValueError) as error:
@@ -152,9 +154,10 @@ def _run(arguments: bytes) -> None:
     run_shard(*unpack(arguments))
 
 
-async def _call(request: bytes) -> bytes:
+async def _call(request: bytes, dask_worker: Any) -> bytes:
     """Carry out a call in a worker. Only bytes pass the scheduler, which may lack the user's classes."""
     logging.getLogger("distributed.worker").addFilter(_is_not_our_call)
+    (PAUSED.set if dask_worker.status.name == "paused" else PAUSED.clear)()
     function, arguments = unpack(request)
     result = function(*arguments)
     return pack(await result if isawaitable(result) else result)

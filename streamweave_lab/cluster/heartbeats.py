@@ -53,6 +53,8 @@ class Member:
     """Its host and process id; empty until it has answered."""
     refusal: str | None = None
     """Why it cannot run the graph."""
+    is_paused: bool = False
+    """Whether it lacks memory, so that Dask would not start a shard there."""
     event_count: int = 0
     asked_at: float | None = None
     """When the oldest heartbeat without an answer was sent."""
@@ -96,8 +98,9 @@ class Heartbeats:
             return
         except RemoteError as error:
             versions = f"Python {self._job.coordinator.python} and streamweave_lab {self._job.coordinator.package}"
-            found = member.address, f"{error}; install {versions} on all workers"
-        member.name, member.refusal = found
+            found = member.address, f"{error}; install {versions} on all workers", False
+        member.name, member.refusal, is_paused = found
+        self._note_pause(member, is_paused)
 
     async def beat(self, orders: Orders) -> None:
         """Send the orders to every worker that owes no answer, and wait briefly for them."""
@@ -127,4 +130,13 @@ class Heartbeats:
                 member.name, member.event_count = "", 0
             else:
                 member.event_count = answer.event_count
+                self._note_pause(member, answer.is_paused)
                 self._take(member, answer)
+
+    def _note_pause(self, member: Member, is_paused: bool) -> None:
+        if is_paused and not member.is_paused:
+            said = f"worker {member.name} has paused for lack of memory, and gets no more shards until it has enough"
+            self._events.add("worker.paused", f"{said}; raise its --memory-limit, or add a worker", level="warning")
+        elif member.is_paused and not is_paused:
+            self._events.add("worker.resumed", f"worker {member.name} has enough memory again, and can take shards")
+        member.is_paused = is_paused

@@ -27,6 +27,9 @@ _SETTINGS = {
     "distributed.worker.profile.enabled": False,
     "distributed.admin.tick.interval": "500ms",
     "distributed.admin.system-monitor.interval": "5s",
+    # Other users of the machine can reach HTTP, and Dask's other routes show logs and tasks.
+    "distributed.scheduler.http.routes": ["distributed.http.health"],
+    "distributed.worker.http.routes": ["distributed.http.health"],
 }
 
 
@@ -92,6 +95,7 @@ def main() -> None:
     import dask
     from distributed import LocalCluster
 
+    from streamweave_lab.cluster import owner_only
     from streamweave_lab.cluster.dask import configure
 
     sys.path[:] = own_modules_first(json.loads(sys.argv[2]))  # the workers take it over from this process
@@ -103,12 +107,12 @@ def main() -> None:
         n_workers=int(sys.argv[1]),
         threads_per_worker=1,
         host="127.0.0.1",
+        protocol=owner_only.SCHEME if owner_only.IS_AVAILABLE else None,
         dashboard_address="127.0.0.1:0",
-        worker_dashboard_address="127.0.0.1:0",
         scheduler_kwargs={"dashboard": False},
         memory_limit=0,
         silence_logs=logging.CRITICAL,
-        preload=["streamweave_lab.cluster.worker"],
+        preload=["streamweave_lab.cluster.worker", owner_only.__name__],
     ) as cluster:
         with suppress(BrokenPipeError), answer:
             answer.write(f"{cluster.scheduler_address}\n")

@@ -120,6 +120,8 @@ class WorkerAnswer:
     events: tuple[EventStatus, ...]
     """Those that the coordinator does not have yet, oldest first."""
     event_count: int
+    is_paused: bool = False
+    """Whether Dask starts no tasks on this worker, because it lacks memory."""
 
 
 def pack(value: object) -> bytes:

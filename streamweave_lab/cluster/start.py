@@ -12,11 +12,11 @@ from contextvars import Context
 from functools import partial
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
 
 from streamweave_lab.cluster.coordinator import Coordinator
 from streamweave_lab.cluster.messages import Job
 from streamweave_lab.cluster.run import ClusterRun
+from streamweave_lab.cluster.schedulers import Cluster, Scheduler, scheduler_in
 from streamweave_lab.cluster.shard_log import ShardLog
 from streamweave_lab.cluster.spread import DEFAULT_SHARDS, SpreadPlan, plan_spread
 from streamweave_lab.config.model import Config
@@ -44,20 +44,21 @@ _WORKING: set[ClusterRun] = set()
 
 
 def start_on_workers(
-    graph: Graph, config: Config | None, *, workers: int | None, cluster: str | None, shards: int | None, store: Any,
-    checkpoint_every: float | None, resume: bool,
+    graph: Graph, config: Config | None, *, workers: int | None, cluster: Cluster | None, shards: int | None,
+    store: Any, checkpoint_every: float | None, resume: bool,
 ) -> ClusterRun:  # fmt: skip
     """See `Graph.start`."""
     with needing("running a graph on several workers", "cluster"):
         from streamweave_lab.cluster.dask import DaskWorkers, OwnWorkers
-    _check_request(workers, cluster, store)
+    scheduler = None if cluster is None else scheduler_in(cluster)
+    _check_request(workers, scheduler, store)
     CheckpointOptions(store, resume=resume)  # raises for options that contradict each other
     if checkpoint_every is not None and not checkpoint_every > 0:
         raise StateError(f"checkpoint_every must be more than 0 seconds, not {checkpoint_every}")
     log = ShardLog(_temporary_store() if store is None else store, graph.name)
     plan = _planned(graph, log, shards, resume=resume)
     job = Job(plan, config, log.store, checkpoint_every or COMMIT_SECONDS, resume)
-    pool = OwnWorkers(workers or 1) if cluster is None else DaskWorkers(cluster)
+    pool = OwnWorkers(workers or 1) if scheduler is None else DaskWorkers(*scheduler)
     coordinator = Coordinator(job, pool, shards)
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
     run = ClusterRun(coordinator, background_loop(), has_store=store is not None)
@@ -118,36 +119,22 @@ def _temporary_store() -> SqliteStore:
     return store
 
 
-def _check_request(workers: int | None, cluster: str | None, store: Any) -> None:
+def _check_request(workers: int | None, cluster: Scheduler | None, store: Any) -> None:
     """Raise an error with the remedy if a graph cannot be started as asked."""
     if (workers is None) == (cluster is None):
         raise ValueError("give either workers=, a number of processes on this machine, or cluster=, a Dask scheduler")
     if workers is not None and workers < 1:
         raise ValueError(f"workers={workers}: at least 1 is needed")
-    if cluster is not None:
-        _check_address(cluster)
-        if store is None:
-            raise StateError(
-                "a graph on a cluster needs store=, such as sw.PostgresStore(url), which all workers can reach"
-            )
+    if cluster is not None and store is None:
+        raise StateError(
+            "a graph on a cluster needs store=, such as sw.PostgresStore(url), which all workers can reach"
+        )
     if store is not None and not isinstance(store, TransactionalStore):
         raise StateError(
             f"{type(store).__name__} cannot keep the state of several workers; use sw.SqliteStore or sw.PostgresStore"
         )
     if isinstance(store, SqliteStore) and str(store.path) == ":memory:":
         raise StateError("workers cannot share a store in memory; give sw.SqliteStore a file, or leave store= out")
-
-
-def _check_address(address: str) -> None:
-    """Raises: ValueError for a scheduler without TLS on another machine, because it executes whatever it is sent."""
-    parts = urlsplit(address)
-    if parts.scheme not in ("tcp", "tls") or not parts.hostname:
-        raise ValueError(f"cluster={address!r} is not the address of a Dask scheduler, such as tls://scheduler:8786")
-    if parts.scheme == "tcp" and parts.hostname not in ("localhost", "127.0.0.1", "::1"):
-        raise ValueError(
-            f"cluster={address!r}: a scheduler without TLS lets anyone run code on its workers; start it "
-            f"with --tls-ca-file, --tls-cert and --tls-key, and use tls://"
-        )
 
 
 __all__ = ["start_on_workers"]

@@ -86,6 +86,8 @@ class _HostedJob:
 
 _JOBS: dict[str, _HostedJob] = {}
 _ADMITTING = threading.Lock()
+PAUSED = threading.Event()
+"""Set while Dask starts no tasks in this process. Shards that run already continue."""
 
 
 @cache
@@ -119,9 +121,9 @@ def _admit(packed: PackedJob) -> str | None:
     return None
 
 
-async def admit(packed: PackedJob) -> tuple[str, str | None]:
-    """Load a job. Return the name of this worker, and why it cannot run the job, if it cannot."""
-    return str(machine()), await asyncio.to_thread(_admit, packed)
+async def admit(packed: PackedJob) -> tuple[str, str | None, bool]:
+    """Load a job. Return the name of this worker, why it cannot run the job if so, and whether it has paused."""
+    return str(machine()), await asyncio.to_thread(_admit, packed), PAUSED.is_set()
 
 
 def run_shard(packed: PackedJob, run: int, number: int) -> None:
@@ -139,7 +141,7 @@ def heartbeat(job_id: str, orders: Orders, event_count: int) -> WorkerAnswer | N
     _loop().call_soon_threadsafe(job.follow, orders)
     shards = {number: shard.answer() for number, shard in job.shards.copy().items()}
     events = {number: event for number, event in tuple(job.events) if number > event_count}
-    return WorkerAnswer(shards, tuple(events.values()), max(events, default=event_count))
+    return WorkerAnswer(shards, tuple(events.values()), max(events, default=event_count), PAUSED.is_set())
 
 
 def forget(job_id: str) -> None:

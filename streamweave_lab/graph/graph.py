@@ -22,6 +22,7 @@ from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisio
 
 if TYPE_CHECKING:
     from streamweave_lab.cluster.run import ClusterRun
+    from streamweave_lab.cluster.schedulers import Cluster
     from streamweave_lab.cluster.spread import SpreadPlan
     from streamweave_lab.cluster.virtual import ShardedRun
     from streamweave_lab.config.model import Config
@@ -140,7 +141,7 @@ class Graph(OwnNames):
         self,
         config: Config | None = None,
         *,
-        cluster: str,
+        cluster: Cluster,
         shards: int | None = None,
         store: Store | None = None,
         checkpoint_every: Duration | None = None,
@@ -159,7 +160,7 @@ class Graph(OwnNames):
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
         workers: int | None = None,
-        cluster: str | None = None,
+        cluster: Cluster | None = None,
         shards: int | None = None,
     ) -> LocalRun | ClusterRun:
         """Start this graph on the running event loop (in a notebook: the kernel's) and return its run at once.
@@ -181,7 +182,7 @@ class Graph(OwnNames):
 
         - `workers=4` starts four processes on this machine, which end with this one.
         - `cluster="tls://scheduler:8786"` uses the workers of a Dask cluster. They need a `store` that all of them can
-          reach.
+          reach. A `distributed.Client` or a cluster object works too, with its security settings; it is never closed.
         - `shards` is the number of parts, which stays the same as long as the state is used; by default 16.
 
         Raises: RuntimeError if no event loop is running and `host` is "loop"; GraphError if a node's logic is missing

@@ -47,6 +47,7 @@ class Lease(ABC):
         self._left = False
         self.is_lost = False
         """Whether another run has the lease now, or its file is gone. A lost lease does not come back."""
+        self.lost_to: LeaseOwner | None = None
         self.me = LeaseOwner.this_process()
 
     def __enter__(self) -> Lease:
@@ -113,7 +114,7 @@ class Lease(ABC):
 
     def lost(self, other: LeaseOwner | None) -> StoreHeldError:
         """Mark the lease as lost, to `other` if that is known, and return the error for it."""
-        self.is_lost = True
+        self.lost_to, self.is_lost = other, True
         why = "its lock file was deleted or replaced" if other is None else f"{other}, has taken over"
         return StoreHeldError(
             f"{self.what}: the run of {self.graph!r} has lost this store and saves nothing any more ({why}); "

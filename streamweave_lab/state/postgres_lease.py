@@ -7,23 +7,25 @@ clocks are compared, and a process that is only stopped or slow keeps its lease.
 Behind a pooler a connection is only ours during a transaction. There the lock belongs to a transaction that stays open
 on a second connection. It writes nothing and has no snapshot, so it does not hold up VACUUM.
 
-A connection may also break while its process lives. Then the run takes the lock again before it writes anything. The
-row shows whether another run has had the lease meanwhile: in that case this run has lost it. Each write reads the row
-in its own transaction, and nobody can change it until that ends.
+A connection may also break while its process lives. Then the run takes the lock again within a second, and before it
+writes anything. The row shows whether another run has had the lease meanwhile: in that case this run has lost it. Each
+write reads the row in its own transaction, and nobody can change it until that ends.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from copy import copy
-from threading import Event
+from threading import Event, Thread
 from typing import TYPE_CHECKING
+from weakref import ref
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.errors import StoreHeldError
+from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.lease import Lease, LeaseOwner, Write
+from streamweave_lab.state.outages import without_waiting
 from streamweave_lab.state.transactional_store import Database
 
 if TYPE_CHECKING:
@@ -43,6 +45,8 @@ _NOTICED_AFTER = 1.0
 """Seconds within which the server notices that a process has ended."""
 _VANISHED_AFTER = 30.0
 """Seconds within which it notices that a connection has broken without a word."""
+_LOOK_EVERY = 1.0
+"""Seconds between two looks whether this run still has the lock."""
 
 
 class PostgresLease(Lease):
@@ -71,6 +75,19 @@ class PostgresLease(Lease):
             self._release()
             raise
         self._session.before_write = self._keep
+        Thread(target=_watch, args=(ref(self),), name=f"store lease of {self.graph}", daemon=True).start()
+
+    def _look(self) -> bool:
+        """Take the lock again if its connection has broken. Return False once the lease is over."""
+        # A run may write rarely, and a coordinator never does. If the server is away, the next look tries again.
+        with self._lock, without_waiting(), suppress(StateError):
+            if not self._left and not self.is_lost and self._alive():
+                with self._session.reading() as db:
+                    self._try_to_lock(db)
+                    self._check_owner(db)
+        if self._left:  # `leave` does not wait for a look
+            self.leave()
+        return not self._left and not self.is_lost
 
     def _taken(self) -> StoreHeldError | None:
         try:
@@ -140,6 +157,14 @@ class PostgresLease(Lease):
     def _owner(self, db: Database, locking: str = "") -> LeaseOwner | None:
         row = db.execute(_OWNER + locking, (self.graph,)).fetchone()
         return None if row is None else LeaseOwner.from_json(row[0])
+
+
+def _watch(lease: ref[PostgresLease]) -> None:
+    """Keep the lock of a lease until that is over, without keeping the object alive."""
+    while not Event().wait(_LOOK_EVERY):
+        if (held := lease()) is None or not held._look():
+            return
+        del held
 
 
 def _set(db: Database, settings: Mapping[str, str], *, is_local: bool) -> None:

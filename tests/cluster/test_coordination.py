@@ -13,12 +13,20 @@ from types import ModuleType
 
 import httpx
 import pytest
+from distributed import Client
 
 import streamweave_lab as sw
 from streamweave_lab.cluster import messages
 from streamweave_lab.cluster.local import LocalWorkers
 from streamweave_lab.cluster.placement import next_move
-from streamweave_lab.errors import GraphError, IllegalMoveError, NotHereError, RunFailedError, StateError
+from streamweave_lab.errors import (
+    GraphError,
+    IllegalMoveError,
+    NotHereError,
+    RunFailedError,
+    StateError,
+    UnreachableError,
+)
 from tests.cluster.test_workers import until
 
 
@@ -253,3 +261,40 @@ def test_shards_move_one_by_one_until_the_workers_have_equal_numbers():
         placed[move[0]] = move[1]
     assert sorted(placed.values()) == [*"aaabbcc"]
     assert placed[0] == placed[6] == "a"
+
+
+def test_a_worker_that_has_paused_for_memory_is_named_and_gets_shards_only_when_it_has_recovered(begin, scheduler):
+    def set_status(name, dask_worker):
+        dask_worker.status = type(dask_worker.status)[name]  # as its memory monitor does
+
+    def said(status, event):
+        return [each.message for each in status.events if each.event == event]
+
+    def places(status):
+        return {shard.worker for shard in status.shards if shard.state == "running"}
+
+    async def main(client):
+        client.wait_for_workers(2, timeout=120)  # an earlier test may have killed one
+        first, second = client.nthreads()
+        client.run(set_status, "paused")
+        with pytest.raises(UnreachableError, match="no workers but those that have paused for lack of memory"):
+            await begin(endless("paused")).started()
+        client.run(set_status, "running", workers=[first])
+        run = begin(endless("paused"), shards=2)
+        await run.started()
+        (working,) = places(run.status())
+        (paused,) = set(run.status().cluster.workers) - {working}
+        assert [paused in each for each in said(run.status(), "worker.paused")] == [True]
+        client.run(set_status, "running", workers=[second])
+        await until(run, lambda status: said(status, "worker.resumed") and places(status) == {working, paused})
+        client.run(set_status, "paused", workers=[first])
+        await until(run, lambda status: working in said(status, "worker.paused")[0])
+        assert (await run.drain(120)).complete  # its shard has continued
+        assert not said(run.status(), "shard.missing")
+        assert_each_once(run)
+
+    with Client(scheduler, set_as_default=False) as client:
+        try:
+            asyncio.run(main(client))
+        finally:
+            client.run(set_status, "running")

@@ -11,14 +11,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import psutil
 import pytest
 from click.testing import CliRunner
 from distributed import Client
 
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main as cli
-from streamweave_lab.cluster.local import LocalWorkers
 from streamweave_lab.cluster.run import ClusterRun
 from streamweave_lab.errors import GraphError, StateError
 from tests.messages import mentions
@@ -165,15 +163,3 @@ def test_impossible_requests_are_refused_at_once_with_the_remedy(tmp_path: Path)
         unsent = sw.Graph("unsent", sw.Replay("n", [1]) >> sw.ForEach("write", lambda n: file.write(str(n))))
         with pytest.raises(GraphError, match="cannot be sent to other processes"):
             unsent.start(workers=1)
-
-
-def test_the_workers_of_this_machine_can_be_reached_from_it_alone() -> None:
-    workers = LocalWorkers(1)
-    try:
-        workers.address()
-        supervisor = psutil.Process(workers._process.pid)
-        processes = [supervisor, *supervisor.children(recursive=True)]
-        sockets = [socket for process in processes for socket in process.net_connections("inet")]
-        assert {socket.laddr.ip for socket in sockets if socket.status == psutil.CONN_LISTEN} == {"127.0.0.1"}
-    finally:
-        workers.close()

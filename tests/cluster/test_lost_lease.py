@@ -1,0 +1,71 @@
+"""A run keeps its store when PostgreSQL drops its connections, also if it writes nothing through its lease."""
+
+import asyncio
+import time
+
+import psycopg
+import pytest
+
+import streamweave_lab as sw
+from streamweave_lab.cluster import dask
+from streamweave_lab.errors import RunFailedError, StoreHeldError
+from streamweave_lab.state import postgres_lease
+from streamweave_lab.state.lease import LeaseOwner
+from tests.cluster.test_workers import until
+from tests.slips.operating import WorkerInThisProcess
+
+HOLDERS = "FROM pg_locks WHERE locktype = 'advisory' AND classid = 'streamweave_leases'::regclass AND granted"
+GRAPH = sw.Graph("ticks", sw.Replay("n", range(1000), every=1) >> sw.Count("seen"))
+
+
+@pytest.fixture(autouse=True)
+def quick_and_without_dask(monkeypatch):
+    monkeypatch.setattr(postgres_lease, "_LOOK_EVERY", 0.02)
+    monkeypatch.setattr(postgres_lease, "_NOTICED_AFTER", 0.0)
+    monkeypatch.setattr(dask, "OwnWorkers", WorkerInThisProcess)
+
+
+def drop_the_lock_and_wait_for_it(url):
+    with psycopg.connect(url, autocommit=True) as db:
+        ((before, _),) = db.execute(f"SELECT pid, pg_terminate_backend(pid) {HOLDERS}").fetchall()
+        give_up = time.monotonic() + 60
+        while not db.execute(f"SELECT 1 {HOLDERS} AND pid <> %s", (before,)).fetchall():
+            assert time.monotonic() < give_up, "the lock was not taken again"
+            time.sleep(0.01)
+
+
+@pytest.mark.parametrize(
+    "where", [{"workers": 1, "shards": 1}, {"checkpoint_every": 3600}], ids=["workers", "one loop"]
+)
+def test_a_second_run_is_still_refused_after_the_connection_was_dropped(postgres, where):
+    async def main():
+        run = GRAPH.start(store=store, **where)
+        await until(run, lambda status: status.state == "running")
+        await asyncio.to_thread(drop_the_lock_and_wait_for_it, postgres)
+        with pytest.raises(StoreHeldError):
+            store.hold("ticks")
+        assert (await run.suspend()).committed
+
+    store = sw.PostgresStore(postgres)
+    asyncio.run(main())
+    store.close()
+
+
+def test_a_lease_behind_a_pooler_is_taken_again_too(pgbouncer, postgres):
+    with sw.PostgresStore(pgbouncer).hold("ticks") as lease:
+        drop_the_lock_and_wait_for_it(postgres)
+        assert not lease.is_lost
+
+
+def test_a_coordinator_ends_and_names_the_process_that_has_its_store_now(postgres):
+    async def main():
+        run = GRAPH.start(store=store, workers=1, shards=1)
+        await run.started()
+        with store.transaction() as db:
+            db.execute("UPDATE streamweave_leases SET owner = ?", (LeaseOwner("there", 7, "", 0, 0, "t").to_json(),))
+        with pytest.raises(RunFailedError, match=r"has taken over its store, .* process 7 on there"):
+            await asyncio.wait_for(run.done(), 60)
+
+    store = sw.PostgresStore(postgres)
+    asyncio.run(main())
+    store.close()
