@@ -10,7 +10,7 @@ from os import PathLike
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster import account, shard_verbs
+from streamweave_lab.cluster import account, settling, shard_verbs
 from streamweave_lab.cluster.config_target import ShardsTarget
 from streamweave_lab.cluster.coordinator import MARGIN_SECONDS, Coordinator
 from streamweave_lab.cluster.insight import ClusterInsight
@@ -162,6 +162,8 @@ class ClusterRun(OwnRun):
         if state in (State.RUNNING, State.PAUSED) and cluster.orders.wanted != "stop":
             self._move(State.DRAINING, "drain", "run.draining", f"draining, at most {timeout:g} s")
             cluster.want("drain", timeout)
+        elif state is State.SUSPENDING and cluster.orders.wanted != "stop":
+            cluster.want("suspend", timeout)
         elif not self.settled:
             cluster.want("stop" if state is State.STARTING else cluster.orders.wanted, timeout)
         await self.over()
@@ -171,6 +173,8 @@ class ClusterRun(OwnRun):
     async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
         """Save the state of all shards, and stop. `start(…, resume=True)` continues from there.
 
+        Items between shards are finished first, so that the state can be resumed on any number of shards.
+
         Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
         """
         timeout = seconds_if_duration("suspend", "timeout", timeout)
@@ -178,9 +182,9 @@ class ClusterRun(OwnRun):
         if not self._has_store:
             raise StateError(f"run {self.name!r} cannot suspend: it was started without a store; pass store= to start")
         await self._state()
-        if cluster.orders.wanted != "suspend":
+        if cluster.lifecycle.state is not State.SUSPENDING and cluster.orders.wanted != "suspend":
             self._move(State.SUSPENDING, "suspend", "run.suspending", f"suspending, at most {timeout:g} s")
-            cluster.want("suspend", timeout)
+            cluster.begin_chore("suspend", lambda: settling.suspend(cluster, timeout))
         await self.over()
         return account.suspended(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
 

@@ -12,6 +12,7 @@ from typing import Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator import MARGIN_SECONDS, Coordinator
 from streamweave_lab.cluster.roster import KnownShard
+from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.peek import MOST_ITEMS, Peek, Peeked
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.run import LocalRun
@@ -66,7 +67,7 @@ async def step(cluster: Coordinator, items: int | None, until: float | None, tim
         if left <= 0 or cluster.lifecycle.over:
             why = "the run has ended" if left > 0 else "the time is up, and items are still between the shards"
             break
-        await asyncio.gather(*(cluster.ask(each, _pass_on, left, seconds=left) for each in cluster.roster.answering()))
+        await asyncio.gather(*(cluster.ask(each, pass_on, left, seconds=left) for each in cluster.roster.answering()))
         after, rounds = await _fresh(cluster), rounds - 1
     pairs = zip(before.edges, after.edges, strict=True)
     flowed = {name_of(now): now.received - then.received for then, now in pairs if now.received > then.received}
@@ -143,10 +144,13 @@ async def _peek(run: LocalRun, asked: Peek) -> Peeked:
     return run.execution.peeks.take(asked)
 
 
-async def _pass_on(run: LocalRun, timeout: float) -> None:
-    """Let a paused shard process what other shards have sent, and commit the results."""
+async def pass_on(run: LocalRun, timeout: float) -> bool:
+    """Let a paused shard process what other shards have sent, and commit the results. Return whether it did."""
     assert run.checkpointer is not None  # noqa: S101 - a shard has a store
+    if run.lifecycle.state is not State.PAUSED:
+        return False
     with suppress(TimeoutError), run.execution.peeks.recording_step():
         async with asyncio.timeout(timeout), run.stepper.without_new_items(run.execution):
             await asyncio.sleep(_READ_SECONDS)
-            await asyncio.shield(run.checkpointer.take("demand"))
+            return (await asyncio.shield(run.checkpointer.take("demand"))).committed
+    return False
