@@ -47,7 +47,7 @@ KILL_SECONDS = 20.0
 """A silent worker of this machine is killed after this time, because it may hold the lock of a SQLite file."""
 MARGIN_SECONDS = 5.0
 """How long shards have to report their end after the timeout of a drain, suspend or stop."""
-_ROUND_SECONDS, _QUICK_ROUND_SECONDS = 0.5, 0.03
+_ROUND_SECONDS, _QUICK_ROUND_SECONDS, _RESTING_ROUND_SECONDS = 0.5, 0.03, 1.0
 _STORE_SECONDS = 2.0
 """How long to wait for the store where the run can do without it."""
 _MOVE_SECONDS = 40.0
@@ -262,7 +262,8 @@ class Coordinator:
         self._wake_waiters()
         if not self._is_over():
             # Rounds are quick after new orders, because somebody waits for their effect.
-            pause = min(_ROUND_SECONDS, _QUICK_ROUND_SECONDS + (self.round_at - self._ordered_at) / 10)
+            longest = _RESTING_ROUND_SECONDS if self.roster.is_resting() else _ROUND_SECONDS
+            pause = min(longest, _QUICK_ROUND_SECONDS + (self.round_at - self._ordered_at) / 10)
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._ordered.wait(), pause)
 

@@ -6,7 +6,6 @@ import asyncio
 import random
 from collections.abc import Callable
 from contextlib import suppress
-from copy import copy
 from dataclasses import replace
 from functools import partial
 from math import inf
@@ -16,7 +15,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.block_reader import BlockReader, ShardBlocks
 from streamweave_lab.cluster.exchange import Outgoing
 from streamweave_lab.cluster.messages import Job, Orders, ShardAnswer, machine
-from streamweave_lab.cluster.pacing import commit_regularly
+from streamweave_lab.cluster.pacing.pacer import Pacer
 from streamweave_lab.cluster.reaches import Reaches, reaches_of
 from streamweave_lab.cluster.shard_config import ShardConfig
 from streamweave_lab.cluster.shard_log import ClusterRecord, ShardLog, ShardRecord, Wanted
@@ -32,8 +31,8 @@ from streamweave_lab.engine.start import open_shard
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.file_errors import is_outage
-from streamweave_lab.state.sqlite_store import SqliteStore
 from streamweave_lab.state.store import Checkpoint
+from streamweave_lab.state.transactional_store import TransactionalStore
 from streamweave_lab.status.combined import combine
 from streamweave_lab.status.document import EventStatus, Status
 
@@ -52,7 +51,10 @@ class Host(Protocol):
     """The part of a worker that all shards of one job share."""
 
     job: Job
+    store: TransactionalStore
+    """The store of the job, with the connections of this process."""
     reader: BlockReader
+    pacer: Pacer
     orders: Orders
     config: Config | None
     """The configuration in the orders."""
@@ -78,15 +80,14 @@ class HostedShard:
 
     def __init__(self, host: Host, run_number: int, number: int) -> None:
         self._host, self._run_number, self.number = host, run_number, number
-        store = host.job.store
-        # SQLite has one writer at a time anyway. In PostgreSQL a shard that waits for a lock must not hold up others.
-        self._log = ShardLog(store if isinstance(store, SqliteStore) else copy(store), host.job.plan.graph.name)
+        self._log = ShardLog(host.store, host.job.plan.graph.name)
         self.run: LocalRun | None = None
         self.is_moving = False
         self.last_status: Status | None = None
         """Set when the shard has ended and will not be started again."""
         self._epoch = 0
         self._problem: str | None = None
+        self._store_problem: str | None = None
         self._stored_wanted: Wanted = "run"
         self._settings = ShardConfig(host.job.config)
         self._ending: asyncio.Future[Any] | None = None
@@ -111,6 +112,8 @@ class HostedShard:
             self._epoch, status, problem, settings.version,
             settings.acknowledged, settings.refusal, drain.phases if drain else {},
             run.execution.last_checkpoint if run else None, bool(scheduler and scheduler.is_prepared), reaches_of(run),
+            store_problem=self._store_problem or self._host.reader.problem,
+            is_resting=self._host.pacer.resting.has(self.number),
         )  # fmt: skip
 
     async def live(self) -> None:
@@ -126,8 +129,6 @@ class HostedShard:
         finally:
             if self.run is not None:
                 self.run.execution.stop()
-            if self._log.store is not self._host.job.store:
-                await asyncio.to_thread(self._log.store.close)
 
     # --- Starting ---
 
@@ -221,8 +222,8 @@ class HostedShard:
     async def _follow(self, opened: _Opened) -> bool:
         """Run an open shard as the orders say. Return whether to start it again."""
         run, writer, _, blocks = opened
-        self._host.reader.add(blocks)
-        commits = asyncio.create_task(commit_regularly(self._host, *opened))
+        self._host.reader.add(blocks, run.core)
+        commits = asyncio.create_task(self._host.pacer.commit_for(*opened))
         try:
             while not run.settled:
                 self.changed.clear()
@@ -297,11 +298,15 @@ class HostedShard:
         """Call `work` in a thread, and again for as long as the store is unreachable, locked or full."""
         while True:
             try:
-                return await asyncio.to_thread(work, *arguments)
+                found = await asyncio.to_thread(work, *arguments)
             except StateError as error:
                 if not is_outage(error):
                     raise
+                self._store_problem = str(error)
                 await self._wait(str(error), _RETRY_SECONDS)
+            else:
+                self._store_problem = None
+                return found
 
     async def _wait(self, problem: str, seconds: float) -> None:
         """Report a problem and wait. Raises: _GivenUpError if the graph is stopped meanwhile."""

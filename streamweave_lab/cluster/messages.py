@@ -53,8 +53,8 @@ class Job:
     plan: SpreadPlan
     config: Config | None
     store: TransactionalStore
-    commit_every: float
-    """Seconds between two commits. Items for other shards leave with a commit."""
+    commit_every: float | None
+    """Seconds between two commits, with which items for other shards leave. None: as the `Pacer` sees fit."""
     resume: bool = False
 
 
@@ -110,6 +110,10 @@ class ShardAnswer:
     """Whether its nodes are open, and its sinks have agreed to start."""
     reaches: Mapping[str, Reach] = field(default_factory=dict)
     """How far it has come with the splits of each source."""
+    store_problem: str | None = None
+    """Why it cannot read its blocks or its state."""
+    is_resting: bool = False
+    """Whether it has nothing to commit."""
 
 
 @dataclass(frozen=True)

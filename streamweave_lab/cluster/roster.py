@@ -90,6 +90,10 @@ class Roster:
         """Return the shards that have not ended and are not missing."""
         return [shard for shard in self.working() if shard.state != "missing"]
 
+    def is_resting(self) -> bool:
+        """Return whether no shard has anything to do."""
+        return all(shard.answer.is_resting and shard.state == "running" for shard in self.working())
+
     def placed(self) -> dict[int, str]:
         """Return the address of the worker of each shard that has not ended."""
         return {shard.number: shard.worker.address for shard in self.working()}
@@ -174,6 +178,9 @@ class Roster:
             for reason, cause in zip(shard.status.reasons, shard.status.causes, strict=True)
             if cause in ("stuck", "stalled_loop", "outage")
         }
+        for shard in self.working():
+            if shard.answer.store_problem and SYSTEM_CLOCK.now() <= (shard.heard_at or 0.0) + MISSING_SECONDS:
+                troubles.setdefault("outage", f"shard {shard.number}: {shard.answer.store_problem}")
         yield from ((reason, cause) for cause, reason in troubles.items())
 
     def _has_skew(self) -> bool:

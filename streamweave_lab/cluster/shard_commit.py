@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import nullcontext
+from typing import NamedTuple
 
 from streamweave_lab.cluster.exchange import Reading
 from streamweave_lab.cluster.shard_writer import Commit, StaleShardError
@@ -17,9 +18,23 @@ _UNREAD = """SELECT edge, sender, sum(items), min(number), max(number) FROM stre
     WHERE graph = ? AND (sender = ?{}) AND NOT EXISTS (
     SELECT 1 FROM streamweave_stopped WHERE graph = block.graph AND edge = block.edge AND receiver = block.receiver)
     GROUP BY edge, sender"""
+_ALIVE = "UPDATE streamweave_shards SET committed_at = ?, starts = CASE WHEN taken_at < ? THEN 0 ELSE starts END"
+_CONFIRM = """{} WHERE graph = ? AND shard IN (
+    SELECT shard FROM streamweave_shards WHERE graph = ? AND run > 0 AND (shard, epoch) IN (VALUES {}) {})
+    RETURNING shard"""
 
 _SURVIVED_SECONDS = 1.5
 """A shard that commits this long after its start has survived the start."""
+
+
+class Unread(NamedTuple):
+    """The blocks of one sender on one edge that still wait for a receiver."""
+
+    edge: str
+    sender: int
+    items: int
+    oldest: int
+    newest: int
 
 
 def commit_in(
@@ -31,13 +46,10 @@ def commit_in(
     # SQLite has one write lock, and releases the GIL several times in each statement. A busy loop would take it.
     hurry = hurry if isinstance(store, SqliteStore) else nullcontext
     with store.transaction(alone=False) as db, hurry():
-        if not isinstance(store, SqliteStore):  # a worker that is cut off now must not delay its successor
-            db.execute("SET LOCAL idle_in_transaction_session_timeout = '10s'")
+        _limit_silence(store, db)
         # This locks the row, so a run that takes the shard over waits for this commit, and continues from it.
         found = db.execute(
-            "UPDATE streamweave_shards SET committed_at = ?, "
-            "starts = CASE WHEN taken_at < ? THEN 0 ELSE starts END "
-            "WHERE graph = ? AND shard = ? AND epoch = ? AND run > 0 RETURNING shard",
+            f"{_ALIVE} WHERE graph = ? AND shard = ? AND epoch = ? AND run > 0 RETURNING shard",
             (checkpoint.taken_at, checkpoint.taken_at - _SURVIVED_SECONDS, graph, shard, epoch),
         ).fetchone()
         if found is None:
@@ -60,20 +72,43 @@ def commit_in(
         return info, _readings(db, graph, shard, watched)
 
 
-def _readings(db: Database, graph: str, shard: int, watched: Collection[str]) -> dict[str, Reading]:
+def confirm_in(store: TransactionalStore, graph: str, epochs: Mapping[int, int], at: float) -> set[int]:
+    """Note that the last checkpoints of some shards were still up to date at the wall time `at`. Raises: StateError.
+
+    `epochs` is by shard. Return those that were confirmed: not one that was taken over, or whose row is locked.
+    """
+    without_waiting = "" if isinstance(store, SqliteStore) else "FOR UPDATE SKIP LOCKED"
+    query = _CONFIRM.format(_ALIVE, ", ".join(["(?, ?)"] * len(epochs)), without_waiting)
+    pairs = [value for pair in epochs.items() for value in pair]
+    with store.transaction(alone=False) as db:
+        _limit_silence(store, db)
+        return {shard for (shard,) in db.execute(query, (at, at - _SURVIVED_SECONDS, graph, graph, *pairs)).fetchall()}
+
+
+def readings_from(unread: Iterable[Unread], stopped: Iterable[tuple[str, int]], shard: int) -> dict[str, Reading]:
+    """Return by edge how far the receivers have come. `stopped` has the edges and receivers that need no more."""
     counts: dict[str, int] = {}
     blocks: dict[str, dict[int, tuple[int, int]]] = {}
-    query = _UNREAD.format(" OR edge = ?" * len(watched))
-    for edge, sender, items, oldest, newest in db.execute(query, (graph, shard, *watched)).fetchall():
+    for edge, sender, items, oldest, newest in unread:
         blocks.setdefault(edge, {})[sender] = oldest, newest
         if sender == shard:
             counts[edge] = int(items)
-    stopped: dict[str, set[int]] = {}
-    for edge, receiver in db.execute(
-        "SELECT edge, receiver FROM streamweave_stopped WHERE graph = ?", (graph,)
-    ).fetchall():
-        stopped.setdefault(edge, set()).add(receiver)
+    receivers: dict[str, set[int]] = {}
+    for edge, receiver in stopped:
+        receivers.setdefault(edge, set()).add(receiver)
     return {
-        edge: Reading(counts.get(edge, 0), frozenset(stopped.get(edge, ())), blocks.get(edge, {}))
-        for edge in (*blocks, *stopped)
+        edge: Reading(counts.get(edge, 0), frozenset(receivers.get(edge, ())), blocks.get(edge, {}))
+        for edge in (*blocks, *receivers)
     }
+
+
+def _readings(db: Database, graph: str, shard: int, watched: Collection[str]) -> dict[str, Reading]:
+    unread = db.execute(_UNREAD.format(" OR edge = ?" * len(watched)), (graph, shard, *watched)).fetchall()
+    stopped = db.execute("SELECT edge, receiver FROM streamweave_stopped WHERE graph = ?", (graph,)).fetchall()
+    return readings_from(unread, stopped, shard)
+
+
+def _limit_silence(store: TransactionalStore, db: Database) -> None:
+    """Keep a worker that is cut off in this transaction from delaying its successor for long."""
+    if not isinstance(store, SqliteStore):
+        db.execute("SET LOCAL idle_in_transaction_session_timeout = '10s'")

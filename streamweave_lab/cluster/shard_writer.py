@@ -60,7 +60,7 @@ class ShardWriter(CheckpointWriter):
 
     def __init__(self, log: CommitLog, graph: Graph, shard: int, epoch: int, outgoing: Outgoing) -> None:
         super().__init__()
-        self._log, self._shard, self._epoch, self._outgoing = log, shard, epoch, outgoing
+        self._log, self.shard, self.epoch, self._outgoing = log, shard, epoch, outgoing
         self._sends = {node.name: node.edge for node in graph if isinstance(node, Send)}
         self._receives = {node.name: node.name.rpartition(".")[0] for node in graph if isinstance(node, Receive)}
         self._loop = asyncio.get_running_loop()
@@ -93,7 +93,7 @@ class ShardWriter(CheckpointWriter):
             self._ahead_of_the_loop,
         )
         try:
-            info, outgoing.readings = self._log.commit(self._shard, self._epoch, commit)
+            info, outgoing.readings = self._log.commit(self.shard, self.epoch, commit)
         except Exception as error:
             self.error = error
             raise

@@ -35,8 +35,6 @@ from streamweave_lab.state.sqlite_store import SqliteStore
 from streamweave_lab.state.transactional_store import TransactionalStore
 from streamweave_lab.status.losses import losses_text
 
-COMMIT_SECONDS = 0.5
-"""Items for other shards leave with a commit, so this is also about how long they take."""
 _REPLACE_SECONDS = 10.0
 
 _WORKING: set[ClusterRun] = set()
@@ -57,7 +55,7 @@ def start_on_workers(
         raise StateError(f"checkpoint_every must be more than 0 seconds, not {checkpoint_every}")
     log = ShardLog(_temporary_store() if store is None else store, graph.name)
     plan = _planned(graph, log, shards, resume=resume)
-    job = Job(plan, config, log.store, checkpoint_every or COMMIT_SECONDS, resume)
+    job = Job(plan, config, log.store, checkpoint_every, resume)
     pool = OwnWorkers(workers or 1) if scheduler is None else DaskWorkers(*scheduler)
     coordinator = Coordinator(job, pool, shards)
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))

@@ -14,7 +14,7 @@ from typing import Any
 
 from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.blocks import Block, encode_entries
-from streamweave_lab.cluster.exchange import Outgoing, Reading, Receive
+from streamweave_lab.cluster.exchange import Outgoing, Reading, wake_receives
 from streamweave_lab.cluster.reaches import reaches_of
 from streamweave_lab.cluster.shard_writer import Commit, ShardWriter, StaleShardError
 from streamweave_lab.cluster.shards import graph_of_shard
@@ -297,9 +297,6 @@ class VirtualShards:
         graph = graph_of_shard(self.plan, shard, outgoing, self.log, epoch=epoch, adapts=self._adapts)
         if graph is None:
             return
-        for node in graph:
-            if isinstance(node, Receive):
-                node.is_woken = True
         writer = ShardWriter(self.log, graph, shard, epoch, outgoing)
         host, batch = _ShardHost(scheduler_of(loop, loop.clock)), None if self._adapts else _BATCH
         resumed, observer = partial(self._resume, shard), partial(warn_if_unwatched, self.plan.graph.name)
@@ -340,10 +337,7 @@ class VirtualShards:
         """Let every shard look at what was committed."""
         for run, host in self._working.items():
             host.has_worked.set()
-            for source in run.core.sources:
-                if source.source.gives_marks and source.wait_until is not None:
-                    source.ask_again()
-                    run.core.mark_changed(source.bit)
+            wake_receives(run.core)
 
     def _ended(self, shard: int, run: LocalRun) -> None:
         del self._working[run]

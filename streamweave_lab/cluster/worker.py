@@ -11,7 +11,6 @@ import threading
 from collections import deque
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
-from copy import copy
 from functools import cache
 from typing import Any
 
@@ -19,6 +18,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.block_reader import BlockReader
 from streamweave_lab.cluster.hosted_shard import HostedShard
 from streamweave_lab.cluster.messages import Job, Orders, PackedJob, WorkerAnswer, machine, unpack
+from streamweave_lab.cluster.pacing.pacer import Pacer
 from streamweave_lab.engine.events import KEPT
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import IllegalMoveError, user_failure
@@ -30,6 +30,8 @@ _OF_COORDINATOR = ("run.", "config.", "checkpoint.", "node.failed")
 """The coordinator reports these events once for the whole graph."""
 _FORGET_SECONDS = 300.0
 """A job without shards is forgotten when its coordinator has been silent for this long."""
+_CONNECTIONS = 4
+"""To the store, for all shards of a job."""
 _THREADS = 128
 """Enough for every shard to wait for the store at the same time."""
 
@@ -39,7 +41,9 @@ class _HostedJob:
 
     def __init__(self, job: Job) -> None:
         self.job, self.config, self.orders = job, job.config, Orders()
-        self.reader = BlockReader(copy(job.store), job.plan.graph.name)  # reading must never wait for a write
+        self.store = job.store._pooled(_CONNECTIONS)
+        self.reader = BlockReader(self.store, job.plan.graph.name)
+        self.pacer = Pacer(self.store, job.plan.graph.name, self.reader, job.commit_every)
         self.shards: dict[int, HostedShard] = {}
         self.lives: dict[int, asyncio.Task[None]] = {}
         self.events: deque[tuple[int, EventStatus]] = deque(maxlen=KEPT)
@@ -61,8 +65,10 @@ class _HostedJob:
             self.config = unpack(orders.config)
         if orders.number >= self.orders.number:
             self.orders = orders
-        for shard in self.shards.values() if is_new else ():
-            shard.changed.set()
+        if is_new:
+            self.reader.hurry()
+            for shard in self.shards.values():
+                shard.changed.set()
 
     async def run(self, run: int, number: int) -> None:
         if number not in self.shards:
@@ -81,7 +87,7 @@ class _HostedJob:
         self.follow(Orders(self.orders.number + 1, "stop"))
         await asyncio.gather(*self.lives.values())
         self.reader.close()
-        await asyncio.to_thread(self.job.store.close)
+        await asyncio.to_thread(self.store.close)
 
 
 _JOBS: dict[str, _HostedJob] = {}

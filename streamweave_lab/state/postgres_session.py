@@ -118,6 +118,11 @@ class Session:
     def __deepcopy__(self, _memo: object) -> Session:
         return self.__copy__()
 
+    @property
+    def is_connected(self) -> bool:
+        """Whether it has a connection, which may have broken since it was last used."""
+        return self._open is not None
+
     @contextmanager
     def reading(self) -> Iterator[Statements]:
         """Return a context in which everything is read as of one moment. Raises: StateError."""

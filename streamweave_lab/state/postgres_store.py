@@ -46,6 +46,13 @@ class PostgresStore(TransactionalStore):
         vars(made).update(vars(self), _session=copy(self._session))
         return made
 
+    def _pooled(self, size: int) -> PostgresStore:
+        from streamweave_lab.state.postgres_pool import SessionPool
+
+        made = copy(self)
+        made._session = SessionPool(self._session, size)
+        return made
+
     def __repr__(self) -> str:
         return f"PostgresStore({self._where!r}, keep={self.keep})"
 

@@ -65,6 +65,10 @@ class TransactionalStore(OwnNames, ABC):
     def _where(self) -> str:
         """The place of the store, for messages."""
 
+    def _pooled(self, size: int) -> TransactionalStore:
+        """Return this store for many threads, which share at most `size` connections and try again after outages."""
+        return self
+
     def write(self, checkpoint: Checkpoint) -> Info:
         """Write a checkpoint in one transaction; see `Store`."""
         with self._writing("written", alone=checkpoint.id != 0) as db:

@@ -17,6 +17,7 @@ MODULES = (
     "lag",
     "workers",
     "cluster",
+    "cluster_at_rest",
     "memory",
     "startup",
     "console",

@@ -7,7 +7,19 @@ and its position is part of the receiver's checkpoint. So nothing is lost or dou
 
 from streamweave_lab.cluster.blocks import Block, End, Entry
 from streamweave_lab.cluster.exchange.outgoing import Outgoing, Reading
-from streamweave_lab.cluster.exchange.receive import Blocks, Marks, Receive
+from streamweave_lab.cluster.exchange.receive import Blocks, Marks, Receive, wake_receives
 from streamweave_lab.cluster.exchange.send import Route, Send
 
-__all__ = ["Block", "Blocks", "End", "Entry", "Marks", "Outgoing", "Reading", "Receive", "Route", "Send"]
+__all__ = [
+    "Block",
+    "Blocks",
+    "End",
+    "Entry",
+    "Marks",
+    "Outgoing",
+    "Reading",
+    "Receive",
+    "Route",
+    "Send",
+    "wake_receives",
+]

@@ -57,10 +57,26 @@ class Outgoing:
         """Whether sources wait for the receivers of an edge. Only a commit can let them continue."""
         self.commit_seconds = 0.5
         """The usual time between two commits of a shard. The longer it is, the more items must be on their way."""
+        self.stir: Callable[[], None] = lambda: None
+        """Is called when a commit has become more urgent: `has_items` or `is_full` is true now."""
         self._encode = encode
+        self._with_items: set[str] = set()
         self._full: set[str] = set()
         self._sealed: dict[str, tuple[_Sealed, ...]] = {}
         self._changing = threading.Lock()
+
+    @property
+    def has_items(self) -> bool:
+        """Whether items have come since the last barrier."""
+        return bool(self._with_items)
+
+    def note_items(self, edge: str, has_items: bool) -> None:
+        """Note whether items have come on an edge since the last barrier."""
+        if not has_items:
+            self._with_items.discard(edge)
+        elif edge not in self._with_items:
+            self._with_items.add(edge)
+            self.stir()
 
     def reading(self, edge: str) -> Reading:
         """Return how far the receivers of an edge have come."""
@@ -105,3 +121,5 @@ class Outgoing:
         """Note whether the sources of an edge wait for its receivers."""
         (self._full.add if is_full else self._full.discard)(edge)
         self.is_full = bool(self._full)
+        if is_full:
+            self.stir()

@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Mapping, Sequence
 from math import inf
-from typing import Any, Literal, Protocol
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from streamweave_lab.cluster.blocks import Block, End
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.source import END, Poll, Source, Wait
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.core import Core
 
 Marks = Literal["own", "shared", "equal"]
 """How the watermarks of the senders on an edge are related.
@@ -19,9 +22,6 @@ Marks = Literal["own", "shared", "equal"]
   its promise back.
 - "equal": all senders also promise the same, sooner or later.
 """
-
-_LOOK_SECONDS = 0.02
-_QUIET_LOOK_SECONDS = 0.1
 
 
 class Blocks(Protocol):
@@ -58,12 +58,13 @@ class _Sender:
 
 
 class Receive(Source[Any]):
-    """Brings in what other shards, and this one, have sent to this shard on an edge."""
+    """Brings in what other shards, and this one, have sent to this shard on an edge.
+
+    It does not look for blocks by itself: whoever has new ones calls `wake_receives`.
+    """
 
     gives_marks = True
     makes_lists = True
-    is_woken = False
-    """Whether it is polled when a block is published, and so need not look for blocks regularly."""
 
     def __init__(
         self, edge: str, blocks: Blocks, senders: Sequence[int], receiver: int, run: int = 1, marks: Marks = "own"
@@ -78,7 +79,6 @@ class Receive(Source[Any]):
         self._turns = deque(self._senders.values())
         self._frontier = -inf
         self._is_idle = self._is_stopped = False
-        self._heard_at = self.clock.now()
 
     def stop(self) -> None:
         """Note that no node after this one needs more items."""
@@ -104,14 +104,7 @@ class Receive(Source[Any]):
             else:
                 passed += 1
             self._turns.rotate(-1)
-        if answer:
-            self._heard_at = self.clock.now()
-            return answer
-        return END if self.is_over else Wait(inf if self.is_woken else self._look_seconds())
-
-    def _look_seconds(self) -> float:
-        quiet = self.clock.now() - self._heard_at
-        return min(max(_LOOK_SECONDS, quiet / 10), _QUIET_LOOK_SECONDS)
+        return answer or (END if self.is_over else Wait(inf))
 
     @property
     def is_over(self) -> bool:
@@ -177,3 +170,11 @@ class Receive(Source[Any]):
         if is_idle and not self._is_idle:
             answer.append(Watermark(None))
         self._is_idle = is_idle
+
+
+def wake_receives(core: Core) -> None:
+    """Have the Receives of a shard polled, because blocks may have come."""
+    for source in core.sources:
+        if isinstance(source.source, Receive) and source.wait_until is not None:
+            source.ask_again()
+            core.mark_changed(source.bit)

@@ -102,6 +102,7 @@ class Send(Sink[Any]):
                 times[shard].append(time)
         self._gathered += len(batch)
         self._sent += len(batch)
+        self._outgoing.note_items(self.edge, True)
         if self._gathered >= self._block_size():
             self._seal()
         self._look()
@@ -149,6 +150,7 @@ class Send(Sink[Any]):
         self._seal()
         self._look()
         self._saved = self._number
+        self._outgoing.note_items(self.edge, False)
         return self._number
 
     def make_durable(self) -> None:

@@ -59,6 +59,7 @@ class Destination(Protocol):
     - `layout(pending)`: return plain data that `write` needs for these rows. It is saved with them.
     - `restore(pending)`: continue with the layout of a checkpoint.
     - `end()`: note that no more rows will come. `write` is then also called for commits without rows.
+    - `is_commit_due()`: return True to get a commit although no row has come. A shard at rest makes none otherwise.
     - `can_refuse = False`: `write` refuses no rows, so the sink need not keep their items.
     """
 

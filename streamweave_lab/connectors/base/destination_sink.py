@@ -133,6 +133,9 @@ class DestinationSink(Sink[Any], Committing):
     def _needs_commits(self, *, has_store: bool) -> bool:
         return self._placement is not None or (has_store and not self._can_undo)
 
+    def _is_commit_due(self) -> bool:
+        return self._driver.is_commit_due()
+
     def _may_pass(self, error: BaseException) -> bool:
         return self._driver.may_pass(error)
 

@@ -87,6 +87,9 @@ class NodeRunner:
     taken_earlier = 0
     """The part of `items_in` that a shard had counted before it was taken over."""
 
+    alarms = 0
+    """How often a time that the logic had given to `wake_at` has come."""
+
     slot_count = 0
     """How many items the node works on at once, apart from its turns; 0 if it works only in its turns."""
 
@@ -543,6 +546,7 @@ class NodeRunner:
 
     def _on_wakeup(self) -> None:
         self._alarm = None
+        self.alarms += 1
         self.wakeup_due = not self.finished
         self.core.mark_changed(self.bit, at_once=True)
 

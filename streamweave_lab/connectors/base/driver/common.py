@@ -164,6 +164,11 @@ class Driver(ABC):
         finally:
             self._thread.release()
 
+    def is_commit_due(self) -> bool:
+        """Return whether the destination needs a commit although no row has come."""
+        is_due = optional_method(self._destination, "is_commit_due")
+        return is_due is not None and bool(is_due())
+
     def reopened(self) -> None:
         """Go on after supervision has restarted the sink. It has lost its timers, and no row."""
         self._alarm = inf

@@ -70,10 +70,17 @@ class SpoolDestination:
             end, is_full = self._part.take(pending.rows, self._placed_rows - pending.first, limits, now)
             self._place(pending.first + end, offset, is_last=is_full)
         part = self._part
-        is_old = part.rows and limits.seconds and now >= part.since + limits.seconds
-        if is_old or (self._has_ended and (part.rows or (not part.number and schema is not None))):
+        if self._is_old(now) or (self._has_ended and (part.rows or (not part.number and schema is not None))):
             self._place(pending.end, part.size, is_last=True)
         return [tuple(piece) for piece in self._pieces], schema, astuple(self._part), self._placed_pieces
+
+    def is_commit_due(self) -> bool:
+        """Return whether the file is old enough to be finished, which only a commit does."""
+        return bool(self._placed_rows) and self._is_old(self._sink.clock.wall())
+
+    def _is_old(self, now: float) -> bool:
+        seconds = self.spools.limits.seconds
+        return bool(self._part.rows and seconds and now >= self._part.since + seconds)
 
     def restore(self, pending: Pending) -> None:
         """Continue after the rows of a checkpoint."""

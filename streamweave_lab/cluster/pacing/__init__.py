@@ -1,0 +1,1 @@
+"""When the shards of a worker commit: soon if items wait to be sent, regularly while they work, and not at rest."""
