@@ -98,7 +98,7 @@ class _Pace:
         raise self._blocks.error
 
     def _hear(self, event: EventStatus) -> None:
-        if event.event.startswith("run."):  # a drain may have begun
+        if event.event.startswith("run."):  # it has started or resumed, or a drain has begun
             self._stirred.set()
 
     async def _sleep(self, seconds: float) -> None:
@@ -110,7 +110,8 @@ class _Pace:
         """Commit if that is due. Return the seconds until the next look."""
         state, now = self._run.lifecycle.state, SYSTEM_CLOCK.now()
         if state not in (State.RUNNING, State.DRAINING):
-            return self._every / _HURRY
+            self._end_rest()
+            return self._every
         if self._outgoing.is_full:
             self._full_at = now
         every = self._every / _HURRY if self._outgoing.is_full or state is State.DRAINING else self._every
