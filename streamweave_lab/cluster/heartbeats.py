@@ -10,6 +10,7 @@ from typing import Any, Protocol
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.messages import Orders, PackedJob, WorkerAnswer
+from streamweave_lab.cluster.shard_config import ANSWER_SECONDS
 from streamweave_lab.cluster.worker import admit, heartbeat
 from streamweave_lab.engine.events import Events
 from streamweave_lab.errors import RemoteError, UnreachableError
@@ -80,6 +81,7 @@ class Heartbeats:
         self._workers, self._job, self._events, self._take = workers, job, events, take
         self.members: dict[str, Member] = {}
         """By address."""
+        self._config_version = 0
 
     def update(self, addresses: Sequence[str]) -> list[Member]:
         """Note which workers there are. Return those that have gone."""
@@ -109,8 +111,9 @@ class Heartbeats:
             if member.refusal is None and (member.asking is None or member.asking.done()):
                 member.asking = asyncio.create_task(self._ask(member, orders) if member.name else self._greet(member))
                 asked.append(member.asking)
+        is_new_config, self._config_version = orders.config_version > self._config_version, orders.config_version
         if asked:
-            await asyncio.wait(asked, timeout=_WAIT_SECONDS)
+            await asyncio.wait(asked, timeout=ANSWER_SECONDS if is_new_config else _WAIT_SECONDS)
 
     async def _greet(self, member: Member) -> None:
         await self.admit(member)

@@ -89,7 +89,7 @@ class HostedShard:
         self._problem: str | None = None
         self._store_problem: str | None = None
         self._stored_wanted: Wanted = "run"
-        self._settings = ShardConfig(host.job.config)
+        self.settings = ShardConfig(host.job.config)
         self._ending: asyncio.Future[Any] | None = None
         self._gate: asyncio.Event | None = None
         """Set while the shard waits until all others are prepared."""
@@ -107,7 +107,7 @@ class HostedShard:
             status = run.status()
             status = None if run.settled else status.model_copy(update={"events": (), "config": None})
         drain = run and run.execution.draining and run.execution.draining.report
-        settings = self._settings
+        settings = self.settings
         return ShardAnswer(
             self._epoch, status, problem, settings.version,
             settings.acknowledged, settings.refusal, drain.phases if drain else {},
@@ -177,7 +177,7 @@ class HostedShard:
             self.run = self._gate = None
             opened.run.execution.stop()
             return await self._run_once(record, taken)
-        self._settings.choose(record, self._host.orders, self._host.config)
+        self.settings.choose(record, self._host.orders, self._host.config)
         self._gate = None
         gate.set()
         return await self._follow(opened)
@@ -194,7 +194,7 @@ class HostedShard:
     async def _run_once(self, record: ClusterRecord, taken: ShardRecord) -> bool:
         """Run the shard in one epoch. Return whether to start it again."""
         last = await self._in_store(self._log.last_commit, taken)
-        self._settings.choose(record, self._host.orders, self._host.config)
+        self.settings.choose(record, self._host.orders, self._host.config)
         return await self._follow(self._open(taken.epoch, last, None))
 
     def _open(self, epoch: int, last: Checkpoint | None, gate: asyncio.Event | None) -> _Opened:
@@ -204,9 +204,7 @@ class HostedShard:
         assert graph is not None  # noqa: S101 - only shards with something to do are started
         writer = ShardWriter(self._log, graph, self.number, epoch, outgoing)
         resumed = partial(_resume_from, last, graph)
-        self.run = run = open_shard(
-            graph, self._settings.config, writer, resumed, gate=gate, observer=self._host.report
-        )
+        self.run = run = open_shard(graph, self.settings.config, writer, resumed, gate=gate, observer=self._host.report)
         scheduler_of(asyncio.get_running_loop()).slice_seconds = _SLICE_SECONDS
         self._problem = self._ending = None
         run.on_end(self.changed.set)
@@ -234,7 +232,7 @@ class HostedShard:
             commits.cancel()
             self._host.reader.remove(blocks)
         await run.execution.over()
-        return await self._after_end(run, writer, refused=await self._settings.is_to_blame(run, self._host.orders))
+        return await self._after_end(run, writer, refused=await self.settings.is_to_blame(run, self._host.orders))
 
     # --- Running ---
 
@@ -260,7 +258,7 @@ class HostedShard:
         else:
             if state is State.PAUSED:
                 await run.resume()
-            self._settings.follow(run, orders, self._host.config)
+            self.settings.follow(run, orders, self._host.config)
 
     async def _after_end(self, run: LocalRun, writer: ShardWriter, *, refused: bool) -> bool:
         """Decide what the end of a run means for the shard. Return whether to start it again."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -12,6 +14,12 @@ from streamweave_lab.config.history import Version, restore_version
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.run import LocalRun
+
+ANSWER_SECONDS = 0.5
+"""For at most so long a worker delays its answer to a new configuration."""
+_LOOK_SECONDS = 0.005
+_HOLD_SECONDS = 1.0
+"""For at most so long a shard takes no items of other shards, so that a change passes sooner."""
 
 
 class _Trial(NamedTuple):
@@ -75,6 +83,7 @@ class ShardConfig:
         self, run: LocalRun, orders: Orders, config: Config | None, earlier: tuple[asyncio.Task[None], ...]
     ) -> None:
         await asyncio.gather(*earlier)  # else `run.config` may be about to change
+        await _let_commit_pass(run)
         report = None if config == run.config else await run.configure(config)
         if report is None or report.applied:
             self._trial = (
@@ -92,6 +101,26 @@ class ShardConfig:
             self._asked = self.version  # it was paused meanwhile: ask again later
             return
         self.acknowledged = orders.config_version
+
+
+async def until_acknowledged(shards: Sequence[ShardConfig], orders: Orders) -> None:
+    """Wait briefly until shards have taken or refused the version in the orders. On any event loop.
+
+    A worker answers only then: describing its shards again and again would take the time that they need for it.
+    """
+    deadline = SYSTEM_CLOCK.now() + ANSWER_SECONDS
+    for shard in shards:
+        while shard.acknowledged < orders.config_version and SYSTEM_CLOCK.now() < deadline:  # noqa: ASYNC110 - set by another thread
+            await asyncio.sleep(_LOOK_SECONDS)
+
+
+async def _let_commit_pass(run: LocalRun) -> None:
+    """Wait for a commit under way. Items that came in meanwhile would be a second queue before the change's barrier."""
+    if run.execution.changing.locked():
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_HOLD_SECONDS), run.stepper.without_new_items(run.execution, of_shards=True):
+                async with run.execution.changing:
+                    pass
 
 
 def _why_failed(run: LocalRun) -> tuple[str, ...]:

@@ -19,6 +19,7 @@ from streamweave_lab.cluster.block_reader import BlockReader
 from streamweave_lab.cluster.hosted_shard import HostedShard
 from streamweave_lab.cluster.messages import Job, Orders, PackedJob, WorkerAnswer, machine, unpack
 from streamweave_lab.cluster.pacing.pacer import Pacer
+from streamweave_lab.cluster.shard_config import until_acknowledged
 from streamweave_lab.engine.events import KEPT
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import IllegalMoveError, user_failure
@@ -138,13 +139,16 @@ def run_shard(packed: PackedJob, run: int, number: int) -> None:
         asyncio.run_coroutine_threadsafe(_JOBS[packed.id].run(run, number), _loop()).result()
 
 
-def heartbeat(job_id: str, orders: Orders, event_count: int) -> WorkerAnswer | None:
+async def heartbeat(job_id: str, orders: Orders, event_count: int) -> WorkerAnswer | None:
     """Take the orders, and describe the shards of a job, also while a node blocks their loop. None if it is unknown."""
     job = _JOBS.get(job_id)
     if job is None:
         return None
     job.heard_at = SYSTEM_CLOCK.now()
+    is_new_config = orders.config_version > job.orders.config_version
     _loop().call_soon_threadsafe(job.follow, orders)
+    if is_new_config:
+        await until_acknowledged([each.settings for each in job.shards.copy().values() if not each.last_status], orders)
     shards = {number: shard.answer() for number, shard in job.shards.copy().items()}
     events = {number: event for number, event in tuple(job.events) if number > event_count}
     return WorkerAnswer(shards, tuple(events.values()), max(events, default=event_count), PAUSED.is_set())

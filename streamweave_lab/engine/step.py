@@ -202,11 +202,14 @@ class Stepper:
             return Stepped(sum(brought.values()), run.core.progress.time, brought, flowed, why)
 
     @asynccontextmanager
-    async def without_new_items(self, run: Execution) -> AsyncIterator[None]:
-        """Give a paused shard turns during this block. It takes items from other shards, but none from outside."""
+    async def without_new_items(self, run: Execution, *, of_shards: bool = False) -> AsyncIterator[None]:
+        """Give a shard turns during this block, even if it is paused, but no items from outside.
+
+        With `of_shards` it is the items from other shards that have to wait.
+        """
         async with self._one_at_a_time:
             core = run.core
-            gates = [Gate(source) for source in core.sources if not source.source.gives_marks]
+            gates = [Gate(source) for source in core.sources if source.source.gives_marks == of_shards]
             core.mark_changed((1 << len(core.sources)) - 1)
             core.resume_turns()
             try:
