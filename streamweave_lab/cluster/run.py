@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from copy import copy
+from dataclasses import replace
 from os import PathLike
 from typing import TYPE_CHECKING, Any
 
@@ -16,6 +17,7 @@ from streamweave_lab.cluster.coordinator import MARGIN_SECONDS, Coordinator
 from streamweave_lab.cluster.insight import ClusterInsight
 from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine import registry
 from streamweave_lab.engine.config_changes import Changes
 from streamweave_lab.engine.events import Observing
 from streamweave_lab.engine.lifecycle import State
@@ -29,8 +31,10 @@ from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.shape import size_text
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.tabular import from_run
+from streamweave_lab.ops.events import emit_event
 from streamweave_lab.status.document import Status
-from streamweave_lab.status.ending import dropped_at_end, failure_of
+from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of
+from streamweave_lab.status.losses import Loss, losses_text
 from streamweave_lab.status.trouble import trouble_of
 
 if TYPE_CHECKING:
@@ -53,9 +57,10 @@ class ClusterRun(OwnRun):
     def __init__(self, cluster: Coordinator, loop: asyncio.AbstractEventLoop, *, has_store: bool) -> None:
         self._target = ShardsTarget(cluster, lambda number: changes.take_back(number))
         changes = Changes(cluster, self._target, SYSTEM_CLOCK)
-        super().__init__(cluster.plan.graph, loop, cluster, changes)
+        super().__init__(cluster.plan.graph, loop, cluster, changes, has_store=has_store)
         self.url = f"cluster://{self.name}"
-        self._cluster, self._has_store = cluster, has_store
+        self._cluster = cluster
+        self._earlier: OwnRun | None = None
         self._over: Future[None] = Future()
 
     def __repr__(self) -> str:
@@ -79,8 +84,17 @@ class ClusterRun(OwnRun):
         whole = parts[0].gathered(parts) if len(parts) > 1 else parts[0]
         return from_run(whole, self, cluster.secrets, lambda: trouble_of(self), copied=True)
 
-    async def _live(self, make_room: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        await self._cluster.live(make_room)
+    async def _live(self) -> None:
+        await self._cluster.live(self._make_room)
+        if (earlier := next((each for each in self._all_earlier() if not each.settled), None)) is not None:
+            registry.put_back(self, earlier)
+            if not self._cluster.events.replaced_by:
+                why = self.status().events[0].message
+                said = f"a newer run of {self.name!r} could not start, and this one continues: {why}"
+                emit_event(earlier, "run.not_replaced", said, "warning")
+        else:
+            self._earlier = None
+        self._write_record(lambda _: error_of(self.status()))
         over, self._over = self._over, Future()  # a future keeps its callbacks, and with them consoles and servers
         self._over.set_result(None)
         over.set_result(None)
@@ -167,7 +181,8 @@ class ClusterRun(OwnRun):
         elif not self.settled:
             cluster.want("stop" if state is State.STARTING else cluster.orders.wanted, timeout)
         await self.over()
-        return account.drained(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
+        report = account.drained(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
+        return replace(report, replaced_by=cluster.events.replaced_by)
 
     @on_own_loop
     async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
@@ -194,7 +209,7 @@ class ClusterRun(OwnRun):
         began = SYSTEM_CLOCK.now()
         self._cluster.want("stop", 0.0)
         await self.over()
-        return Stopped(SYSTEM_CLOCK.now() - began, self.dropped, losses=self.status().losses)
+        return Stopped(SYSTEM_CLOCK.now() - began, self.dropped, self._cluster.events.replaced_by, self.status().losses)
 
     @on_own_loop
     async def checkpoint(self) -> Checkpointed:
@@ -251,6 +266,27 @@ class ClusterRun(OwnRun):
 
     def _tell(self, event: str, message: str, level: str = "info") -> None:
         self.tell(event, message, level)
+
+    @property
+    def _waits_for(self) -> OwnRun | None:
+        return self._earlier
+
+    async def _give_way(self, verb: str | None = None) -> tuple[Loss, ...]:
+        # A drain would wait for the start, and then close the windows of the state that it has resumed.
+        return await super()._give_way("stop" if self.lifecycle.state is State.STARTING else verb)
+
+    def _all_earlier(self) -> Iterator[OwnRun]:
+        earlier = self._earlier
+        while earlier is not None:
+            yield earlier
+            earlier = earlier._waits_for  # one that never began waits for a third run
+
+    async def _make_room(self) -> None:
+        for earlier in self._all_earlier():
+            if not earlier.settled and earlier.loop is not None and not earlier.loop.is_closed():
+                lost = losses_text(await earlier._give_way(), "0 items dropped")
+                self._cluster.events.add("run.replaced", f"replaced an earlier run of this name; {lost}")
+        self._earlier = None
 
     def _insight(self) -> ClusterInsight:
         return ClusterInsight(self._cluster, self.loop)

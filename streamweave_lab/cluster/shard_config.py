@@ -116,11 +116,11 @@ async def until_acknowledged(shards: Sequence[ShardConfig], orders: Orders) -> N
 
 async def _let_commit_pass(run: LocalRun) -> None:
     """Wait for a commit under way. Items that came in meanwhile would be a second queue before the change's barrier."""
-    if run.execution.changing.locked():
+    if (committing := run.execution.changing).locked():
+        held = run.stepper.without_new_items(run.execution, of_shards=True)
         with suppress(TimeoutError):
-            async with asyncio.timeout(_HOLD_SECONDS), run.stepper.without_new_items(run.execution, of_shards=True):
-                async with run.execution.changing:
-                    pass
+            async with asyncio.timeout(_HOLD_SECONDS), held, committing:
+                pass
 
 
 def _why_failed(run: LocalRun) -> tuple[str, ...]:

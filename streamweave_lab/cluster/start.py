@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import atexit
 import shutil
 import tempfile
 import weakref
@@ -21,24 +20,16 @@ from streamweave_lab.cluster.shard_log import ShardLog
 from streamweave_lab.cluster.spread import DEFAULT_SHARDS, SpreadPlan, plan_spread
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
-from streamweave_lab.engine.abandoned import say, set_exit_code
 from streamweave_lab.engine.loop import BEAT_SECONDS
 from streamweave_lab.engine.losses import warn_if_unwatched
-from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.resuming import CheckpointOptions
-from streamweave_lab.errors import AbandonedError, IllegalMoveError, StateError
+from streamweave_lab.errors import StateError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.http.attached import background_loop, register
+from streamweave_lab.http.attached import background_loop, hook_kernel
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
 from streamweave_lab.state.sqlite_store import SqliteStore
 from streamweave_lab.state.transactional_store import TransactionalStore
-from streamweave_lab.status.losses import losses_text
-
-_REPLACE_SECONDS = 10.0
-
-_WORKING: set[ClusterRun] = set()
-"""Keeps runs in memory until they have ended, also if nobody refers to them."""
 
 
 def start_on_workers(
@@ -60,25 +51,13 @@ def start_on_workers(
     coordinator = Coordinator(job, pool, shards)
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
     run = ClusterRun(coordinator, background_loop(), has_store=store is not None)
-    earlier: list[OwnRun] = [*_WORKING, *registry.working()]
-
-    async def make_room() -> None:
-        while earlier:
-            if (other := earlier.pop()).name == graph.name:
-                with suppress(StateError, IllegalMoveError):  # it has no store, or is ending already
-                    await other.suspend(_REPLACE_SECONDS)
-                lost = losses_text((await other.drain(_REPLACE_SECONDS)).losses, "0 items dropped")
-                coordinator.events.add("run.replaced", f"replaced an earlier run of this name; {lost}")
-
-    register(run)
-    _WORKING.add(run)
-    run.on_end(partial(_WORKING.discard, run))
+    run._outlives_process = cluster is not None
+    run._earlier = registry.enter(run)
+    hook_kernel()
     # An empty context, because the author of the start is not the author of everything that follows.
-    Context().run(asyncio.run_coroutine_threadsafe, run._live(make_room), run.loop)
+    Context().run(asyncio.run_coroutine_threadsafe, run._live(), run.loop)
     with suppress(RuntimeError):  # no event loop is running here
         _keep_awake(asyncio.get_running_loop(), run)
-    atexit.unregister(_at_exit)
-    atexit.register(_at_exit)
     return run
 
 
@@ -100,14 +79,6 @@ def _keep_awake(loop: asyncio.AbstractEventLoop, run: ClusterRun) -> None:
     """Wake the caller's loop regularly, because a kernel whose loop sleeps cannot interrupt `await run.done()`."""
     if not run.settled:
         loop.call_later(BEAT_SECONDS, _keep_awake, loop, run)
-
-
-def _at_exit() -> None:
-    for run in tuple(_WORKING):
-        if not run.settled:
-            fate = "its shards end too if it was started with workers=, and continue with cluster="
-            say(run.name, str(AbandonedError("the program ended", fate)))
-    set_exit_code()
 
 
 def _temporary_store() -> SqliteStore:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from abc import abstractmethod
 from collections.abc import Callable, Coroutine, Generator, Mapping
+from contextlib import suppress
 from functools import wraps
 from os import PathLike
 from pathlib import Path
@@ -15,11 +16,14 @@ from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.config_changes import Changes, ConfigRequest, RunParts, request_change
+from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.losses import has_no_viewer, warn_of_losses
+from streamweave_lab.engine.record import EndedRun, without_frames
 from streamweave_lab.engine.reports import Reloaded
-from streamweave_lab.errors import ConfigError
+from streamweave_lab.errors import ConfigError, IllegalMoveError, RunFailedError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.losses import Loss
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.protocol import Run
@@ -30,6 +34,9 @@ if TYPE_CHECKING:
     from streamweave_lab.status.explain import Explained
 else:
     Run = object  # type checkers ask subclasses for every verb; at run time its empty methods would hide a missing one
+
+_REPLACED_SECONDS = 10.0
+"""The time that a run gets to end when a newer one of its name has been started."""
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -88,10 +95,23 @@ class OwnRun(Run):
     """A run that this process has started. Its subclasses add the verbs that depend on where the nodes are."""
 
     _has_warned = False
+    _outlives_process = False
+    """Whether its nodes continue when this process has ended."""
 
-    def __init__(self, graph: Graph, loop: asyncio.AbstractEventLoop | None, parts: RunParts, changes: Changes) -> None:
+    def __init__(
+        self,
+        graph: Graph,
+        loop: asyncio.AbstractEventLoop | None,
+        parts: RunParts,
+        changes: Changes,
+        *,
+        has_store: bool,
+    ) -> None:
         self.name, self.graph, self.loop = graph.name, graph, loop
         self.lifecycle, self.changes, self._parts = parts.lifecycle, changes, parts
+        self._has_store = has_store
+        self.record: EndedRun | None = None
+        """What `sw.runs()` keeps when nobody uses the run any more."""
 
     @property
     def config(self) -> Config | None:
@@ -102,6 +122,16 @@ class OwnRun(Run):
     def events(self) -> tuple[EventStatus, ...]:
         """The last 200 events, newest first."""
         return self._parts.events.newest
+
+    @property
+    @abstractmethod
+    def failure(self) -> RunFailedError | None:
+        """Why the run has failed; None if it has not."""
+
+    @property
+    @abstractmethod
+    def dropped(self) -> dict[str, int]:
+        """Items dropped at the end of the run, by edge and by node."""
 
     @property
     def settled(self) -> bool:
@@ -306,6 +336,31 @@ class OwnRun(Run):
     @abstractmethod
     async def _until_over(self) -> None:
         """Wait until the run has ended, in whatever way."""
+
+    @property
+    @abstractmethod
+    def _waits_for(self) -> OwnRun | None:
+        """The earlier run of its name that has to end before this one begins."""
+
+    async def _give_way(self, verb: str | None = None) -> tuple[Loss, ...]:
+        """End for a newer run, and return what was dropped. By default it is suspended if it can be, or drained."""
+        if not self.settled:
+            self._parts.events.replaced_by = f"replaced by a newer run of {self.name!r}"
+        if verb == "stop":
+            return (await self.stop()).losses
+        if verb != "drain" and self._has_store and self.lifecycle.state in (State.RUNNING, State.PAUSED):
+            with suppress(IllegalMoveError):  # on another loop, it has begun to end meanwhile
+                return (await self.suspend(_REPLACED_SECONDS)).losses
+        return (await self.drain(_REPLACED_SECONDS)).losses
+
+    def _write_record(self, shown: Callable[[RunFailedError], str]) -> None:
+        """Note in the record how the run ended. `shown` returns the text of its error."""
+        if (record := self.record) is not None:
+            record.dropped, record.replaced_by = self.dropped, self._parts.events.replaced_by
+            if (failure := self.failure) is not None:
+                record.failure = without_frames(failure, shown(failure))
+            record.last_status = self.status()
+            record.working = None
 
     def _tell(self, event: str, message: str, level: str = "info") -> None:
         self._parts.events.add(event, message, level=level)

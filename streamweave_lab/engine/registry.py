@@ -13,6 +13,7 @@ from weakref import ref
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.abandoned import progress, say, set_exit_code
+from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.record import EndedRun
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import AbandonedError
@@ -25,19 +26,19 @@ _PROGRAM_ENDED = "the program ended"
 class _Place:
     """The newest run of one name."""
 
-    def __init__(self, run: LocalRun) -> None:
+    def __init__(self, run: OwnRun) -> None:
         self._run = ref(run)
         if run.record is None:
             run.record = EndedRun(run)
         self._record = run.record
 
-    def run(self) -> LocalRun | None:
+    def run(self) -> OwnRun | None:
         """Return the run itself, unless it has ended and nobody uses it any more."""
         return self._run()
 
     def run_or_record(self) -> LocalRun:
         """Return the run, or its record if the run is gone."""
-        return self._run() or cast("LocalRun", self._record)
+        return cast("LocalRun", self._run() or self._record)
 
 
 _RUNS: dict[str, _Place] = {}
@@ -46,25 +47,25 @@ _RUNS: dict[str, _Place] = {}
 def runs() -> dict[str, LocalRun]:
     """Return the newest run of every graph started in this process, by the graph's name, including ended ones.
 
-    If nothing else refers to an ended run, there is only a record with its last `status()`. To look at its nodes later,
-    keep the run: `run = graph.start()`.
+    Runs on workers are among them. If nothing else refers to an ended run, there is only a record with its last
+    `status()`. To look at its nodes later, keep the run: `run = graph.start()`.
     """
     return {name: place.run_or_record() for name, place in _RUNS.items()}
 
 
-def working() -> list[LocalRun]:
+def working() -> list[OwnRun]:
     """Return every run of this process that has not ended, including those that are being replaced."""
-    found: list[LocalRun] = []
+    found: list[OwnRun] = []
     for place in tuple(_RUNS.values()):
         run = place.run()
         while run is not None:
             if not run.lifecycle.over:
                 found.append(run)
-            run = run.execution.waits_for
+            run = run._waits_for
     return found
 
 
-def enter(run: LocalRun) -> LocalRun | None:
+def enter(run: OwnRun) -> OwnRun | None:
     """Make `run` the run of its name. Return the run that it replaces, if there is one."""
     _register_exit()
     earlier = _RUNS.get(run.name)
@@ -72,9 +73,9 @@ def enter(run: LocalRun) -> LocalRun | None:
     return None if earlier is None else earlier.run()
 
 
-def put_back(run: LocalRun, earlier: LocalRun) -> None:
+def put_back(run: OwnRun, earlier: OwnRun) -> None:
     """Make `earlier` the run of its name again, because `run` could not replace it."""
-    if _RUNS[run.name].run() is run:
+    if run.name in _RUNS and _RUNS[run.name].run() is run:
         _RUNS[run.name] = _Place(earlier)
 
 
@@ -95,6 +96,10 @@ def _at_exit() -> None:
     if _Exit.process != os.getpid():
         return
     for run in working():
+        if not isinstance(run, LocalRun):
+            fate = "its shards continue on the cluster" if run._outlives_process else "its shards end too"
+            say(run.name, str(AbandonedError(_PROGRAM_ENDED, fate)))
+            continue
         if run.core.clock is not SYSTEM_CLOCK:  # a test in virtual time, which nobody waits for
             continue
         loop = run.loop

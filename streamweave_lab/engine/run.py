@@ -20,7 +20,6 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.losses import read_losses
 from streamweave_lab.engine.own_run import OwnRun, on_own_loop
 from streamweave_lab.engine.protocol import Verb, check_verb
-from streamweave_lab.engine.record import EndedRun, without_frames
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
 from streamweave_lab.engine.snapshot import build_status
 from streamweave_lab.engine.step import Pause, Stepped, Stepper
@@ -30,6 +29,7 @@ from streamweave_lab.graph.shape import size_text
 from streamweave_lab.operators.tabular import from_run
 from streamweave_lab.state.committing import Committing
 from streamweave_lab.status.document import Status
+from streamweave_lab.status.losses import Loss
 from streamweave_lab.status.trouble import trouble_of
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class LocalRun(OwnRun):
     def __init__(self, execution: Execution, checkpoints: CheckpointWriter | None) -> None:
         self._target = BarrierTarget(execution)
         changes = Changes(execution, self._target, execution.core.clock)
-        super().__init__(execution.graph, execution.loop, execution, changes)
+        super().__init__(execution.graph, execution.loop, execution, changes, has_store=checkpoints is not None)
         self.execution, self.core = execution, execution.core
         self.stepper = Stepper()
         self.checkpoints = execution.checkpoints = checkpoints
@@ -59,8 +59,6 @@ class LocalRun(OwnRun):
         self._suspend: Suspend | None = None
         self.replacing: asyncio.Task[None] | None = None
         """Waits until the run that this one replaces has ended."""
-        self.record: EndedRun | None = None
-        """What `sw.runs()` keeps when nobody uses the run any more."""
         execution.on_end(self._leave)
 
     if not TYPE_CHECKING:
@@ -69,6 +67,8 @@ class LocalRun(OwnRun):
             """Return attributes that had another name in the first version."""
             if "execution" not in vars(self):  # the object is being made or copied
                 raise AttributeError(name)
+            if name in ("scheduler", "spread"):
+                raise AttributeError(f"run {self.name!r} is on one event loop; only a run on workers has {name!r}")
             return former_attribute(self.execution, name)
 
     @property
@@ -107,6 +107,14 @@ class LocalRun(OwnRun):
         return self.core.clock.now() if self.execution.monitor is None else self.execution.monitor.beat_at
 
     # --- Acting on the run ---
+
+    @on_own_loop
+    async def started(self) -> None:
+        """Wait until the run has begun, which takes time if it replaces another. Raises: RunFailedError."""
+        while self.replacing is not None and not self.replacing.done() and not self.settled:
+            await asyncio.wait([self.replacing])
+        if self.failure is not None:
+            raise self.failure
 
     @on_own_loop
     async def drain(self, timeout: Duration = 30.0) -> Drained:
@@ -272,15 +280,21 @@ class LocalRun(OwnRun):
     async def _until_over(self) -> None:
         await self.execution.over()
 
+    @property
+    def _waits_for(self) -> OwnRun | None:
+        earlier: OwnRun | None = self.execution.waits_for
+        return earlier
+
+    async def _give_way(self, verb: str | None = None) -> tuple[Loss, ...]:
+        if not self.settled and self.execution.started_at is None:
+            self.execution.events.replaced_by = f"replaced by a newer run of {self.name!r}"
+            self.execution.events.add("run.stopped", "it had not begun", cause="not_begun")
+        return await super()._give_way(verb)
+
     def _leave(self) -> None:
         """Record how the run ended, and release what only a working run needs."""
-        execution, record = self.execution, self.record
-        if record is not None:
-            record.dropped, record.replaced_by = execution.dropped, execution.events.replaced_by
-            if (failure := execution.failure) is not None:
-                record.failure = without_frames(failure, execution.error_shown(failure.error))
-            record.last_status = self.status()
-            record.working = None
+        execution = self.execution
+        self._write_record(lambda failure: execution.error_shown(failure.error))
         commits = self._scheduler and self._scheduler.commits
         execution.release((self.changes, self._target, self._scheduler, commits, self._drain, self._suspend))
 

@@ -32,6 +32,7 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop import collect_as_before, collect_less_often, in_kernel, monitor_of, scheduler_of
 from streamweave_lab.engine.losses import warn_if_unwatched
+from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.queue import join_queues
 from streamweave_lab.engine.resuming import CheckpointOptions
@@ -75,7 +76,6 @@ class _JumpingSelector(selectors.SelectSelector):
         return ready
 
 
-_REPLACED_DRAIN_SECONDS = 10.0
 _FAREWELL_SECONDS = 5.0
 _FIXED_BATCH = 256
 
@@ -185,7 +185,7 @@ def _start_here(asked: _Asked) -> LocalRun:
     earlier = registry.enter(run)
     run.lifecycle.move(State.STARTING, "start")
     while earlier is not None and (earlier.lifecycle.over or earlier.loop is None or earlier.loop.is_closed()):
-        earlier = earlier.execution.waits_for  # one that never began waits for a third run
+        earlier = earlier._waits_for  # one that never began waits for a third run
     if earlier is None:
         _enter(run, asked)
         return run
@@ -197,7 +197,7 @@ def _start_here(asked: _Asked) -> LocalRun:
     return run
 
 
-def _can_open(run: LocalRun, earlier: LocalRun, asked: _Asked, results: EarlyResults) -> bool:
+def _can_open(run: LocalRun, earlier: OwnRun, asked: _Asked, results: EarlyResults) -> bool:
     """Open as much of `run` as possible while `earlier` still works. If that fails, `earlier` continues."""
     try:
         with without_waiting():
@@ -217,12 +217,12 @@ def _can_open(run: LocalRun, earlier: LocalRun, asked: _Asked, results: EarlyRes
     return True
 
 
-def _give_up(run: LocalRun, earlier: LocalRun, error: BaseException) -> None:
+def _give_up(run: LocalRun, earlier: OwnRun, error: BaseException) -> None:
     run.execution.failed(run.core.opening or "", NO_ITEM, error)
     registry.put_back(run, earlier)
     run.execution.waits_for = None
     said = f"a newer run of {run.name!r} could not start, and this one continues: {run.execution.error_shown(error)}"
-    earlier.execution.events.add("run.not_replaced", said, level="warning")
+    earlier._tell("run.not_replaced", said, "warning")
 
 
 def _may_be_in_use(error: BaseException) -> bool:
@@ -232,15 +232,15 @@ def _may_be_in_use(error: BaseException) -> bool:
     return is_busy or getattr(error, "errno", None) in in_use or "locked" in show_text(error)
 
 
-async def _begin_after(run: LocalRun, earlier: LocalRun, asked: _Asked, results: EarlyResults) -> None:
+async def _begin_after(run: LocalRun, earlier: OwnRun, asked: _Asked, results: EarlyResults) -> None:
     if await _is_refused(run, earlier, asked):
         return
     losses: list[Loss] = []
-    before: LocalRun | None = earlier
-    verb = asked.replace or ("drain" if earlier.checkpoints is None else "suspend")
+    before: OwnRun | None = earlier
+    verb = asked.replace or ("suspend" if earlier._has_store else "drain")
     while before is not None:
-        losses += await _ended(before, verb)
-        before = before.execution.waits_for
+        losses += await before._give_way(verb)
+        before = before._waits_for
     run.execution.waits_for = None
     if run.lifecycle.over:
         return
@@ -255,7 +255,7 @@ async def _begin_after(run: LocalRun, earlier: LocalRun, asked: _Asked, results:
             raise
 
 
-async def _is_refused(run: LocalRun, earlier: LocalRun, asked: _Asked) -> bool:
+async def _is_refused(run: LocalRun, earlier: OwnRun, asked: _Asked) -> bool:
     """Give up a run whose sinks would refuse the rows of the `earlier` one, while that still works."""
     sinks = [node for node in asked.graph if isinstance(node, DestinationSink)]
     for sink in sinks if asked.keeping.resume is False else ():
@@ -267,19 +267,6 @@ async def _is_refused(run: LocalRun, earlier: LocalRun, asked: _Asked) -> bool:
             _give_up(run, earlier, error)
             return True
     return False
-
-
-async def _ended(run: LocalRun, verb: str) -> tuple[Loss, ...]:
-    """End an earlier run. Return what it dropped."""
-    if not run.lifecycle.over:
-        run.execution.events.replaced_by = f"replaced by a newer run of {run.name!r}"
-        if run.execution.started_at is None:
-            run.execution.events.add("run.stopped", "it had not begun", cause="not_begun")
-    if verb == "suspend" and run.checkpoints is not None and run.lifecycle.state in (State.RUNNING, State.PAUSED):
-        return (await run.suspend(_REPLACED_DRAIN_SECONDS)).losses
-    if verb == "stop":
-        return (await run.stop()).losses
-    return (await run.drain(_REPLACED_DRAIN_SECONDS)).losses
 
 
 def _made_for(loop: asyncio.AbstractEventLoop, asked: _Asked, batch_size: int | None = None) -> LocalRun:

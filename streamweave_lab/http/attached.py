@@ -51,6 +51,11 @@ def _name_at_address(run: AttachedRun) -> str:
 def register(run: AttachedRun) -> None:
     """Add a run to the attached ones."""
     _ATTACHED[run.url] = run
+    hook_kernel()
+
+
+def hook_kernel() -> None:
+    """If this process is a kernel, have it show its runs and end them when it shuts down."""
     if in_kernel():
         from streamweave_lab.jupyter.extension import hook_this_kernel
 
@@ -80,4 +85,4 @@ def background_loop() -> asyncio.AbstractEventLoop:
         return _LOOP
 
 
-__all__ = ["attached", "background_loop", "register"]
+__all__ = ["attached", "background_loop", "hook_kernel", "register"]

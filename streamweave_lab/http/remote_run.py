@@ -15,6 +15,7 @@ from streamweave_lab.actor import actor
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import History
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.protocol import Verb, check_verb
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
@@ -28,7 +29,7 @@ from streamweave_lab.http.polling import HttpFeed, StatusPoller
 from streamweave_lab.http.remote_insight import RemoteInsight
 from streamweave_lab.http.verb_caller import VerbCaller
 from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.status.ending import error_of, failure_of
+from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of
 from streamweave_lab.status.explain import Explained, explain
 
 if TYPE_CHECKING:
@@ -39,6 +40,17 @@ T = TypeVar("T")
 
 _DURATIONS = ("timeout", "verify", "seconds")
 """The arguments of verbs that are durations. They are sent as seconds."""
+_THERE = "call it in the process that started the run"
+_INSTEAD = {
+    "config": "its values are in run.status().config",
+    "graph": "its nodes and edges are in run.status()",
+    "heartbeat": "run.status().stale_seconds says for how long it has not answered",
+    "plan_reload": "write `await run.plan()`",
+    "started": "run.status().state says whether it is still starting",
+    **dict.fromkeys(("export", "keep_history", "serve", "watch_config"), _THERE),
+    **dict.fromkeys(("scheduler", "spread"), "its shards and workers, if it has any, are in run.status()"),
+}
+"""What only a run of this process has, and what to do instead."""
 
 
 def attach(
@@ -129,6 +141,18 @@ class RemoteRun:
         self._poller.last.node(name)
         raise NotHereError(self.name, name)
 
+    if not TYPE_CHECKING:  # type checkers shall refuse these too
+
+        def __getattr__(self, name: str) -> Any:
+            """Raise AttributeError, with what to do instead if only a run of this process has the attribute."""
+            if name in _INSTEAD:
+                raise AttributeError(
+                    f"run {self.name!r} is in another process, so it has no {name!r}; {_INSTEAD[name]}"
+                )
+            raise AttributeError(f"a run has no {name!r}")
+
+        __await__ = OwnRun.__await__
+
     def _repr_mimebundle_(self, **_: Any) -> Any:
         from streamweave_lab.jupyter.display import run_bundle
 
@@ -145,6 +169,27 @@ class RemoteRun:
     def detached(self) -> bool:
         """Return whether `detach` was called."""
         return self._poller.closed
+
+    @property
+    def events(self) -> tuple[EventStatus, ...]:
+        """The last 200 events of the latest Status, newest first."""
+        return self.status().events
+
+    @property
+    def dropped(self) -> dict[str, int]:
+        """Items dropped at the end of the run, by edge and by node."""
+        return dropped_at_end(self.status())
+
+    @property
+    def failure(self) -> RunFailedError | None:
+        """Why the run has failed; None if it has not. Its error is known only as text."""
+        status = self.status()
+        return _failure(status) if status.state == "failed" else None
+
+    def raise_failure(self) -> None:
+        """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""
+        if self.settled and (failure := _failure(self._poller.last)):
+            raise failure
 
     def status(self) -> Status:
         """Return the latest Status, at once and from any thread.
@@ -180,12 +225,14 @@ class RemoteRun:
 
     # --- Controlling the run: see LocalRun for what each verb does ---
 
-    def ask(self, verb: Verb, /, **kwargs: Any) -> Future[Any]:
+    def ask(self, verb: Verb, /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Ask for a verb, from any thread. Return a future of its report, without waiting for the network.
 
         Raises: ValueError for an unknown verb.
         """
         check_verb(verb)
+        if args:
+            return asyncio.run_coroutine_threadsafe(getattr(self, verb)(*args, **kwargs), self.loop)
         return self._ask(verb, {"changes": kwargs} if verb == "configure" else kwargs)
 
     async def drain(self, timeout: Duration = 30.0) -> Drained:
@@ -256,10 +303,8 @@ class RemoteRun:
         await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(self._poller.over(), self.loop))
         if not self.settled:
             raise UnreachableError(f"run {self.name!r} was detached before it ended")
-        status = self._poller.last
-        if failure := _failure(status):
-            raise failure
-        return status
+        self.raise_failure()
+        return self._poller.last
 
     async def _settings(self) -> tuple[Form | None, History]:
         """Ask the process for what the console and reports show of its settings. Call this on `loop`."""

@@ -11,6 +11,7 @@ import inspect
 from typing import Any, Literal
 
 from streamweave_lab.engine.abandoned import progress, say
+from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.registry import runs, working
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import AbandonedError, IllegalMoveError
@@ -92,12 +93,12 @@ async def end_runs(budget: float = BUDGET) -> None:
     """End every run of this process within `budget` seconds. Works on any loop, and never raises.
 
     A run with a store is suspended, so that it can be resumed; any other run is drained. If a cell blocks the loop of a
-    run for all that time, the run is lost.
+    run for all that time, the run is lost. A run that was started with `cluster=` continues there.
     """
     interrupted = [
         (run, [state for state in run.core.sources if not state.finished])
         for run in working()
-        if run.checkpoints is None
+        if isinstance(run, LocalRun) and run.checkpoints is None
     ]
     asked = [asked for run in runs().values() if (asked := _ask(run, budget)) is not None]
     if asked:
@@ -108,11 +109,11 @@ async def end_runs(budget: float = BUDGET) -> None:
         say(run.name, f"{error}, in the last cell; {dropped}")
 
 
-def _ask(run: LocalRun, budget: float) -> asyncio.Future[Any] | None:
-    if run.lifecycle.over:
+def _ask(run: OwnRun, budget: float) -> asyncio.Future[Any] | None:
+    if run.settled or run._outlives_process:
         return None
     try:
-        verb: Literal["drain", "suspend"] = "drain" if run.checkpoints is None else "suspend"
+        verb: Literal["drain", "suspend"] = "suspend" if run._has_store else "drain"
         return asyncio.wrap_future(run.ask(verb, timeout=budget))
     except (IllegalMoveError, RuntimeError):
         return None  # its loop is closed, so it cannot be drained

@@ -18,6 +18,7 @@ from IPython.core.magic import Magics, line_magic, magics_class
 
 from streamweave_lab.actor import acting
 from streamweave_lab.durations import parse_duration
+from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import StreamweaveError
@@ -107,8 +108,12 @@ def _why_not(verb: str, run: LocalRun | AttachedRun) -> str | None:
     state = run.status().state
     if state in ENDED:
         return f"it has {state}; start it again with graph.start()"
-    if isinstance(run, LocalRun):
-        if verb in ("checkpoint", "suspend") and run.checkpoints is None:
+    if isinstance(run, OwnRun):
+        if (
+            verb in ("checkpoint", "suspend")
+            and not run._has_store
+            and (verb == "suspend" or isinstance(run, LocalRun))
+        ):
             return "it was started without a store; pass store= to graph.start()"
         if verb == "reload" and run.config is None:
             return "it was started without a configuration; pass one to graph.start()"

@@ -9,9 +9,9 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.actor import acting
+from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.protocol import Run, Verb
 from streamweave_lab.engine.registry import runs
-from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.attached import attached
 from streamweave_lab.jupyter.findings import USUAL_TIMEOUT, drain_warning, enough_seconds
@@ -47,7 +47,7 @@ def rows() -> list[dict[str, Any]]:
     known = [(run, entry, run.status()) for run, entry in _entries().items()]
     newest = {_series(run): run for run, _, _ in sorted(known, key=lambda each: each[2].started_at or 0.0)}
     for run, entry, status in known:
-        # A run on workers can replace one in the kernel. An attached process can be started again after its end.
+        # An attached process can be started again after its end.
         entry.dismissed = status.state in ENDED and (entry.dismissed or newest[_series(run)] is not run)
     return [_row(run, entry, status) for run, entry, status in known if not entry.dismissed]
 
@@ -95,7 +95,7 @@ def _entries() -> dict[Run, _Entry]:
 
 def _entry(run: Run) -> _Entry:
     """Return the entry of a run. It stays the same when only the record of the run is left."""
-    return _ENTRIES.setdefault(run.record if isinstance(run, LocalRun) else run, _Entry())
+    return _ENTRIES.setdefault(run.record if isinstance(run, OwnRun) else run, _Entry())
 
 
 def _series(run: Run) -> str:
@@ -152,7 +152,7 @@ def _state(status: Status) -> tuple[str, str, str]:
 
 def _place(run: Run, status: Status) -> str:
     url: str = getattr(run, "url", "")
-    if url.startswith("cluster:"):
+    if status.host == "cluster" and not url.startswith("http"):
         return f"{how_many(len(status.shards), 'shard')} on workers"
     return url or ("in a thread" if status.host == "thread" else "")
 

@@ -1,0 +1,379 @@
+"""Each verb does the same on one loop, over HTTP and on workers. Every test here runs against all three."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from dataclasses import replace
+from functools import cache, partial, wraps
+from typing import Any
+
+import pytest
+
+import streamweave_lab as sw
+from streamweave_lab.cluster import messages
+from streamweave_lab.cluster.local import LocalWorkers
+from streamweave_lab.engine.own_run import OwnRun
+from streamweave_lab.engine.protocol import VERBS
+from streamweave_lab.errors import ConfigError, GraphError, IllegalMoveError, RunFailedError, StreamweaveError
+from tests.verbs.counting import KINDS, PATIENCE, Starter, arrived, history_of, until
+
+
+def on_a_loop(test: Callable[..., Any]) -> Callable[..., None]:
+    """Make an ordinary test of a coroutine function."""
+
+    @wraps(test)
+    def run_it(**fixtures: Any) -> None:
+        asyncio.run(asyncio.wait_for(test(**fixtures), 3 * PATIENCE))
+
+    return run_it
+
+
+@pytest.fixture(scope="module")
+def scheduler() -> Iterator[Callable[[], str]]:
+    """One worker for all tests, started when the first one needs it."""
+    workers = cache(lambda: LocalWorkers(1))
+    yield cache(lambda: workers().address())
+    if workers.cache_info().currsize:
+        workers().close()
+
+
+@pytest.fixture(scope="module", params=KINDS)
+def kind(request: pytest.FixtureRequest) -> str:
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def shared(kind, scheduler, tmp_path_factory) -> Iterator[tuple[Any, Starter]]:
+    with closing(Starter(kind, tmp_path_factory.mktemp("shared"), scheduler)) as starter:
+        yield asyncio.run(starter.start()), starter
+
+
+@pytest.fixture
+def run(shared) -> Any:
+    """A run for tests that do not end it. It is running, with the default settings."""
+    run, starter = shared
+    starter.write()
+    if run.status().state == "paused":
+        run.ask("resume").result(PATIENCE)
+    number = starter.own.ask("configure", starter.settings()).result(PATIENCE).version
+    asyncio.run(until(run, lambda status: status.config.version == number))
+    return run
+
+
+@pytest.fixture
+def starter(kind, scheduler, tmp_path_factory) -> Iterator[Starter]:
+    """For tests that need runs of their own."""
+    starter = Starter(kind, tmp_path_factory.mktemp("own"), scheduler)
+    yield starter
+    starter.close()
+
+
+def settings_of(run: sw.Run) -> tuple[int, dict[str, Any]]:
+    config = run.status().config
+    return config.version, config.values
+
+
+# --- Looking ---
+
+
+@on_a_loop
+async def test_the_status_follows_the_run_and_explain_reads_it(run):
+    assert isinstance(run, sw.Run)
+    before = await until(run, lambda status: status.ready and status)
+    assert (before.state, run.settled, run.failure, run.dropped) == ("running", False, None, {})
+    await until(run, lambda status: arrived(status) > arrived(before))
+    assert "run.started" in [event.event for event in run.events]
+    assert f"{run.name} is ready" in str(run.explain())
+
+
+def test_what_one_kind_of_run_has_the_others_have_too_or_say_why_not(run):
+    engine = {"changes", "lifecycle", "record"}
+    names = {name for name in (*dir(sw.LocalRun), *dir(OwnRun), *VERBS) if not name.startswith("_")} - engine
+    for name in sorted(names | {"graph", "scheduler", "spread"}):
+        try:
+            getattr(run, name)
+        except AttributeError as error:
+            assert ";" in str(error), f"{name} is missing without a remedy"  # noqa: PT017 - either outcome is right
+
+
+@on_a_loop
+async def test_mistakes_in_a_call_are_named(run):
+    with pytest.raises(ValueError, match="'explode' is not a verb"):
+        run.ask("explode")
+    with pytest.raises(TypeError, match=r"await run\.done\(\)"):
+        await run
+    with pytest.raises(KeyError, match="al"):
+        run["al"]
+    with pytest.raises((TypeError, ValueError), match="timeout"):
+        await run.drain("soon")
+    assert run.status().state == "running"
+
+
+@on_a_loop
+async def test_a_tap_returns_items_of_any_port_and_names_the_ports_that_there_are(run):
+    tapped = await run.tap("all.in", 3)
+    assert (tapped.complete, len(tapped["all.in"].items)) == (True, 3)
+    nothing = await asyncio.wrap_future(run.ask("tap", "check.error", seconds=0.05))
+    assert (nothing.complete, nothing["check.error"].items) == (False, ())
+    with pytest.raises(ValueError, match=r"spread\.out"):
+        await run.tap("sprad.out")
+
+
+def test_a_report_is_written(run, tmp_path):
+    assert run.name in run.report(tmp_path / "report.html").read_text()
+
+
+# --- Pause, step, checkpoint ---
+
+
+@on_a_loop
+async def test_a_paused_run_moves_only_by_steps_until_it_is_resumed(run):
+    await run.pause()
+    assert run.status().state == "paused"
+    await run.step(1, timeout=PATIENCE)  # with what was in flight
+    report = await run.step(2, timeout=PATIENCE)
+    assert (report.sources, set(report.flowed.values()), len(report.flowed)) == ({"numbers": 2}, {2}, 4)
+    before = arrived(run.status())
+    await run.resume()
+    assert run.status().state == "running"
+    await until(run, lambda status: arrived(status) > before)
+
+
+@on_a_loop
+async def test_a_verb_that_does_not_fit_the_state_is_refused_and_changes_nothing(run):
+    for verb in (run.resume, run.step):
+        with pytest.raises(IllegalMoveError, match=f"is running: it cannot {verb.__name__}"):
+            await verb()
+    await run.pause()
+    for verb in (run.pause, run.checkpoint):
+        with pytest.raises(IllegalMoveError, match=f"is paused: it cannot {verb.__name__}"):
+            await verb()
+    before = settings_of(run)
+    assert "resume it first" in (await run.configure(limit=3)).refused[0]
+    assert (run.status().state, settings_of(run)) == ("paused", before)
+
+
+@on_a_loop
+async def test_checkpoints_that_are_asked_for_together_are_both_written(run):
+    reports = await asyncio.gather(run.checkpoint(), run.checkpoint())
+    assert [(each.committed, each.problem) for each in reports] == [(True, None)] * 2
+    assert len({each.id for each in reports}) == 2
+
+
+# --- The configuration ---
+
+
+@on_a_loop
+async def test_a_change_is_applied_once_and_the_history_says_who_asked_and_why(run):
+    number, _ = settings_of(run)
+    with sw.acting("anna", why="too tight"):
+        first, second = await asyncio.gather(run.configure(limit=40), run.configure({"limit": 40}))
+    assert [(each.applied, each.version) for each in (first, second)] == [(True, number + 1)] * 2
+    assert list(map(str, first.changes + second.changes)) == ["limit: 10 → 40"]
+    assert settings_of(run) == (number + 1, {"limit": 40, "mode": "well", "place": "here"})
+    assert {shard.config_version for shard in run.status().shards} <= {number + 1}
+    newest = (await history_of(run)).versions[0]
+    assert (newest.version, newest.outcome, newest.why) == (number + 1, "applied", "too tight")
+    assert newest.who in ("anna", "http")
+
+
+@pytest.mark.parametrize(
+    ("changes", "why"),
+    [
+        ({"limit": 101}, "at most 100"),
+        ({"limits": 3}, "did you mean limit?"),
+        ({"limit": 3, "place": "there"}, "place"),
+    ],
+)
+@on_a_loop
+async def test_a_configuration_that_does_not_fit_is_refused_as_a_whole(run, changes, why):
+    before, rejected = settings_of(run), run.status().config.reloads["rejected"]
+    report = await run.configure(changes)
+    assert (report.applied, report.rolled_back, report.version) == (False, False, before[0])
+    assert why in report.refused[0]
+    assert (settings_of(run), run.status().config.reloads["rejected"]) == (before, rejected + 1)
+    assert (await history_of(run)).versions[0].outcome == "refused"
+
+
+@on_a_loop
+async def test_a_plan_shows_what_a_reload_does_and_changes_nothing(run, shared):
+    starter, before = shared[1], settings_of(run)
+    assert (await run.plan()).changes == ()
+    starter.write("limit = 30")
+    assert list(map(str, (await run.plan()).changes)) == ["limit: 10 → 30"]
+    assert starter.own.plan_reload().changes == (await run.plan()).changes
+    assert settings_of(run) == before
+    assert list(map(str, (await run.reload()).changes)) == ["limit: 10 → 30"]
+    starter.write("limit = 30\nplace = 'there'")
+    assert "place" in (await run.plan()).refused[0]
+    starter.write("limit = 3000")
+    with pytest.raises(ConfigError, match="at most 100") as caught:
+        await run.plan()
+    assert caught.value.source == str(starter.file)
+    assert not (await run.reload()).applied
+
+
+@on_a_loop
+async def test_each_rollback_goes_one_version_further_back_under_a_new_number(run):
+    number, _ = settings_of(run)
+    await run.configure(limit=20)
+    await run.configure(limit=30)
+    assert [str((await run.rollback()).changes[0]) for _ in range(2)] == ["limit: 30 → 20", "limit: 20 → 10"]
+    assert (await run.rollback(number + 2)).version == number + 5
+    assert (await history_of(run)).versions[0].restores == number + 2
+    assert "9999" in (await run.rollback(9999)).refused[0]
+    assert settings_of(run)[1]["limit"] == 30
+
+
+@on_a_loop
+async def test_a_rollback_does_not_wait_until_the_change_has_been_watched(run):
+    watched = asyncio.ensure_future(run.configure({"limit": 50}, 600.0))
+    await until(run, lambda status: status.config.values["limit"] == 50)
+    assert not (await run.configure(limit=101)).applied, "a wrong request does not wait either"
+    assert not watched.done()
+    assert (await run.rollback()).applied
+    assert (await watched).notes == ("not watched to the end: another change was asked for",)
+    assert settings_of(run)[1]["limit"] == 10
+
+
+@on_a_loop
+async def test_a_watched_change_stays_unless_the_run_does_worse(run):
+    assert (await run.configure({"limit": 50}, 0.05)).verified == 0.05
+    number, values = settings_of(run)
+    report = await run.configure({"mode": "reject"}, 600.0)
+    assert (report.applied, report.rolled_back, report.version) == (False, True, number + 2)
+    assert "check refuses" in report.refused[0]
+    assert settings_of(run) == (number + 2, values)
+    assert (await history_of(run)).of(number + 1).outcome == "rolled_back"
+    assert not run.status().config.last_reload_successful
+
+
+@pytest.mark.parametrize(("mode", "why"), [("unknown", "not this mode"), ("crash", "crashed")])
+@on_a_loop
+async def test_a_change_that_fails_a_node_is_never_reported_as_applied(starter, mode, why):
+    run = await starter.start()
+    report = await run.configure({"mode": mode}, 600.0)
+    assert not report.applied
+    if starter.kind != "cluster":
+        with pytest.raises(RunFailedError, match=why):
+            await run.done()
+        assert run.failure.node == "picky"
+        return
+    # A shard can return to its last commit, so the run continues with the version before.
+    assert (report.rolled_back, report.version, why in report.refused[0]) == (True, 3, True)
+    await until(run, lambda status: {(each.config_version, each.state) for each in status.shards} == {(3, "running")})
+    assert (await run.drain(PATIENCE)).complete
+    starter.assert_each_once()
+
+
+@on_a_loop
+async def test_all_shards_roll_back_when_one_fails_with_a_change_that_was_reported_already(scheduler, tmp_path):
+    with closing(Starter("cluster", tmp_path, scheduler)) as starter:
+        run = await starter.start()
+        watched = asyncio.ensure_future(run.configure({"mode": f"crash with {tmp_path / 'now'}"}, 600.0))
+        await until(run, lambda status: status.config.version == 2)
+        await run.configure(limit=10)  # changes nothing, but ends the watching
+        assert (await watched).applied
+        (tmp_path / "now").touch()
+        await until(run, lambda status: status.config.version == 3)
+        assert (run.config.mode, run.history.of(2).outcome) == ("well", "rolled_back")
+        assert (await run.drain(PATIENCE)).complete
+        starter.assert_each_once()
+
+
+# --- The ends ---
+
+
+async def check_that_it_has_ended(run: Any) -> None:
+    """Check what each verb answers after the end."""
+    last = await run.done()
+    assert (last.state, last.ready, run.settled, run.status().state) == ("stopped", False, True, "stopped")
+    assert (await run.stop()).dropped == (await run.drain()).dropped == run.dropped
+    for verb in (run.pause, run.resume, run.step, run.checkpoint):
+        with pytest.raises(IllegalMoveError, match=f"is stopped: it cannot {verb.__name__}"):
+            await verb()
+    for report in (await run.configure(limit=3), await run.reload(), await run.rollback()):
+        assert (report.applied, report.refused) == (
+            False,
+            ("the run is stopped; a configuration is applied while it runs",),
+        )
+    assert not (await run.tap("all.in")).complete
+
+
+@on_a_loop
+async def test_a_drain_finishes_every_item_even_if_it_is_asked_for_twice_while_paused(starter):
+    run, events, ended = await starter.start(), [], asyncio.Event()
+    run.observe(lambda event: events.append(event.event))
+    run.on_end(partial(asyncio.get_running_loop().call_soon_threadsafe, ended.set))
+    await run.pause()
+    reports = await asyncio.gather(run.drain(PATIENCE), run.drain(PATIENCE))
+    assert [(each.complete, each.dropped) for each in reports] == [(True, {})] * 2
+    await ended.wait()
+    assert [each for each in events if each.startswith("run.")] == ["run.paused", "run.draining", "run.drained"]
+    starter.assert_each_once()
+    with pytest.raises(IllegalMoveError, match="is stopped: it cannot suspend"):
+        await run.suspend()
+    await check_that_it_has_ended(run)
+
+
+@on_a_loop
+async def test_a_run_that_was_suspended_twice_resumes_where_it_was(starter):
+    run = await starter.start()
+    first, second = await asyncio.gather(run.suspend(PATIENCE), run.suspend(PATIENCE))
+    assert (first.committed, second.committed, first.dropped, first.id) == (True, True, {}, second.id)
+    await check_that_it_has_ended(run)
+    again = await starter.start(resume=True)
+    assert (await again.drain(PATIENCE)).complete
+    starter.assert_each_once()
+
+
+@on_a_loop
+async def test_a_stop_counts_what_it_drops_and_ends_a_change_that_is_being_watched(starter):
+    run = await starter.start()
+    watched = asyncio.ensure_future(run.configure({"limit": 50}, 600.0))
+    await until(run, lambda status: status.config.version == 2)
+    first, second = await asyncio.gather(run.stop(), run.stop())
+    status = await run.done()
+    assert first.dropped == second.dropped
+    assert sum(first.dropped.values()) == status.node("numbers").sent - arrived(status)
+    assert (await watched).notes == ("not watched to the end: the run is stopped",)
+    await check_that_it_has_ended(run)
+
+
+# --- Runs of this process ---
+
+
+@pytest.mark.parametrize(("old", "new"), [("local", "cluster"), ("cluster", "local")])
+@on_a_loop
+async def test_a_newer_run_replaces_the_one_of_its_name_wherever_that_is(scheduler, tmp_path, old, new):
+    with closing(Starter(old, tmp_path, scheduler)) as starter:
+        first = await starter.start()
+        assert sw.runs()[starter.name] is first
+        second = await starter.start(kind=new, store=sw.SqliteStore(tmp_path / "other.db"))
+        assert sw.runs()[starter.name] is second
+        assert (await first.done()).events[0].cause == "suspended"
+        assert (await first.stop()).replaced_by == f"replaced by a newer run of {starter.name!r}"
+        assert "run.replaced" in [event.event for event in second.events]
+    starter.own = first = second = None
+    while isinstance(sw.runs()[starter.name], OwnRun):  # a timer holds it for a moment longer
+        await asyncio.sleep(0.1)
+        gc.collect()
+    with pytest.raises(StreamweaveError, match="keep it in a variable"):
+        sw.runs()[starter.name]["all"]
+    assert (await sw.runs()[starter.name].done()).state == "stopped"
+
+
+@on_a_loop
+async def test_a_run_on_workers_that_cannot_start_leaves_the_earlier_run_in_its_place(scheduler, tmp_path, monkeypatch):
+    with closing(Starter("local", tmp_path, scheduler)) as starter:
+        first = await starter.start()
+        here = replace(messages.machine(), package="99")
+        monkeypatch.setattr(messages, "machine", lambda: here)
+        with pytest.raises(GraphError, match="same versions"):
+            await starter.start(kind="cluster")
+        await until(first, lambda status: "run.not_replaced" in [event.event for event in status.events])
+        assert sw.runs()[starter.name] is first
+        assert first.status().state == "running"
