@@ -21,7 +21,6 @@ from streamweave_lab.cluster.local import LocalWorkers
 from streamweave_lab.cluster.placement import next_move
 from streamweave_lab.errors import (
     GraphError,
-    IllegalMoveError,
     NotHereError,
     RunFailedError,
     StateError,
@@ -100,48 +99,6 @@ def assert_each_once(run):
     assert sorted(run["all"].items) == list(range(run.status().node("numbers").position))
 
 
-def test_all_shards_roll_back_when_one_refuses_and_no_item_is_lost(begin):
-    async def main():
-        run = begin(endless("refusing", picky()))
-        await until(run, arrived)
-        with sw.acting("on call", why="a trial"):
-            report = await run.configure(mode="bad")
-        assert (report.applied, report.rolled_back, report.version) == (False, True, 3)
-        assert "not this mode" in report.refused[0]
-        await until(run, lambda status: {shard.config_version for shard in status.shards} == {3})
-        assert (run.history.of(2).outcome, run.history.of(2).who) == ("rolled_back", "on call")
-        assert (await run.configure(mode="other")).applied
-        assert (await run.rollback()).applied
-        assert run.status().config.values == {"mode": "well"}
-        assert [each.facts["node"] for each in run.explain().of("spread")] == ["picky"]
-        assert (await run.drain(120)).complete
-        assert_each_once(run)
-
-    asyncio.run(main())
-
-
-def test_a_step_brings_an_item_through_all_shards_and_a_tap_sees_any_port(begin):
-    async def main():
-        run = begin(endless("stepping", picky()))
-        with pytest.raises(IllegalMoveError):
-            await run.step()
-        with pytest.raises(ValueError, match=r"spread\.out"):
-            await run.tap("sprad.out")
-        assert len((await run.tap("all.in", 3))["all.in"].items) == 3
-        assert (await run.checkpoint()).committed
-        await run.pause()
-        await run.step(1, timeout=120)
-        report = await run.step(2, timeout=120)
-        assert (report.sources, set(report.flowed.values()), len(report.flowed)) == ({"numbers": 2}, {2}, 4)
-        await run.resume()
-        assert (await run.drain(120)).complete
-        assert_each_once(run)
-        with pytest.raises(NotHereError):
-            run["numbers"]
-
-    asyncio.run(main())
-
-
 def test_a_stop_counts_the_items_between_shards_and_a_resumed_run_has_them(begin):
     async def main():
         run = begin(endless("stopped"), checkpoint_every=600)
@@ -156,6 +113,8 @@ def test_a_stop_counts_the_items_between_shards_and_a_resumed_run_has_them(begin
         again = begin(endless("stopped"), resume=True)
         assert (await again.drain(120)).complete
         assert_each_once(again)
+        with pytest.raises(NotHereError):
+            again["numbers"]
 
     asyncio.run(main())
 

@@ -90,28 +90,6 @@ def test_nothing_is_lost_or_counted_twice_when_a_worker_is_killed(tmp_path: Path
     asyncio.run(main())
 
 
-def test_a_suspended_cluster_continues_with_its_configuration_on_every_shard(tmp_path: Path) -> None:
-    async def main() -> None:
-        store = sw.SqliteStore(tmp_path / "state.db")
-        run = graph("changed").start(Settings(), workers=1, shards=3, store=store)
-        await until(run, lambda status: received(status) > 1_000)
-        assert (await run.configure(step=0)).refused
-        report = await run.configure(step=2)
-        assert (report.applied, report.version) == (True, 2)
-        status = await until(run, lambda status: all(each.config_version == 2 for each in status.shards) and status)
-        assert status.config is not None
-        assert status.config.values["step"] == 2
-        assert (await run.suspend()).committed
-
-        with pytest.raises(StateError, match="divided among 3 shards, not 5"):
-            graph("changed").start(Settings(), workers=1, shards=5, store=store, resume=True)
-        again = graph("changed").start(Settings(), workers=1, store=store, resume=True)
-        await again.done()
-        assert again["totals"].items == expected()
-
-    asyncio.run(main())
-
-
 def test_a_drain_finishes_what_is_between_the_shards(tmp_path: Path) -> None:
     positions: list[int | None] = []
 

@@ -12,8 +12,6 @@ import streamweave_lab as sw
 from streamweave_lab import Run
 from streamweave_lab.engine.reports import Drained
 from streamweave_lab.errors import (
-    ConfigError,
-    IllegalMoveError,
     NotHereError,
     RunFailedError,
     StateError,
@@ -22,7 +20,7 @@ from streamweave_lab.errors import (
 from streamweave_lab.http.attached import attached
 from streamweave_lab.http.remote_run import attach
 from tests.http.helpers import TOKEN, Process, until
-from tests.messages import mentions, wording
+from tests.messages import wording
 
 if TYPE_CHECKING:
     from streamweave_lab.http.remote_run import RemoteRun
@@ -41,25 +39,12 @@ def test_it_is_a_run_and_its_status_goes_on(run: RemoteRun) -> None:
     until(lambda: run.status().node("board").items_in["in"] > before.node("board").items_in["in"] + 20)
 
 
-def test_verbs_answer_the_same_reports_and_raise_the_same_errors(run: RemoteRun) -> None:
+def test_what_cannot_be_sent_or_done_there_is_refused_with_the_remedy(run: RemoteRun) -> None:
     async def main() -> None:
-        with pytest.raises(IllegalMoveError, match="run 'ticking' is running: it cannot resume now") as caught:
-            await run.resume()
-        assert caught.value.state == "running"
-        await run.pause()
-        assert run.status().state == "paused", "what a control has changed is seen at once"
-        until(lambda: run.ask("step", items=1).result(30).items == 1)
-        await run.resume()
         with pytest.raises(StateError, match=wording("no checkpoint without a store")):
             await run.checkpoint()
-        with pytest.raises(ValueError, match=wording("no port nix.*")):
-            await run.tap("nix.*")
-        tapped = await run.tap("ticks.out", n=3)
-        assert tapped.complete
-        first, second, third = tapped["ticks.out"].times
-        assert (second, third) == (first + 1, first + 2)  # type: ignore[operator]
-        with pytest.raises(ValueError, match=wording("'explode' is not something a run can be asked")):
-            run.ask("explode")  # type: ignore[arg-type]
+        with pytest.raises(TypeError, match=r"such as run.configure\(limit=3\)"):
+            await run.configure(sw.Config())
 
     asyncio.run(main())
 
@@ -84,46 +69,11 @@ def test_a_drain_gives_its_account_and_the_end_is_known_though_the_process_is_go
     assert ends == ["ended"]
 
 
-def test_a_plan_is_shown_and_a_reload_applied(tmp_path: Any) -> None:
-    served = Process(tmp_path)
-    served.settings.write_text("schema_version = 1\nlimit = 20\n")
-    served.start()
-    run = served.attach()
-
-    async def main() -> None:
-        assert (await run.plan()).changes == ()
-        served.settings.write_text("schema_version = 1\nlimit = 30\nplace = 'there'\n")
-        plan = await run.plan()
-        assert list(map(str, plan.changes)) == ["limit: 20 → 30", wording("place changed")]
-        assert "place" in plan.refused[0]
-        served.settings.write_text("schema_version = 1\nlimit = 3000\n")
-        with pytest.raises(ConfigError, match=wording("must be at most 100")) as caught:
-            await run.plan()
-        assert caught.value.source == str(served.settings)
-        assert (await run.reload()).applied is False
-        with sw.acting("anna", why="too tight"):
-            assert (await run.configure(limit=40)).version == 2
-        assert list(map(str, (await run.rollback(1)).changes)) == ["limit: 40 → 20"]
-        back, asked, *_ = await run.history()
-        assert (back.version, back.restores, asked.who, asked.why) == (3, 1, "http", "too tight")
-        assert (await run.configure({"limit": 50}, 0.1)).verified == 0.1
-        assert mentions((await run.configure(limits=3)).refused[0], "did you mean limit?")
-        with pytest.raises(TypeError, match=r"such as run.configure\(limit=3\)"):
-            await run.configure(sw.Config())
-
-    asyncio.run(main())
-    served.kill()
-
-
 def test_its_nodes_are_in_the_other_process_and_it_says_what_to_do_instead(run: RemoteRun) -> None:
     with pytest.raises(NotHereError, match=r"await run.tap\('board.\*'\)"):
         run["board"]
     with pytest.raises(KeyError, match=wording("no node bord")):
         run["bord"]
-
-
-def test_it_explains_itself(run: RemoteRun) -> None:
-    assert "ready       ticking is ready" in str(run.explain())
 
 
 def test_it_is_found_by_name_until_it_is_detached(shared: Process, run: RemoteRun) -> None:

@@ -87,6 +87,7 @@ async def test_the_status_follows_the_run_and_explain_reads_it(run):
     await until(run, lambda status: arrived(status) > arrived(before))
     assert "run.started" in [event.event for event in run.events]
     assert f"{run.name} is ready" in str(run.explain())
+    assert [each.facts["node"] for each in run.explain().of("spread")] == ["picky"] * bool(before.shards)
 
 
 def test_what_one_kind_of_run_has_the_others_have_too_or_say_why_not(run):
@@ -115,7 +116,7 @@ async def test_mistakes_in_a_call_are_named(run):
 @on_a_loop
 async def test_a_tap_returns_items_of_any_port_and_names_the_ports_that_there_are(run):
     tapped = await run.tap("all.in", 3)
-    assert (tapped.complete, len(tapped["all.in"].items)) == (True, 3)
+    assert (tapped.complete, len(tapped["all.in"].items), len(tapped["all.in"].times)) == (True, 3, 3)
     nothing = await asyncio.wrap_future(run.ask("tap", "check.error", seconds=0.05))
     assert (nothing.complete, nothing["check.error"].items) == (False, ())
     with pytest.raises(ValueError, match=r"spread\.out"):
@@ -145,8 +146,9 @@ async def test_a_paused_run_moves_only_by_steps_until_it_is_resumed(run):
 @on_a_loop
 async def test_a_verb_that_does_not_fit_the_state_is_refused_and_changes_nothing(run):
     for verb in (run.resume, run.step):
-        with pytest.raises(IllegalMoveError, match=f"is running: it cannot {verb.__name__}"):
+        with pytest.raises(IllegalMoveError, match=f"is running: it cannot {verb.__name__}") as caught:
             await verb()
+        assert caught.value.state == "running"
     await run.pause()
     for verb in (run.pause, run.checkpoint):
         with pytest.raises(IllegalMoveError, match=f"is paused: it cannot {verb.__name__}"):
