@@ -98,8 +98,9 @@ if TYPE_CHECKING:
     from streamweave_lab.state.committing import Committing
     from streamweave_lab.state.folder_store import FolderStore
     from streamweave_lab.state.postgres_store import PostgresStore
+    from streamweave_lab.state.savepoints import Savepoint, delete_savepoint, list_savepoints
     from streamweave_lab.state.sqlite_store import SqliteStore
-    from streamweave_lab.state.store import Checkpoint
+    from streamweave_lab.state.store import Checkpoint, Store
     from streamweave_lab.status.document import Status
 
 __version__ = _VERSION
@@ -153,6 +154,7 @@ __all__ = [
     "Route",
     "Run",
     "Sample",
+    "Savepoint",
     "Session",
     "Sink",
     "Sliding",
@@ -180,10 +182,12 @@ __all__ = [
     "console",
     "count",
     "count_distinct",
+    "delete_savepoint",
     "errors",
     "first",
     "fold",
     "last",
+    "list_savepoints",
     "live",
     "log_to",
     "max",
@@ -215,6 +219,9 @@ _LATER = {
     "PostgresStore": "streamweave_lab.state.postgres_store",
     "Queue": "streamweave_lab.engine.queue",
     "Run": "streamweave_lab.engine.protocol",
+    "Savepoint": "streamweave_lab.state.savepoints",
+    "delete_savepoint": "streamweave_lab.state.savepoints",
+    "list_savepoints": "streamweave_lab.state.savepoints",
     "SqliteStore": "streamweave_lab.state.sqlite_store",
     "Status": "streamweave_lab.status.document",
     "Written": "streamweave_lab.connectors.base.destination",
@@ -289,16 +296,24 @@ def log_to(
 
 
 def rehearse(
-    graph: Graph, checkpoint: Checkpoint, *, items: int = 0, config: Config | None = None, allow_changed: bool = False
-) -> Rehearsal:
+    graph: Graph, checkpoint: Checkpoint | str, *, items: int = 0, config: Config | None = None,
+    allow_changed: bool = False, store: Store | None = None,
+) -> Rehearsal:  # fmt: skip
     """Check for each node whether `graph` can resume from `checkpoint`. Nothing outside is changed.
 
     With `items`, that many items of each replayable source also pass through copies of the nodes, in virtual time and
     with counters instead of sinks; `Rehearsal.shadow` says what would come out or fail. With `allow_changed`, new and
     missing nodes are reported but accepted, as in `Graph.start`.
-    """
-    from streamweave_lab.engine.rehearsal import rehearse
 
+    `checkpoint` may be the name of a savepoint in `store`. `Rehearsal.going_back` then says for each sink what happens
+    to its output since the savepoint, and for each source whether it can go back.
+    """
+    from streamweave_lab.engine.rehearsal import rehearse, rehearse_savepoint
+
+    if isinstance(checkpoint, str):
+        if store is None:
+            raise TypeError("rehearse needs store= to find a savepoint by its name; or give it a checkpoint")
+        return rehearse_savepoint(graph, store, checkpoint, items=items, config=config, allow_changed=allow_changed)
     return rehearse(graph, checkpoint, items=items, config=config, allow_changed=allow_changed)
 
 

@@ -1,9 +1,9 @@
-"""The commands `streamweave-lab checkpoints`: list, show, verify and rehearse."""
+"""The commands `streamweave-lab checkpoints`: list, show, verify and rehearse, and those for savepoints."""
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import asdict
 from pathlib import Path
@@ -12,48 +12,67 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from streamweave_lab.cli.main import LazyGroup
-from streamweave_lab.cli.options import config_options, json_option
+from streamweave_lab.cli.options import IdOrName, config_options, json_option
 from streamweave_lab.cli.outcome import Exit
 from streamweave_lab.cli.output import put_facts, put_json, put_table, say, settings, size, when
-from streamweave_lab.cli.stores import PLACES, existing_store, graphs_in
+from streamweave_lab.cli.savepoints import delete, restore, save
+from streamweave_lab.cli.stores import PLACES, existing_store, graphs_in, only_graph, whole_graphs
 from streamweave_lab.errors import StateError
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.rehearsal import Shadow
+    from streamweave_lab.state.savepoints import Savepoint
     from streamweave_lab.state.store import Checkpoint, Info, Store
 
 FACTS = ("graph", "id", "epoch", "reason", "taken_at", "config", "config_sha256")
+
+_Verified = tuple[str, int | str, tuple[str, ...]]
+"""A graph, the id of a checkpoint or the name of a savepoint, and what is wrong with that."""
 
 _store = click.argument("path", metavar="STORE")
 _graph = click.option("--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store.")
 _id = click.argument("number", metavar="[ID]", type=int, required=False)
 
 
-@click.group(cls=LazyGroup, help=f"""List, show, verify and rehearse checkpoints. STORE is {PLACES}.""")
+@click.group(cls=LazyGroup, help=f"""Look at checkpoints and savepoints, and rehearse them. STORE is {PLACES}.""")
 def checkpoints() -> None:
     """Look into a store."""  # `--help` shows the text above
+
+
+for _command in (save, restore, delete):
+    checkpoints.add_command(_command)
 
 
 @checkpoints.command("list")
 @click.argument("path", metavar="STORE", required=False)
 @click.option("--store", "named", metavar="STORE", help="The same as the argument STORE.")
 @_graph
+@click.option(
+    "--savepoints", "only_savepoints", is_flag=True, help="List only savepoints; needed with --json."
+)
 @json_option
-def list_(path: str | None, named: str | None, name: str | None, as_json: bool) -> None:
-    """List the checkpoints in a store, newest first, and whether each is intact."""
+def list_(path: str | None, named: str | None, name: str | None, only_savepoints: bool, as_json: bool) -> None:
+    """List the checkpoints in a store, newest first, and whether each is intact. Savepoints follow."""
     path = path or named
     if path is None:
         raise click.UsageError("Missing argument 'STORE'.")
     with _opened(path) as store:
         graphs = [name] if name else graphs_in(store, path)
-        found = [(graph, info) for graph in graphs for info in store.list(graph)]
-        if not found:
+        found = [] if only_savepoints else [(graph, info) for graph in graphs for info in store.list(graph)]
+        saved = [] if as_json and not only_savepoints else _savepoints(store, graphs)
+        if not (found or saved or only_savepoints):
             raise _no_checkpoint(store, path, str(name))
     if as_json:
-        put_json([{"graph": graph, **asdict(info)} for graph, info in found])
+        put_json([*({"graph": graph, **asdict(info)} for graph, info in found), *map(asdict, saved)])
         return
-    heads = ("graph", "id", "taken", "reason", "epoch", "size", "state")
-    put_table(heads, [_row(graph, info) for graph, info in found], right=("id", "epoch", "size"))
+    if found:
+        heads = ("graph", "id", "taken", "reason", "epoch", "size", "state")
+        put_table(heads, [_row(graph, info) for graph, info in found], right=("id", "epoch", "size"))
+    if saved:
+        rows = [(s.graph, s.name, when(s.taken_at), s.shards or "-", size(s.bytes), _state(s.problems)) for s in saved]
+        put_table(("graph", "savepoint", "taken", "shards", "size", "state"), rows, right=("shards", "size"))
+    elif only_savepoints:
+        say(f"{path} has no savepoints")
 
 
 @checkpoints.command()
@@ -85,7 +104,7 @@ def show(path: str, number: int | None, name: str | None, as_json: bool) -> None
 @_graph
 @json_option
 def verify(path: str, number: int | None, name: str | None, as_json: bool) -> None:
-    """Read one checkpoint, or all of them, and compare all checksums.
+    """Read one checkpoint, or all checkpoints and savepoints, and compare all checksums.
 
     Exit codes: 0 everything is intact, 70 something is damaged.
     """
@@ -102,7 +121,10 @@ def verify(path: str, number: int | None, name: str | None, as_json: bool) -> No
 @checkpoints.command()
 @_store
 @click.argument("spec", metavar="GRAPH")
-@click.option("--id", "number", type=int, metavar="ID", help="Which checkpoint; default: the newest intact one.")
+@click.option(
+    "--resume", "--id", "number", type=IdOrName(), metavar="ID|NAME",
+    help="Which checkpoint or savepoint; default: the newest intact checkpoint.",
+)  # fmt: skip
 @click.option(
     "--items", type=click.IntRange(min=0), default=0, metavar="N",
     help="Also try the next N items of each source in a shadow run, which counts them instead of writing.",
@@ -113,25 +135,33 @@ def verify(path: str, number: int | None, name: str | None, as_json: bool) -> No
 @config_options
 @json_option
 def rehearse(
-    path: str, spec: str, number: int | None, items: int, allow_changed: bool, file: Path | None,
+    path: str, spec: str, number: int | str | None, items: int, allow_changed: bool, file: Path | None,
     config_class: str | None, as_json: bool,
 ) -> None:  # fmt: skip
     """Check whether GRAPH, such as a new version of it, can resume from a checkpoint.
 
     This restores the state of each node into a copy, saves it again and compares the two. Nothing outside is changed.
-    POSITION is where each source would continue. Exit codes: 0 it can resume, 70 it cannot.
+    POSITION is where each source would continue. For a savepoint, this also says what happens to the output since
+    then. Exit codes: 0 it can resume, 70 it cannot.
     """
     from streamweave_lab.cli.loading import load
     from streamweave_lab.cli.run import config_class_of
     from streamweave_lab.engine.rehearsal import rehearse as rehearsal
+    from streamweave_lab.engine.rehearsal import rehearse_savepoint
+    from streamweave_lab.state.savepoints import read_savepoint
 
     target = load(spec, config_class)
     known = config_class_of(target, config_class, file)
     config = known.load(file) if known else None
     graph = target.graph(config)
     with _opened(path) as store:
-        found = _one(store, path, graph.name, number)
-    report = rehearsal(graph, found, items=items, config=config, allow_changed=allow_changed)
+        if isinstance(number, str):
+            found, what = read_savepoint(store, graph.name, number), f"savepoint {number!r}"
+            report = rehearse_savepoint(graph, store, number, items=items, config=config, allow_changed=allow_changed)
+        else:
+            found = _one(store, path, graph.name, number)
+            what = f"checkpoint {found.id}"
+            report = rehearsal(graph, found, items=items, config=config, allow_changed=allow_changed)
     if as_json:
         put_json({"id": found.id, **asdict(report)})
     else:
@@ -139,10 +169,10 @@ def rehearse(
         put_table(("node", "outcome", "position"), rows, right=("position",))
         if report.shadow is not None:
             _put_shadow(report.shadow)
-        for problem in report.problems:
-            say(problem)
+        for sentence in (*report.going_back.values(), *report.problems):
+            say(sentence)
         can = "can" if report.ready else "cannot"
-        say(f"{graph.name} {can} resume from checkpoint {found.id} of {when(found.taken_at)}")
+        say(f"{graph.name} {can} resume from {what} of {when(found.taken_at)}")
     sys.exit(Exit.DRAINED if report.ready else Exit.FAILED)
 
 
@@ -168,7 +198,7 @@ def _opened(path: str) -> Iterator[Store]:
 
 
 def _one(store: Store, path: str, name: str | None, number: int | None) -> Checkpoint:
-    graph = name or _only(store, path)
+    graph = name or only_graph(store, path)
     if number is not None:
         return store.read(graph, number)
     found = store.latest(graph)
@@ -177,19 +207,19 @@ def _one(store: Store, path: str, name: str | None, number: int | None) -> Check
     return found
 
 
-def _only(store: Store, path: str) -> str:
-    graphs = graphs_in(store, path)
-    if len(graphs) > 1:
-        raise click.UsageError(f"{path} has checkpoints of several graphs; add --graph with one of {_names(graphs)}")
-    return graphs[0]
-
-
-def _problems(store: Store, path: str, name: str | None, number: int | None) -> list[tuple[str, int, tuple[str, ...]]]:
+def _problems(store: Store, path: str, name: str | None, number: int | None) -> list[_Verified]:
     if number is not None:
-        graph = name or _only(store, path)
+        graph = name or only_graph(store, path)
         return [(graph, number, store.verify(graph, number))]
     graphs = [name] if name else graphs_in(store, path)
-    return [(graph, info.id, info.problems) for graph in graphs for info in store.list(graph)]
+    found: list[_Verified] = [(graph, info.id, info.problems) for graph in graphs for info in store.list(graph)]
+    return found + [(each.graph, each.name, each.problems) for each in _savepoints(store, graphs)]
+
+
+def _savepoints(store: Store, graphs: Iterable[str]) -> list[Savepoint]:
+    from streamweave_lab.state.savepoints import list_savepoints
+
+    return [each for graph in whole_graphs(graphs) for each in list_savepoints(store, graph)]
 
 
 def _no_checkpoint(store: Store, path: str, graph: str) -> StateError:
@@ -209,8 +239,11 @@ def _names(graphs: tuple[str, ...]) -> str:
 
 
 def _row(graph: str, info: Info) -> tuple[Any, ...]:
-    state = "intact" if not info.problems else "; ".join(info.problems)
-    return graph, info.id, when(info.taken_at), info.reason or "-", info.epoch, size(info.bytes), state
+    return graph, info.id, when(info.taken_at), info.reason or "-", info.epoch, size(info.bytes), _state(info.problems)
+
+
+def _state(problems: tuple[str, ...]) -> str:
+    return "; ".join(problems) or "intact"
 
 
 def _or_dash(position: Any) -> Any:

@@ -99,8 +99,9 @@ COMMANDS = {
     "resume": Entry(f"{PACKAGE}.remote:resume", "Resume a paused run."),
     "reload": Entry(f"{PACKAGE}.remote:reload", "Reload the configuration of a run."),
     "checkpoint": Entry(f"{PACKAGE}.remote:checkpoint", "Save a checkpoint of a run now."),
+    "savepoint": Entry(f"{PACKAGE}.remote:savepoint", "Save the state of a run under a name, to go back to."),
     "checkpoints": Entry(
-        f"{PACKAGE}.checkpoints:checkpoints", "List, show, verify and rehearse the checkpoints in a store."
+        f"{PACKAGE}.checkpoints:checkpoints", "List and rehearse the checkpoints and savepoints in a store."
     ),
     "cluster": Entry(f"{PACKAGE}.cluster:cluster", "Look at a graph on several workers while none of them answers."),
     "config": Entry(f"{PACKAGE}.config:config", "Show, compare and roll back configurations."),

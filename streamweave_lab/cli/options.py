@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from streamweave_lab.durations import parse_duration
+from streamweave_lab.errors import StateError
 
 if TYPE_CHECKING:
     from streamweave_lab.http.remote_run import RemoteRun
@@ -35,6 +36,23 @@ class WholeSeconds(click.IntRange):
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         """Return the seconds."""
         return super().convert(_without_unit(value, param, ctx), param, ctx)
+
+
+class IdOrName(click.ParamType):
+    """The type of an option that is the id of a checkpoint, or the name of a savepoint."""
+
+    name = "id or name"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        """Return the id as a number, or the name."""
+        from streamweave_lab.state.savepoints import check_name
+
+        if str(value).lstrip("+-").isdecimal():
+            return click.IntRange(min=1).convert(value, param, ctx)
+        try:
+            return check_name(value)
+        except StateError as error:
+            raise click.BadParameter(str(error), ctx, param) from None
 
 
 def _without_unit(value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:

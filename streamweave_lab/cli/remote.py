@@ -27,6 +27,7 @@ from streamweave_lab.cli.shards import framed_shards
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.jupyter.findings import drain_warning, findings, marks, slots_text
 from streamweave_lab.showing import printable, printable_line
+from streamweave_lab.state.savepoints import Savepoint, check_name
 from streamweave_lab.status.document import shards_text, slow_barrier
 from streamweave_lab.status.explain import explain as explain_status
 from streamweave_lab.status.in_flight import waiting_in
@@ -292,6 +293,19 @@ def checkpoint(url: str | None, token_file: Path | None, ca: Path | None, why: s
     request(remote_run(url, token_file, ca), "checkpoint", as_json, _checkpoint_result, why=why)
 
 
+@click.command()
+@click.argument("name", metavar="NAME")
+@process_options
+@why_option
+@json_option
+def savepoint(name: str, url: str | None, token_file: Path | None, ca: Path | None, why: str, as_json: bool) -> None:
+    """Save the state of a run as the savepoint NAME, which is never pruned. `run --resume NAME` goes back to it.
+
+    For a run that has ended, use `checkpoints save`.
+    """
+    request(remote_run(url, token_file, ca), "savepoint", as_json, _savepoint_result, why=why, name=check_name(name))
+
+
 def request(run: RemoteRun, verb: Verb, as_json: bool, result: Result, **arguments: Any) -> None:
     """Send a request, wait, print its result, and exit with the code for it."""
     given = {name: value for name, value in arguments.items() if value not in ("", None)}
@@ -378,6 +392,10 @@ def _checkpoint_result(report: Checkpointed) -> tuple[str, Exit]:
     return f"no checkpoint was saved: {report.problem}", Exit.FAILED
 
 
+def _savepoint_result(saved: Savepoint) -> tuple[str, Exit]:
+    return f"savepoint {saved.name!r} saved; `run --resume {saved.name}` goes back to it", Exit.DRAINED
+
+
 def _suspend_result(report: Checkpointed) -> tuple[str, Exit]:
     if report.committed:
         said = f"suspended; checkpoint {report.id} holds its state{_dropped(report.losses) if report.losses else ''}"
@@ -400,6 +418,7 @@ __all__ = [
     "reload_result",
     "request",
     "resume",
+    "savepoint",
     "status",
     "stop",
     "suspend",

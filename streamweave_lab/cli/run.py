@@ -17,6 +17,7 @@ import click
 from streamweave_lab.cli.options import (
     SPEC,
     F,
+    IdOrName,
     Seconds,
     address_option,
     config_options,
@@ -54,7 +55,9 @@ _OPTIONS = (
         "--keep", type=click.IntRange(min=1), metavar="N", help=f"How many checkpoints to keep; default: {KEEP}."
     ),
     click.option(
-        "--resume", type=click.IntRange(min=1), metavar="ID", help="Resume from this checkpoint, not from the newest."
+        "--resume", type=IdOrName(), metavar="ID|NAME",
+        help="Resume from this checkpoint, or go back to this savepoint. A restart with the same NAME does not go back "
+        "again.",
     ),
     click.option(
         "--fresh", is_flag=True,
@@ -182,9 +185,9 @@ def _set_log(log: str) -> None:
     os.environ[VARIABLE] = log
 
 
-def resume_from(options: dict[str, Any]) -> bool | int:
-    """Return the id of the checkpoint to resume from, True for the newest, or False."""
-    chosen: int | None = options["resume"]
+def resume_from(options: dict[str, Any]) -> bool | int | str:
+    """Return the id of the checkpoint or the name of the savepoint to resume from, True for the newest, or False."""
+    chosen: int | str | None = options["resume"]
     return chosen or (options["checkpoint"] is not None and not options["fresh"])
 
 
@@ -209,7 +212,7 @@ def load_and_validate(
     file: Path | None,
     config_class: str | None,
     store: Store | None = None,
-    resume: bool | int = False,
+    resume: bool | int | str = False,
     listen: tuple[str, int] | None = None,
 ) -> tuple[Graph | None, Validation]:
     """Return the graph and what is wrong with it, its configuration and its surroundings.

@@ -24,10 +24,12 @@ from streamweave_lab.config.text import reason_of
 from streamweave_lab.engine.abandoned import keep_exit_code
 from streamweave_lab.engine.events import observe_all
 from streamweave_lab.engine.run import LocalRun
-from streamweave_lab.errors import ConfigError, RunFailedError
+from streamweave_lab.errors import ConfigError, RunFailedError, StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.ops.systemd import notifying, starting
 from streamweave_lab.showing import printable
+from streamweave_lab.state.outages import impatiently
+from streamweave_lab.state.returns import has_gone_back, note_command
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.losses import LOSS_WARNINGS, warns_of_data
 
@@ -43,7 +45,7 @@ ANSWER_SECONDS = 2.0
 FAREWELL_SECONDS = 1.0
 """How long the server stays after the run has ended, so that clients see how it ended."""
 
-_PRINTED_EVENTS = ("config.", "server.", "tls.", "token.", "scheduler.", "shard.", "worker.")
+_PRINTED_EVENTS = ("config.", "server.", "tls.", "token.", "scheduler.", "shard.", "worker.", "savepoint.")
 """Events whose names begin like this are printed."""
 _ALWAYS_PRINTED = ("checkpoint.failed", "run.drain_late", "store.continued", "sink.continued", "sink.rows_removed")
 """These are printed even if a signal has caused them."""
@@ -59,8 +61,8 @@ class Headless:
     store: Store | None = None
     checkpoint_every: float | None = None
     """Seconds between two checkpoints."""
-    resume: bool | int = False
-    """The id of the checkpoint to resume from, or True for the newest."""
+    resume: bool | int | str = False
+    """The id of the checkpoint or the name of the savepoint to resume from, or True for the newest."""
     allow_changed: bool = False
     serving: Serving | None = None
     drain_timeout: float = DRAIN_SECONDS
@@ -101,7 +103,7 @@ class Headless:
         with _printing_events(self.graph.name, say, tells_start=bool(self.resume)):
             with acting("cli"), starting():
                 run = self.graph.start(
-                    self.config, store=self.store, checkpoint_every=self.checkpoint_every, resume=self.resume,
+                    self.config, store=self.store, checkpoint_every=self.checkpoint_every, resume=self._resume(say),
                     allow_changed=self.allow_changed, at_end=self.at_end,
                 )  # fmt: skip
             # This order matters at the end: systemd is notified before the probes stop answering, and signals are
@@ -132,6 +134,24 @@ class Headless:
                             say(f"{run.name}: scheduler at {run.scheduler}")
                         await watch(run, run.over(), progress_view(console))
         return run
+
+    def _resume(self, say: Callable[[str], None]) -> bool | int | str:
+        """Return what to resume from. A supervisor that repeats the command must not go back to a savepoint again."""
+        name, graph = self.resume if isinstance(self.resume, str) else None, self.graph.name
+        if self.store is None:
+            return self.resume
+        if name is None:
+            with suppress(StateError), impatiently():  # the run itself waits for its store, or reports it
+                note_command(self.store, graph, None)
+        elif has_gone_back(self.store, graph, name):
+            say(
+                f"{graph}: an earlier start went back to savepoint {name!r}, so this one continues from the newest "
+                f"checkpoint; to go back again, first start once without --resume"
+            )
+            return True
+        else:
+            note_command(self.store, graph, name)
+        return self.resume
 
     @asynccontextmanager
     async def _extras(self, run: LocalRun | ClusterRun) -> AsyncIterator[None]:

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import re
 import sqlite3
+from collections.abc import Iterable
 from contextlib import closing
 from pathlib import Path
 from urllib.parse import urlsplit
+
+import click
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.store import Store
@@ -59,6 +63,20 @@ def graphs_in(store: Store, path: str) -> tuple[str, ...]:
     return names
 
 
+def whole_graphs(graphs: Iterable[str]) -> list[str]:
+    """Return the names of graphs, with that of the whole graph in the place of its shards."""
+    return sorted({re.sub(r"\.shard-\d+$", "", graph) for graph in graphs})
+
+
+def only_graph(store: Store, path: str, *, whole: bool = False) -> str:
+    """Return the name of the only graph in the store. With `whole`, shards count as their graph. Raises: UsageError."""
+    graphs = whole_graphs(graphs_in(store, path)) if whole else graphs_in(store, path)
+    if len(graphs) > 1:
+        names = ", ".join(map(repr, graphs))
+        raise click.UsageError(f"{path} has checkpoints of several graphs; add --graph with one of {names}")
+    return graphs[0]
+
+
 def _database_at(url: str, keep: int) -> Store:
     from streamweave_lab.state.postgres_store import PostgresStore
 
@@ -89,4 +107,4 @@ def _has_checkpoints(path: Path) -> bool:
         raise StateError(f"{path} is damaged, or not a SQLite file: {error}") from error
 
 
-__all__ = ["KEEP", "PLACES", "existing_store", "graphs_in", "store_at"]
+__all__ = ["KEEP", "PLACES", "existing_store", "graphs_in", "only_graph", "store_at", "whole_graphs"]

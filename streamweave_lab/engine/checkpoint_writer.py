@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -16,7 +17,11 @@ from streamweave_lab.errors import StateError, StoreHeldError, user_failure
 from streamweave_lab.showing import show, show_text
 from streamweave_lab.state.outages import is_locked_or_away
 from streamweave_lab.state.pieces import takes_pieces
+from streamweave_lab.state.savepoints import has_savepoint
 from streamweave_lab.state.store import Checkpoint, EncodedState, GraphLease, Info, Reason, Store
+
+_LOOK_EVERY = 100
+"""After how many checkpoints to look again for savepoints, which other processes can make and delete."""
 
 
 class UnkeptError(StateError):
@@ -135,6 +140,10 @@ class StoreWriter(CheckpointWriter):
         self.store = store
         self._place: GraphLease | None = None
         self._over = False
+        self.taken_at = 0.0
+        """The wall time in the last checkpoint that was written."""
+        self.has_savepoints = True
+        """False once the store is known to have no savepoint of the graph."""
 
     def take(self, graph: str, alive: Callable[[], bool]) -> None:
         """Take the store's lease for this graph, before anything is read there.
@@ -164,11 +173,16 @@ class StoreWriter(CheckpointWriter):
         """Encode and write a checkpoint; see `CheckpointWriter`."""
         checkpoint = cut.encoded()
         try:
-            return self.take_place(cut.graph).write(checkpoint)
+            info = self.take_place(cut.graph).write(checkpoint)
         except (StateError, OSError):
             raise
         except user_failure() as error:  # an error of a user's own store: the run continues without this checkpoint
             raise StateError(f"{show(self.store)}: {type(error).__name__}: {show_text(error)}") from error
+        self.taken_at = checkpoint.taken_at
+        if self.committed % _LOOK_EVERY == 0:
+            with suppress(Exception):  # the checkpoint is written all the same
+                self.has_savepoints = has_savepoint(self.store, cut.graph)
+        return info
 
     def earlier(self, graph: str) -> Checkpoint | None:
         """Return the newest checkpoint, if it can be read."""

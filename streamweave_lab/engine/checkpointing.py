@@ -10,12 +10,13 @@ from contextvars import Context
 from dataclasses import replace
 from functools import partial
 
-from streamweave_lab.engine.checkpoint_writer import CheckpointWriter, Cut, UnkeptError
+from streamweave_lab.engine.checkpoint_writer import CheckpointWriter, Cut, StoreWriter, UnkeptError
 from streamweave_lab.engine.commits import STORE, Commits, NodeError
 from streamweave_lab.engine.core.interfaces import NO_ITEM, NodeSnapshot
 from streamweave_lab.engine.core.node_snapshot import capture, log_changes
 from streamweave_lab.engine.core.opening import take_first_snapshots
 from streamweave_lab.engine.execution import Execution
+from streamweave_lab.engine.going_back import WayBack
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.start_steps import StartSteps, Step, left_behind, needs_first_checkpoint
@@ -24,6 +25,7 @@ from streamweave_lab.graph.redaction import show_item
 from streamweave_lab.state.file_errors import is_disk_full, is_outage
 from streamweave_lab.state.outages import is_locked_or_away, never_answered
 from streamweave_lab.state.pieces import LostPiecesError
+from streamweave_lab.state.returns import note_return
 from streamweave_lab.state.store import Info, Reason
 
 CHECKPOINT_SECONDS = 30.0
@@ -43,6 +45,8 @@ class CheckpointScheduler:
     def __init__(self, run: Execution, writer: CheckpointWriter | None) -> None:
         self._run, self._writer = run, writer
         self.commits = Commits(run, self._asked, has_store=writer is not None)
+        if isinstance(writer, StoreWriter):
+            self.commits.keep_journals(lambda: writer.has_savepoints)
         self.gate: asyncio.Event | None = None
         """If set before the start: nothing is changed outside the process until it opens."""
         self.is_prepared = False
@@ -161,7 +165,21 @@ class CheckpointScheduler:
                 earlier = await self.commits.insist(STORE, read, is_locked_or_away)
                 if warning := left_behind(run.graph, earlier):
                     run.events.add("run.began_anew", warning, level="warning")
-            await self._commit(Cut(run.name, 0, "start", snapshots, run.config), run.core.clock.now())
+            report = await self._commit(Cut(run.name, 0, "start", snapshots, run.config), run.core.clock.now())
+            if run.resume_from is not None and run.resume_from.way_back is not None:
+                await self._note_return(run.resume_from.way_back, report)
+
+    async def _note_return(self, way: WayBack, first: Checkpointed) -> None:
+        """Remove no rows unless the savepoint's state is the newest: after a crash the later state would lack them."""
+        if not first.committed:
+            said = f"the run cannot go back to savepoint {way.name!r}, and has changed nothing: {first.problem}"
+            raise NodeError(STORE, StateError(said))
+        if isinstance(self._writer, StoreWriter) and not way.is_noted:
+            note = partial(note_return, self._writer.store, way.name, way.savepoint, self._writer.taken_at)
+            try:
+                await self.commits.insist(STORE, partial(self.commits.in_store, note), is_locked_or_away)
+            except StateError as error:
+                raise NodeError(STORE, error) from error
 
     # --- While the run works ---
 

@@ -101,6 +101,11 @@ class Commits:
         if closing:
             await asyncio.wait([asyncio.gather(*closing, return_exceptions=True)], timeout=seconds)
 
+    def keep_journals(self, is_needed: Callable[[], bool]) -> None:
+        """Tell the sinks how to find out whether a run may go back further than their journals usually reach."""
+        for link in self._links.values():
+            link.has_savepoints = is_needed
+
     def pace(self, seconds: float) -> None:
         """Note how long a checkpoint took to save."""
         for link in () if self._is_shard else self._links.values():

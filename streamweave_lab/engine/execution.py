@@ -207,7 +207,9 @@ class Execution:
             self.events.add("config.differs", resume.differs, level="warning")
         if resume is not None and resume.closed:
             self.events.add("run.windows_closed", resume.closed)
-        for event, node, gap in () if resume is None else gaps_of(core, resume):
+        for event, said, level, about in resume.way_back.events() if resume and resume.way_back else ():
+            self.events.add(event, said, level=level, node=about)
+        for event, node, gap in () if resume is None or resume.way_back else gaps_of(core, resume):
             self.events.add(event, gap, level="warning", node=node)
         if self.checkpointer is None:
             core.open_sources()

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.reports import Drained
 from streamweave_lab.status.document import ConfigStatus, PauseStatus
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.going_back import WayBack
 
 
 @dataclass(frozen=True)
@@ -28,6 +31,8 @@ class Resume:
     """A sentence saying that the earlier run closed its windows; "" if it did not, or has none."""
     differs: str = ""
     """A sentence saying how the configuration differs from the one at the checkpoint; "" if it does not."""
+    way_back: WayBack | None = None
+    """Set if the run goes back to a savepoint."""
 
 
 class Stored(Protocol):

@@ -29,6 +29,7 @@ Verb = Literal[
     "resume",
     "tap",
     "rollback",
+    "savepoint",
 ]
 VERBS: tuple[Verb, ...] = get_args(Verb)
 """The methods of a run that act. They can be called from outside its event loop."""

@@ -14,7 +14,8 @@ from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.interfaces import NO_ITEM, Fact, ItemsRefused, NodeSnapshot, RunFailed
 from streamweave_lab.engine.core.made_with import changes as made_otherwise
 from streamweave_lab.engine.core.opening import open_nodes
-from streamweave_lab.engine.resuming import changed_nodes, kept_in
+from streamweave_lab.engine.going_back import way_back
+from streamweave_lab.engine.resuming import as_savepoint, changed_nodes, kept_in, savepoint_of_one_loop
 from streamweave_lab.engine.start import VirtualHost
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.node import Node, Sink, Step
@@ -22,7 +23,7 @@ from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait
 from streamweave_lab.operators.sinks import Collect, Count, Latest
 from streamweave_lab.showing import how_many, show, show_error, show_text
 from streamweave_lab.state.codec import encode
-from streamweave_lab.state.store import Checkpoint
+from streamweave_lab.state.store import Checkpoint, Store
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -228,6 +229,8 @@ class Rehearsal:
     """A sentence for everything that prevents resuming, or that will be different."""
     shadow: Shadow | None = None
     """What the next items would do, if that was asked for."""
+    going_back: dict[str, str] = field(default_factory=dict)
+    """Of a savepoint, by source and sink: a sentence on what happens to its items or output since then."""
 
 
 def rehearse(
@@ -268,6 +271,20 @@ def rehearse(
         ready = False
         problems.append(f"the shadow run failed in {shadow.failed}")
     return Rehearsal(ready, outcomes, tuple(problems), shadow)
+
+
+def rehearse_savepoint(
+    graph: Graph, store: Store, name: str, *, items: int = 0, config: Config | None = None, allow_changed: bool = False
+) -> Rehearsal:
+    """Rehearse as `rehearse` does, and say what going back to a savepoint does. Raises: StateError if it is missing."""
+    found = savepoint_of_one_loop(store, graph.name, name)
+    report = rehearse(graph, found, items=items, config=config, allow_changed=allow_changed)
+    report = replace(report, problems=tuple(as_savepoint(problem, name, found) for problem in report.problems))
+    try:
+        effects = way_back(store, graph, name, found, allow_changed=allow_changed).effects
+    except StateError as error:
+        return replace(report, ready=False, problems=(*report.problems, str(error)))
+    return replace(report, going_back={each.node: each.sentence for each in effects})
 
 
 def _tried(drawn: Node, kept: NodeSnapshot, config: Config | None) -> tuple[Outcome, str]:

@@ -13,11 +13,13 @@ from streamweave_lab.engine.checkpointing import CHECKPOINT_SECONDS
 from streamweave_lab.engine.commits import needs_commits
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.made_with import check_made_with
+from streamweave_lab.engine.going_back import check_not_given_up, restored_name, way_back
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.showing import show
+from streamweave_lab.state.savepoints import check_name, read_savepoint, shards_of
 from streamweave_lab.state.store import Checkpoint, EncodedState, Store
 from streamweave_lab.state.transactional_store import TransactionalStore
 
@@ -28,13 +30,13 @@ _OURS = __name__.partition(".")[0] + "."
 class CheckpointOptions:
     """The options of `graph.start` about state: where and how often to save it, and what to resume from.
 
-    `resume` is True for the newest checkpoint of the store, if there is one; or the id of a checkpoint; or a
-    checkpoint. Raises: StateError for options that contradict each other.
+    `resume` is True for the newest checkpoint of the store, if there is one; or the id of a checkpoint; or the
+    name of a savepoint; or a checkpoint. Raises: StateError for options that contradict each other.
     """
 
     store: Store | None = None
     every: float | None = None
-    resume: bool | int | Checkpoint = False
+    resume: bool | int | str | Checkpoint = False
     allow_changed: bool = False
     at_end: str = "close"
     """What to do with open windows when the sources have ended: "close" them, or "suspend" the run."""
@@ -42,15 +44,14 @@ class CheckpointOptions:
     def __post_init__(self) -> None:
         if self.store is not None and not isinstance(self.store, Store):
             raise StateError(f"store= needs a store, such as sw.SqliteStore(path), not {show(self.store)}")
-        if not isinstance(self.resume, int | Checkpoint | None):
-            raise StateError(f"resume= needs True for the newest checkpoint, or an id, not {show(self.resume, 80)}")
+        check_resume(self.resume)
         if self.at_end not in ("close", "suspend"):
             raise ValueError(f'at_end must be "close" or "suspend", not {show(self.at_end)}')
         if self.store is None and self.at_end == "suspend":
             raise StateError('at_end="suspend" needs a store=, such as sw.SqliteStore(path), to keep open windows in')
         if self.store is None and self.every is not None:
             raise StateError("checkpoint_every= needs a store=, such as sw.SqliteStore(path)")
-        if self.store is None and isinstance(self.resume, int) and self.resume is not False:
+        if self.store is None and isinstance(self.resume, int | str) and self.resume is not False:
             raise StateError("resume= needs a store=, such as sw.SqliteStore(path), or a checkpoint itself")
         if self.every is not None and not self.every > 0:
             raise StateError(f"checkpoint_every must be more than 0 seconds, not {self.every}")
@@ -65,10 +66,26 @@ class CheckpointOptions:
         found = self._found(graph.name)
         if found is None:
             return None
+        if self.store is not None:
+            if name := self.resume if isinstance(self.resume, str) else restored_name(self.store, found):
+                return self._gone_back(self.store, graph, config, name, found)
+            if not self.allow_changed and (self.resume is not True or found.passed_over):
+                check_not_given_up(self.store, graph, found, f"checkpoint {found.id}")
         resume = resume_from(found, graph, allow_changed=self.allow_changed)
         secured = self.resume is True and not changed_nodes(found, graph)
         is_older = bool(found.passed_over) or (self.resume is not True and self._has_later(graph, found))
         return replace(resume, secured=secured, is_older=is_older, differs=config_differs(found, config))
+
+    def _gone_back(self, store: Store, graph: Graph, config: Config | None, name: str, found: Checkpoint) -> Resume:
+        try:
+            resume = resume_from(found, graph, allow_changed=self.allow_changed)
+        except StateError as error:
+            raise StateError(as_savepoint(str(error), name, found)) from error.__cause__
+        return replace(
+            resume, told=as_savepoint(resume.told.replace(f" of epoch {found.epoch}", "", 1), name, found),
+            is_final=False, differs=as_savepoint(config_differs(found, config), name, found),
+            way_back=way_back(store, graph, name, found, allow_changed=self.allow_changed),
+        )  # fmt: skip
 
     def _has_later(self, graph: Graph, found: Checkpoint) -> bool:
         if self.store is None or not any(needs_commits(node, has_store=True) for node in graph):
@@ -76,6 +93,9 @@ class CheckpointOptions:
         return any(info.id > found.id for info in self.store.list(graph.name))
 
     def _found(self, name: str) -> Checkpoint | None:
+        if isinstance(self.resume, str):
+            assert self.store is not None  # noqa: S101 - checked when the options were made
+            return savepoint_of_one_loop(self.store, name, self.resume)
         if not isinstance(self.resume, int):
             return self.resume
         if self.store is None or self.resume is False:
@@ -90,6 +110,34 @@ class CheckpointOptions:
                     f"or start without resume="
                 )
         return found
+
+
+def check_resume(resume: object) -> None:
+    """Raise StateError unless a run can be told to resume from this."""
+    if isinstance(resume, str):
+        try:
+            check_name(resume)
+            return
+        except StateError:
+            pass
+    if not isinstance(resume, int | Checkpoint | None):
+        raise StateError(
+            f"resume= needs True for the newest checkpoint, an id as a number, or the name of a savepoint, not "
+            f"{show(resume, 80)}"
+        )
+
+
+def savepoint_of_one_loop(store: Store, graph: str, name: str) -> Checkpoint:
+    """Return a savepoint as the state of one loop. Raises: StateError."""
+    found = read_savepoint(store, graph, name)
+    if shards := shards_of(found):
+        raise StateError(f"{graph}: savepoint {name!r} is divided among {shards} shards; resume from it on workers")
+    return found
+
+
+def as_savepoint(sentence: str, name: str, found: Checkpoint) -> str:
+    """Return a sentence with the name of a savepoint, instead of the id that it has in the store."""
+    return sentence.replace(f"checkpoint {found.id}", f"savepoint {name!r}", 1)
 
 
 def resume_from(checkpoint: Checkpoint, graph: Graph, *, allow_changed: bool) -> Resume:

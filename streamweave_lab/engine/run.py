@@ -21,6 +21,7 @@ from streamweave_lab.engine.losses import read_losses
 from streamweave_lab.engine.own_run import OwnRun, on_own_loop
 from streamweave_lab.engine.protocol import Verb, check_verb
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
+from streamweave_lab.engine.saving import save
 from streamweave_lab.engine.snapshot import build_status
 from streamweave_lab.engine.step import Pause, Stepped, Stepper
 from streamweave_lab.engine.tap import Tapped, tap
@@ -33,6 +34,7 @@ from streamweave_lab.status.losses import Loss
 from streamweave_lab.status.trouble import trouble_of
 
 if TYPE_CHECKING:
+    from streamweave_lab.state.savepoints import Savepoint
     from streamweave_lab.state.store import Reason
 
 
@@ -165,6 +167,18 @@ class LocalRun(OwnRun):
         if self.lifecycle.state is not State.RUNNING:
             raise IllegalMoveError(self.name, "checkpoint", self.lifecycle.state.value)
         return await asyncio.shield(asyncio.ensure_future(checkpointer.take(reason)))
+
+    @on_own_loop
+    async def savepoint(self, name: str) -> Savepoint:
+        """Save the state of the whole graph under a name, such as "before-1.5". It stays until it is deleted.
+
+        `start(store=…, resume=name)` goes back to it. A paused run first finishes its items in flight, takes no new
+        ones, and stays paused.
+
+        Raises: StateError if the name is invalid or taken, the run has no store, or the state cannot be written;
+        IllegalMoveError unless the run is running or paused.
+        """
+        return await asyncio.shield(asyncio.ensure_future(save(self, self._kept_somewhere("savepoint"), name)))
 
     @on_own_loop
     async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:

@@ -46,6 +46,8 @@ class StartSteps:
             if resume is not None and driver.is_resumed:
                 lost = [each.node.name for each in _sources_of(core, state) if not _comes_again(each, resume)]
                 self.undoings.append(Step(name, driver, partial(driver.go_back, lost)))
+                if resume.way_back is not None:
+                    driver.write_anew()
             else:
                 self.beginnings.append(Step(name, driver, driver.begin))
 

@@ -119,7 +119,7 @@ class Graph(OwnNames):
         replace: str | None = None,
         store: Store | None = None,
         checkpoint_every: Duration | None = None,
-        resume: bool | int | Checkpoint = False,
+        resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
     ) -> LocalRun: ...
@@ -156,7 +156,7 @@ class Graph(OwnNames):
         replace: str | None = None,
         store: Store | None = None,
         checkpoint_every: Duration | None = None,
-        resume: bool | int | Checkpoint = False,
+        resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
         workers: int | None = None,
@@ -172,7 +172,7 @@ class Graph(OwnNames):
           (unless it has just resumed from that state), every `checkpoint_every` seconds, on demand, when it is
           suspended or drained, and at its end. In real time the default is 30 s, and `math.inf` means never.
         - `resume=True` continues from the newest checkpoint in `store`, or begins anew if there is none. A number names
-          a checkpoint by its id.
+          a checkpoint by its id, and a text a savepoint; `rehearse` says what going back to one does to the output.
         - `allow_changed=True` also accepts a checkpoint of a graph with other nodes. New nodes then begin empty.
         - `at_end="suspend"` leaves windows open when the sources have ended, so that a later run which resumes can add
           to them. By default they are closed and their results sent; a later run would then send a second result for
@@ -223,7 +223,7 @@ class Graph(OwnNames):
         *,
         deterministic: bool = True,
         store: Store | None = None,
-        resume: bool | int | Checkpoint = False,
+        resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
     ) -> LocalRun: ...
@@ -237,7 +237,7 @@ class Graph(OwnNames):
         *,
         deterministic: bool = True,
         store: Store | None = None,
-        resume: bool | int | Checkpoint = False,
+        resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
         shards: int | None = None,

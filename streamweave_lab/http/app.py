@@ -40,6 +40,7 @@ from streamweave_lab.http.models import (
     ProblemDocument,
     ReloadBody,
     RollbackBody,
+    SavepointBody,
     StepBody,
     TapBody,
     TimeoutBody,
@@ -47,6 +48,7 @@ from streamweave_lab.http.models import (
 )
 from streamweave_lab.http.problems import Problem, problem_of, problem_response, to_json
 from streamweave_lab.installation import VERSION
+from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import ConfigStatus, Status
 
 
@@ -174,6 +176,7 @@ TABLE: tuple[Endpoint, ...] = (
     _act("configure", ConfigureBody, "Change values of the configuration, on a barrier", Reloaded),
     _act("rollback", RollbackBody, "Go back to an earlier configuration version", Reloaded),
     _act("checkpoint", EmptyBody, "Save the state of the whole graph", Checkpointed),
+    _act("savepoint", SavepointBody, "Save the state of the whole graph under a name, and keep it", Savepoint),
     _act("pause", EmptyBody, "Pause the run", None),
     _act("resume", EmptyBody, "Resume a paused run", None),
     _act("step", StepBody, "Let a paused run process some items", Stepped),

@@ -18,6 +18,7 @@ from streamweave_lab.errors import ConfigError, IllegalMoveError, RemoteError, S
 from streamweave_lab.http.client import RefusedRequest
 from streamweave_lab.http.older import with_causes, with_diagnosis
 from streamweave_lab.installation import VERSION
+from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import (
     Loss,
@@ -27,6 +28,7 @@ REPORTS: dict[str, type] = {
     "drain": Drained,
     "suspend": Checkpointed,
     "checkpoint": Checkpointed,
+    "savepoint": Savepoint,
     "stop": Stopped,
     "reload": Reloaded,
     "configure": Reloaded,

@@ -92,6 +92,14 @@ class RollbackBody(ReloadBody):
     )
 
 
+class SavepointBody(Body):
+    """The name of a new savepoint."""
+
+    example = {"name": "before-1.5"}
+
+    name: str = Field(max_length=200, description="Up to 64 letters, digits, `_`, `.` and `-`; not a number.")
+
+
 class StepBody(Body):
     """How far a paused run moves."""
 

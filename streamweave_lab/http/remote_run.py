@@ -28,6 +28,7 @@ from streamweave_lab.http.client import HttpClient, LostError, RefusedRequest
 from streamweave_lab.http.polling import HttpFeed, StatusPoller
 from streamweave_lab.http.remote_insight import RemoteInsight
 from streamweave_lab.http.verb_caller import VerbCaller
+from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of
 from streamweave_lab.status.explain import Explained, explain
@@ -277,6 +278,10 @@ class RemoteRun:
     async def checkpoint(self) -> Checkpointed:
         """See LocalRun."""
         return await self._report(Checkpointed, self.ask("checkpoint"))
+
+    async def savepoint(self, name: str) -> Savepoint:
+        """See LocalRun."""
+        return await self._report(Savepoint, self.ask("savepoint", name=name))
 
     async def pause(self) -> None:
         """See LocalRun."""

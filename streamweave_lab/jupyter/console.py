@@ -268,6 +268,8 @@ class Controls:
                 self._ask(press, verb, self._tell, items=1)
             case "stop" | "pause" | "resume" | "checkpoint":
                 self._ask(press, verb, self._tell)
+            case "savepoint" if hasattr(self._run, "savepoint"):  # a user's own Run may lack it
+                self._ask(press, verb, self._tell, name=str(message.get("name", "")))
             case "reload-plan":
                 self._ask(press, "plan", self._show)
             case "reload-apply":

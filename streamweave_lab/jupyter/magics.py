@@ -25,6 +25,7 @@ from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.attached import attached
 from streamweave_lab.jupyter.findings import USUAL_TIMEOUT, drain_warning, findings, marks
 from streamweave_lab.showing import how_many, printable, printable_line
+from streamweave_lab.state.savepoints import check_name
 from streamweave_lab.status.document import NodeStatus, Status, shards_text
 from streamweave_lab.status.ending import ENDED, ended_text
 from streamweave_lab.status.explain import Explained
@@ -50,6 +51,7 @@ class WeaveMagics(Magics):
             %weave drain  [name] [--timeout 30]   take in nothing new, finish the items in flight, and end
             %weave suspend [name] [--timeout 30]  finish the items in flight, save the rest in a checkpoint, and end
             %weave checkpoint [name]              save the state of the whole graph, and continue
+            %weave savepoint [name] LABEL         save it as the savepoint LABEL, to go back to with resume=
             %weave reload [name]                  read the configuration again and apply it
             %weave stop   [name]                  end now; items in flight are dropped and counted
 
@@ -77,7 +79,9 @@ def _carry_out(command: Command) -> Asked | Explained | Table:
         return run.explain()
     if why := _why_not(command.verb, run):
         raise NotUnderstoodError(f"run {run.name!r} cannot {command.verb}: {why}")
-    options = {} if command.timeout is None else {"timeout": command.timeout}
+    options: dict[str, Any] = {} if command.timeout is None else {"timeout": command.timeout}
+    if command.savepoint is not None:
+        options["name"] = check_name(command.savepoint)
     warning = drain_warning(run.status(), options.get("timeout", USUAL_TIMEOUT)) if command.verb == "drain" else None
     with acting("magic"):
         return Asked(command.verb, run.name, run.ask(command.verb, **options), warning)  # type: ignore[arg-type]
@@ -109,11 +113,8 @@ def _why_not(verb: str, run: LocalRun | AttachedRun) -> str | None:
     if state in ENDED:
         return f"it has {state}; start it again with graph.start()"
     if isinstance(run, OwnRun):
-        if (
-            verb in ("checkpoint", "suspend")
-            and not run._has_store
-            and (verb == "suspend" or isinstance(run, LocalRun))
-        ):
+        needs_store = verb in ("savepoint", "suspend") or (verb == "checkpoint" and isinstance(run, LocalRun))
+        if needs_store and not run._has_store:
             return "it was started without a store; pass store= to graph.start()"
         if verb == "reload" and run.config is None:
             return "it was started without a configuration; pass one to graph.start()"
@@ -122,7 +123,7 @@ def _why_not(verb: str, run: LocalRun | AttachedRun) -> str | None:
 
 # --- Parse and complete a line ---
 
-VERBS = ("runs", "status", "explain", "drain", "suspend", "checkpoint", "reload", "stop")
+VERBS = ("runs", "status", "explain", "drain", "suspend", "checkpoint", "savepoint", "reload", "stop")
 
 _TIMED = ("drain", "suspend")
 _LINE = re.compile(r"^\s*(?:\w[\w, ]*=\s*)?%?weave\s+(.*)$")
@@ -139,6 +140,7 @@ class Command:
     verb: str
     name: str | None = None
     timeout: float | None = None
+    savepoint: str | None = None
 
 
 def parse(line: str) -> Command:
@@ -151,11 +153,14 @@ def parse(line: str) -> Command:
     if verb not in VERBS:
         raise NotUnderstoodError(f"%weave has no command {verb!r}; {suggest(verb, VERBS)}")
     names, timeout = _names_and_timeout(verb, rest)
+    if verb == "savepoint" and not names:
+        raise NotUnderstoodError("%weave savepoint needs a name for the savepoint, as in %weave savepoint before-1.5")
+    savepoint = names.pop() if verb == "savepoint" else None
     most = 0 if verb == "runs" else 1
     if len(names) > most:
         takes = "the name of one run" if most else "no name"
         raise NotUnderstoodError(f"%weave {verb} takes {takes}, not {' '.join(names)!r}")
-    return Command(verb, names[0] if names else None, timeout)
+    return Command(verb, names[0] if names else None, timeout, savepoint)
 
 
 def _names_and_timeout(verb: str, words: list[str]) -> tuple[list[str], float | None]:

@@ -31,7 +31,9 @@ from streamweave_lab.state.transactional_store import TransactionalStore
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.graph.node import Node
-    from streamweave_lab.state.store import Store
+    from streamweave_lab.state.returns import has_gone_back
+from streamweave_lab.state.savepoints import read_savepoint
+from streamweave_lab.state.store import Store
 
 OK, TRY_AGAIN, BAD_CONFIG = 0, 75, 78
 """Exit codes; 75 and 78 are EX_TEMPFAIL and EX_CONFIG of sysexits.h."""
@@ -98,7 +100,7 @@ def validate(
     *,
     environ: Mapping[str, str] | None = None,
     store: Store | None = None,
-    resume: bool | int = False,
+    resume: bool | int | str = False,
     listen: tuple[str, int] | None = None,
 ) -> Validation:
     """Return everything that would keep `graph` from running, without starting or changing anything.
@@ -220,20 +222,24 @@ def store_problems(store: Store | None, graph: str) -> Iterator[str]:
         yield TransientProblem(f"store: {held}")
 
 
-def checkpoint_problems(graph: str, store: Store | None, resume: bool | int) -> Iterator[str]:
-    """Yield what is wrong with checkpoint number `resume`, if it is a number."""
+def checkpoint_problems(graph: str, store: Store | None, resume: bool | int | str) -> Iterator[str]:
+    """Yield what is wrong with the checkpoint or savepoint that `resume` names, if it names one."""
     if store is None or isinstance(resume, bool):
         return
     if not _exists(store):
-        yield f"store: there is no store yet, so there is no checkpoint {resume} of graph {graph!r}"
+        what = f"savepoint {resume!r}" if isinstance(resume, str) else f"checkpoint {resume}"
+        yield f"store: there is no store yet, so there is no {what} of graph {graph!r}"
         return
     try:
-        yield from (f"store: {problem}" for problem in store.verify(graph, resume))
+        if isinstance(resume, int):
+            yield from (f"store: {problem}" for problem in store.verify(graph, resume))
+        elif not has_gone_back(store, graph, resume):
+            read_savepoint(store, graph, resume)
     except StateError as error:
         yield f"store: {error}"
 
 
-def begins_anew(graph: str, store: Store | None, resume: bool | int) -> bool:
+def begins_anew(graph: str, store: Store | None, resume: bool | int | str) -> bool:
     """Return whether a run of `graph` would begin without a checkpoint. Does not create the store."""
     if store is None or resume is False:
         return True

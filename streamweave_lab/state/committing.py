@@ -25,6 +25,8 @@ class Link:
     """Seconds after which a node should ask for a checkpoint that is not urgent."""
     at_end: Callable[[Callable[[], object]], None]
     """Has a function called when the run has ended, after the last call of `committed`."""
+    has_savepoints: Callable[[], bool] = bool
+    """Whether the graph may have a savepoint. A sink then forgets nothing that it needs to take rows back."""
 
 
 class Committing:
@@ -60,6 +62,10 @@ class Committing:
         """Ask the run to take a checkpoint as soon as it can. Works from any thread, and does nothing outside a run."""
         if self._link is not None:
             self._link.ask()
+
+    def _has_savepoints(self) -> bool:
+        """Return whether a later run may go back to a savepoint, however old. From any thread."""
+        return self._link is not None and self._link.has_savepoints()
 
     def _needs_commits(self, *, has_store: bool) -> bool:
         """Return whether the node cannot do its work without calls of `committed`."""

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from threading import RLock
-from typing import cast
+from typing import Any, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
@@ -23,6 +23,8 @@ from streamweave_lab.state.folder_store import FolderStore
 from streamweave_lab.state.store import Checkpoint, EncodedState, Info, Reason, Store
 from streamweave_lab.state.transactional_store import Database, TransactionalStore
 
+RESTORED = cast("Reason", "savepoint")
+"""The reason of a checkpoint that is a copy of a savepoint."""
 _OF_WORKERS = cast("Reason", "workers")
 """The reason of the head of a savepoint of workers. Its epoch is the number of shards."""
 _DELETED = cast("Reason", "deleted")
@@ -66,6 +68,14 @@ def check_name(name: object) -> str:
             f"newest checkpoint"
         )
     return name
+
+
+def _check_graph(graph: object) -> str:
+    if not isinstance(graph, str):
+        raise TypeError(
+            f"savepoints are found by a graph's name, such as graph.name, not by {show(graph, 80)}"
+        )
+    return graph
 
 
 def stored_name(graph: str, name: str, shard: int | None = None) -> str:
@@ -162,7 +172,7 @@ def shards_of(head: Checkpoint | Info) -> int:
 
 def list_savepoints(store: Store, graph: str) -> tuple[Savepoint, ...]:
     """Verify and return the savepoints of the graph named `graph`, the newest first. Raises: StateError."""
-    stored = _stored_names(store, graph)
+    stored = _stored_names(store, _check_graph(graph))
     found = []
     for name in _names_in(stored, graph):
         if (head := _head(store, graph, name)) is not None:
@@ -170,6 +180,12 @@ def list_savepoints(store: Store, graph: str) -> tuple[Savepoint, ...]:
             size, problems = sum(info.bytes for info in infos), tuple(p for info in infos for p in info.problems)
             found.append((head.id, Savepoint(graph, name, head.taken_at, size, shards_of(head), problems)))
     return tuple(savepoint for _, savepoint in sorted(found, key=lambda each: -each[0]))
+
+
+def has_savepoint(store: Store, graph: str, name: str | None = None) -> bool:
+    """Return whether a graph has the savepoint `name`, or any. Raises: StateError."""
+    names = [each for each in _names_in(_stored_names(store, graph), graph) if name in (None, each)]
+    return any(isinstance(store, TransactionalStore) or _head(store, graph, each) for each in names)
 
 
 def _head(store: Store, graph: str, name: str) -> Info | None:
@@ -191,7 +207,7 @@ def _missing(store: Store, graph: str, name: str) -> StateError:
 
 def delete_savepoint(store: Store, graph: str, name: str) -> None:
     """Delete a savepoint of the graph named `graph`, also a damaged one. Raises: StateError if there is none."""
-    if _head(store, graph, check_name(name)) is None:
+    if _head(store, _check_graph(graph), check_name(name)) is None:
         raise _missing(store, graph, name)
     head = stored_name(graph, name)
     if isinstance(store, TransactionalStore):
@@ -202,6 +218,23 @@ def delete_savepoint(store: Store, graph: str, name: str) -> None:
         with _changing:
             store.write(Checkpoint(head, 0, SYSTEM_CLOCK.wall(), reason=_DELETED))
             store.prune(head, 1)
+
+
+# --- Notes: small facts about a graph, under `graph@/topic` ---
+
+
+def read_note(store: Store, graph: str, topic: str) -> Mapping[str, Any]:
+    """Return a note; nothing if there is none, or it is damaged. Raises: StateError."""
+    stored_as, head = stored_name(graph, f"/{topic}"), _head(store, graph, f"/{topic}")
+    note = None if head is None or head.problems else store.latest(stored_as)
+    return note.config if note is not None and note.graph == stored_as and note.config else {}
+
+
+def write_note(store: Store, graph: str, topic: str, content: Mapping[str, Any]) -> None:
+    """Replace a note with `content`, which is ready for JSON. Raises: StateError."""
+    stored_as = stored_name(graph, f"/{topic}")
+    store.write(Checkpoint(stored_as, 0, SYSTEM_CLOCK.wall(), config=content))
+    store.prune(stored_as, 2)
 
 
 # --- Which names are in use ---

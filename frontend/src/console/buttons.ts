@@ -11,12 +11,14 @@ export function buttons(link: Link, store: Store): Part & { place: HTMLElement; 
   const step = button("Step", "step", () => dialogs.step());
   const reload = button("Reload configuration", "reload", () => dialogs.plan());
   const checkpoint = button("Checkpoint", "checkpoint", () => dialogs.checkpoint());
+  const savepoint = button("Savepoint", "savepoint", () => dialogs.askForSavepoint());
   const suspend = button("Suspend", "suspend", () => dialogs.askToSuspend());
   const drain = button("Drain", "drain", () => dialogs.askToDrain());
   const stop = button("Stop now", "stop", () => dialogs.askToStop());
   const report = button("Report", "report", () => dialogs.report());
   step.title = "let the next item into a paused run";
   reload.title = "read the configuration's file again and show what would change";
+  savepoint.title = "save the state under a name, to go back to it later";
   report.title = "download one HTML file with charts, account, settings and failures";
   // The row is aligned to the right, so what comes and goes is on the left, where it moves no other button.
   const element = h(
@@ -27,6 +29,7 @@ export function buttons(link: Link, store: Store): Part & { place: HTMLElement; 
     step,
     reload,
     checkpoint,
+    savepoint,
     suspend,
     drain,
     report,
@@ -45,6 +48,7 @@ export function buttons(link: Link, store: Store): Part & { place: HTMLElement; 
     offer(step, paused);
     offer(reload, !ending, Boolean(canReload));
     offer(checkpoint, state === "running", Boolean(kept));
+    offer(savepoint, paused || state === "running", Boolean(kept));
     offer(suspend, !ending, Boolean(kept));
     offer(drain, !ending);
     offer(stop, ending, ending);

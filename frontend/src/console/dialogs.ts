@@ -64,7 +64,7 @@ export class Dialogs {
   }
 
   // Send a request to the kernel, and show how far it has come.
-  request(verb: Verb, more: Fields = {}, done?: (answer: Answer, buffers: DataView[]) => void) {
+  request(verb: Verb, more: Fields = {}, done?: (answer: Answer, buffers: DataView[]) => void, refused = (reason: string) => this.tell(TITLES[verb], reason)) {
     if (verb !== "report") this.store.goTo(null); // its effect should be seen
     const waiting = h("p", { role: "status", "aria-live": "polite" }, `Asked to ${WORDS[verb]}.`);
     const brief = BRIEF.has(verb); // shown next to the buttons, so that nothing below moves
@@ -85,7 +85,7 @@ export class Dialogs {
       queued = answer.stage === "queued";
       if (queued) return;
       clearInterval(timer);
-      if (answer.stage === "refused") this.tell(TITLES[verb], answer.reason ?? "");
+      if (answer.stage === "refused") refused(answer.reason ?? "");
       else if (done) done(answer, buffers);
       else if (brief || dialog.isConnected) close();
     });
@@ -170,6 +170,31 @@ export class Dialogs {
         setText(this.outcome, `Checkpoint ${report.id} was written in ${duration(report.seconds)}.`);
       else this.kept(report);
     });
+  }
+
+  askForSavepoint(name = "", refusal = "") {
+    const input = h("input", { type: "text", class: "sw-input sw-savepoint", value: name, placeholder: "before-1.5" });
+    const { dialog, close } = this.open(
+      `Savepoint of ${this.store.topology.graph}`,
+      h("p", {}, "The state of the whole run is saved under a name, and stays in the store until you delete it."),
+      refusal ? h("p", { class: "sw-warning", "data-trouble": true, role: "alert" }, `Not saved: ${refusal}.`) : null,
+    );
+    // The request replaces this dialog, so a second press finds no button.
+    const save = () => {
+      const name = input.value.trim();
+      if (!name || !dialog.isConnected) return input.focus();
+      const saved = `To go back to it, start the graph with resume="${name}".`;
+      this.request(
+        "savepoint",
+        { name },
+        () => this.tell(`Savepoint ${name} is saved`, saved),
+        (reason) => this.askForSavepoint(name, reason),
+      );
+    };
+    input.addEventListener("keydown", (event) => event.key === "Enter" && save());
+    const [now, cancel] = [button("Save", "savepoint-now", save, "sw-primary"), button("Cancel", "cancel", close)];
+    dialog.append(h("p", { class: "sw-row" }, h("label", {}, "Name ", input), now, cancel));
+    input.focus();
   }
 
   step() {
@@ -307,6 +332,7 @@ const WORDS = {
   drain: "drain",
   suspend: "suspend",
   checkpoint: "write a checkpoint",
+  savepoint: "write a savepoint",
   step: "step",
   stop: "stop",
   pause: "pause",
@@ -319,6 +345,7 @@ const TITLES = {
   drain: "Drain",
   suspend: "Suspend",
   checkpoint: "Checkpoint",
+  savepoint: "Savepoint",
   step: "Step",
   stop: "Stop",
   pause: "Pause",

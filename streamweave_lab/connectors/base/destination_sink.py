@@ -6,11 +6,12 @@ from copy import copy
 from threading import get_ident
 from typing import Any, ClassVar, Self
 
-from streamweave_lab.connectors.base.destination import Destination, check_methods
+from streamweave_lab.connectors.base.destination import Destination, check_methods, optional_method
 from streamweave_lab.connectors.base.driver.after_commit import AfterCommit
 from streamweave_lab.connectors.base.driver.at_once import AtOnce
 from streamweave_lab.connectors.base.driver.common import Driver
 from streamweave_lab.connectors.base.undoable import Undoable
+from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.placement import Placement
@@ -129,6 +130,21 @@ class DestinationSink(Sink[Any], Committing):
     def _adds_rows(self) -> bool:
         """Return whether a run that is not resumed adds its rows to those of an earlier one."""
         return True
+
+    def _replaces_by(self) -> tuple[str, ...]:
+        """Return the columns by which a row replaces an earlier one."""
+        return ()
+
+    def _removes_rows(self) -> bool:
+        """Return whether a resume on one loop removes the rows from after its checkpoint."""
+        return self._can_undo and not self._replaces_by()
+
+    def _can_write_anew(self) -> bool:
+        """Return whether rows can be numbered from 0 again. A layout may have placed them by their numbers."""
+        try:
+            return optional_method(copy(self).destination(), "layout") is None
+        except user_failure():  # it may need what `opened` prepares
+            return False
 
     def _needs_commits(self, *, has_store: bool) -> bool:
         return self._placement is not None or (has_store and not self._can_undo)

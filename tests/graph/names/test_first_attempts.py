@@ -88,8 +88,8 @@ def test_replay_warns_that_it_takes_the_name_of_a_file_for_characters() -> None:
     assert [warning.filename for warning in caught] == [__file__]
 
 
-def test_a_text_as_resume_is_refused_with_what_to_write() -> None:
-    with pytest.raises(StateError, match="resume= needs True for the newest checkpoint, or an id, not 'latest'"):
+def test_a_word_for_the_newest_checkpoint_as_resume_is_refused_with_what_to_write() -> None:
+    with pytest.raises(StateError, match=r"resume= needs True for the newest checkpoint, .* not 'latest'"):
         sw.Graph("g", sw.Replay("rows", [1]) >> sw.Count("n")).run_to_end(resume="latest")
 
 

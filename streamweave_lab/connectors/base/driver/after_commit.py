@@ -9,6 +9,7 @@ from __future__ import annotations
 from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any
+from uuid import uuid4
 
 from streamweave_lab.connectors.base.destination import (
     Destination,
@@ -39,6 +40,12 @@ class AfterCommit(Driver):
     def _restore(self, state: dict[str, Any]) -> None:
         super()._restore(state)
         self._snapshot_end = self._waiting.end
+
+    def write_anew(self) -> None:
+        """See `Driver`."""
+        if self._sink._can_write_anew():
+            self._waiting.writer, self._waiting.first = uuid4().hex, 0
+            self._safe_end = self._snapshot_end = self._waiting.end
 
     def work(self) -> None:
         """Look at what was written, and ask for a checkpoint if one is due."""

@@ -90,6 +90,9 @@ class Driver(ABC):
         """Remove the rows after the checkpoint, unless the sources `lost` feed them. From any thread, unless quick."""
         self._is_started = True
 
+    def write_anew(self) -> None:  # noqa: B027 - a journal takes rows back instead
+        """Continue as a new writer after going back to a savepoint, so that the destination skips no row."""
+
     def _restore(self, state: dict[str, Any]) -> None:
         if "first" not in state:
             raise StateError(f"{self._sink!r}: its state was saved on one event loop; resume it there")

@@ -115,13 +115,13 @@ class Journal:
         """Record how many rows this run has written. Call `lock` first."""
         db.execute(f"UPDATE {self._runs} SET written = ? WHERE writer = ?", (written, self._writer))
 
-    def record(self, db: Database, snapshot: int) -> None:
-        """Record the last snapshot, and forget the rows of old ones. Call `lock` first."""
+    def record(self, db: Database, snapshot: int, *, keeps_all: bool) -> None:
+        """Record the last snapshot, and forget the rows of old ones unless it `keeps_all`. Call `lock` first."""
         db.execute(
             f"""WITH old AS (DELETE FROM {self._writes} WHERE writer = ? AND snapshot < ? RETURNING snapshot)
             UPDATE {self._runs} SET snapshot = ?, oldest = greatest(oldest, (SELECT max(snapshot) + 1 FROM old))
             WHERE writer = ?""",
-            (self._writer, snapshot - SNAPSHOTS_KEPT, snapshot, self._writer),
+            (self._writer, 0 if keeps_all else snapshot - SNAPSHOTS_KEPT, snapshot, self._writer),
         )
 
     def go_back(self, db: Database, target: Target, snapshot: int, *, keep: bool) -> Later:

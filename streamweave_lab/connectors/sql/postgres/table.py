@@ -87,6 +87,9 @@ class PostgresTable(DestinationSink):
             with closing(self._table_of_server()) as destination, destination.transaction() as db:
                 destination.check_mode(db)
 
+    def _replaces_by(self) -> tuple[str, ...]:
+        return self.key
+
     def _adds_rows(self) -> bool:
         return self.mode == "append" and not self.key
 

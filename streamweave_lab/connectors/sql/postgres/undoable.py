@@ -91,7 +91,7 @@ class PostgresUndoable(Undoable):
             later = Later(max(last, new.snapshot, old.snapshot), *map(sum, zip(new[1:], old[1:], strict=True)))
             if keep:  # they stay in the journal, as rows from before the next snapshot
                 self._snapshot = max(snapshot, later.snapshot)
-            journal.record(db, self._snapshot)
+            journal.record(db, self._snapshot, keeps_all=True)
             if later.snapshot < snapshot:
                 self._warn("the database is older than the checkpoint, or another one; rows may be missing")
             if not keep:
@@ -130,7 +130,7 @@ class PostgresUndoable(Undoable):
         if self._journal is not None:
             with self._destination.transaction() as db:
                 self._journal.lock(db)
-                self._journal.record(db, self._snapshot)
+                self._journal.record(db, self._snapshot, keeps_all=self._sink._has_savepoints())
 
     def close(self) -> None:
         """Close the connection."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import sqlite3
 from bisect import bisect_left
+from collections.abc import Callable
 from math import inf
 from operator import itemgetter
 from typing import Literal
@@ -54,6 +55,8 @@ class Journal:
         self._last_written: float = inf
         """The id of the last row written. It starts high, so that the first rows count as reusing ids."""
         self._cleanup_due = False
+        self.keeps_all: Callable[[], bool] = bool
+        """Whether to forget no snapshot, because a savepoint may need it."""
 
     def create(self, since: int = 0) -> None:
         """Create the journal's tables and register this writer, in the open transaction.
@@ -105,7 +108,7 @@ class Journal:
             extend = f"UPDATE {JOURNAL} SET last = ? WHERE writer = ? AND sequence = ? AND last = ?"
             if not self.has_new_rows or not self._db.execute(extend, (last, *snapshot, self._last_before)).rowcount:
                 self._add(*snapshot, self._last_before + 1, last)
-            if not self.has_new_rows:
+            if not self.has_new_rows and not self.keeps_all():
                 self._db.execute(
                     f"DELETE FROM {JOURNAL} WHERE writer = ? AND sequence <= ?",
                     (self.writer, self.sequence + 1 - _SNAPSHOTS_KEPT),

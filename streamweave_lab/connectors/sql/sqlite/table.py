@@ -102,6 +102,9 @@ class SQLiteTable(DestinationSink):
         if self.in_the_way() or (self.mode == "new" and has_uncommitted_rows(self.path, self.table)):
             raise StateError(f"{self!r}: {rows_message(self.path, self.table)}")
 
+    def _replaces_by(self) -> tuple[str, ...]:
+        return self.key
+
     def _adds_rows(self) -> bool:
         return self.mode == "append" and not self.key
 

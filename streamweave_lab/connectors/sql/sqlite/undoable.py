@@ -149,6 +149,7 @@ class SQLiteUndoable(Undoable):
         if self._open is None:
             table, sink = self._sink.table, repr(self._sink)
             self._open = Transactions(self._path, table, every_batch=self._every_batch, sink=sink)
+            self._open.journal.keeps_all = self._sink._has_savepoints
         return self._open
 
     @contextmanager

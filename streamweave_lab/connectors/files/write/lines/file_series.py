@@ -16,7 +16,7 @@ from streamweave_lab.connectors.files.write.lines.record import Entry, Record
 from streamweave_lab.state.file_errors import explain_errors
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
     from streamweave_lab.connectors.files.write.growing_file import Change
     from streamweave_lab.graph.node import Node
@@ -50,7 +50,9 @@ class FileSeries:
     Every line is in exactly one of the files, also after a crash: `resume` finds the files again by their content.
     """
 
-    def __init__(self, path: Path, node: Node, max_bytes: int | None = None) -> None:
+    def __init__(
+        self, path: Path, node: Node, max_bytes: int | None = None, keeps_all: Callable[[], bool] = bool
+    ) -> None:
         self._path, self._node, self._max_bytes = path, node, max_bytes
         self.run, self._part = uuid4().hex, 1
         self._new: tuple[dict[str, Any], str, bool] | None = None
@@ -61,7 +63,7 @@ class FileSeries:
         self._cannot_open = False
         self.file = GrowingFile(path, node.name)
         try:
-            self._record = Record(path)  # only now, when no other writer can add to it
+            self._record = Record(path, keeps_all)  # only now, when no other writer can add to it
         except BaseException:
             self.file.close()
             raise
@@ -273,7 +275,8 @@ class FileSeries:
                 first = place
             elif place is not None and place != self._path and not place.stat().st_size:
                 place.unlink()
-        self._record.replace([entry for entry in self._record.entries if entry not in later])
+        parts = {entry["part"] for entry in later}
+        self._record.replace([e for e in self._record.entries if e["run"] != self.run or e["part"] not in parts])
         self.file.look_again()
         if first != self._path:
             self._continue_elsewhere(mark, first, own=bool(later) and later[0]["own"])

@@ -9,6 +9,8 @@ from streamweave_lab.connectors.base.destination import Pending, Written
 from streamweave_lab.connectors.base.undoable import Mark, Undoable
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.lines.file_series import FileSeries
+from streamweave_lab.connectors.files.write.lines.record import Record
+from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explain_errors
 
 if TYPE_CHECKING:
@@ -27,10 +29,15 @@ class LinesJournal(Undoable):
         self._last_mark: Mark = {}
 
     def check(self, mark: Mark | None) -> None:
-        """Raise an exception if the file cannot be written, is in use, or must be new and is not."""
+        """Raise an exception if the file cannot be written, is in use, or `mode` or `mark` is refused."""
         self._destination.check_access(needs_folder=bool(self._sink.max_bytes or self._sink.max_seconds))
         if mark is None:
             self._sink._check_mode()
+        elif "run" in mark and Record(self._path).has_forgotten(mark["run"], mark["part"]):
+            raise StateError(
+                f"{self._sink!r}: the checkpoint is too old: too many files have followed {self._path} since then to "
+                f"find its lines again; resume from a newer one"
+            )
 
     def begin(self) -> None:
         """Open the file, and do with the lines of earlier runs what `mode` says."""
@@ -89,6 +96,6 @@ class LinesJournal(Undoable):
 
     def _open(self) -> FileSeries:
         if not self._is_open:
-            self._files = FileSeries(self._path, self._sink, self._sink.max_bytes)
+            self._files = FileSeries(self._path, self._sink, self._sink.max_bytes, self._sink._has_savepoints)
             self._is_open = True
         return self._files

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, NotRequired, TypedDict
@@ -11,7 +12,7 @@ from typing import Any, NotRequired, TypedDict
 from streamweave_lab.connectors.files.write.growing_file import replace_durably, sync_folder
 
 _MOST_ENTRIES = 1_000
-"""How many files a resumed run can find again."""
+"""How many files a resumed run can find again. While its graph has a savepoint, it can find all."""
 
 
 class Entry(TypedDict):
@@ -38,7 +39,8 @@ class Record:
     An entry is on the disk before the first line that follows it. So a crash never leaves lines that nobody knows.
     """
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, keeps_all: Callable[[], bool] = bool) -> None:
+        self._keeps_all = keeps_all
         self._path = path.with_name(f".{path.name}.streamweave")
         self.entries: list[Entry] = []
         self._is_torn = False
@@ -52,6 +54,11 @@ class Record:
         """Return the entries of `run` after its number `part`, in order."""
         return [entry for entry in self.entries if entry["run"] == run and entry["part"] > part]
 
+    def has_forgotten(self, run: str, part: int) -> bool:
+        """Return whether entries of `run` after its number `part` were dropped to make room for later ones."""
+        oldest = self.entries[0] if len(self.entries) > _MOST_ENTRIES else None
+        return oldest is not None and oldest["run"] == run and oldest["part"] > part + 1
+
     def takeovers_after(self, run: str, part: int) -> list[Entry]:
         """Return the takeovers of all runs since the entry `part` of `run`, in order."""
         found: list[Entry] = []
@@ -64,8 +71,9 @@ class Record:
 
     def enter(self, entry: Entry) -> None:
         """Add an entry."""
-        if self._is_torn or len(self.entries) >= 2 * _MOST_ENTRIES:
-            self.replace([*self.entries[-_MOST_ENTRIES:], entry])
+        is_full = len(self.entries) >= 2 * _MOST_ENTRIES and not self._keeps_all()
+        if self._is_torn or is_full:
+            self.replace([*(self.entries[-_MOST_ENTRIES:] if is_full else self.entries), entry])
             return
         with self._path.open("a", encoding="utf-8") as file:
             file.write(json.dumps(entry) + "\n")
