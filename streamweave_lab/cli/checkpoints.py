@@ -47,9 +47,7 @@ for _command in (save, restore, delete):
 @click.argument("path", metavar="STORE", required=False)
 @click.option("--store", "named", metavar="STORE", help="The same as the argument STORE.")
 @_graph
-@click.option(
-    "--savepoints", "only_savepoints", is_flag=True, help="List only savepoints; needed with --json."
-)
+@click.option("--savepoints", "only_savepoints", is_flag=True, help="List only savepoints; needed with --json.")
 @json_option
 def list_(path: str | None, named: str | None, name: str | None, only_savepoints: bool, as_json: bool) -> None:
     """List the checkpoints in a store, newest first, and whether each is intact. Savepoints follow."""

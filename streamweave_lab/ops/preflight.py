@@ -25,15 +25,15 @@ from streamweave_lab.errors import ConfigError, NotRunningError, StateError, use
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.folder_store import FolderStore
 from streamweave_lab.state.outages import impatiently, is_locked_or_away
+from streamweave_lab.state.returns import has_gone_back
+from streamweave_lab.state.savepoints import read_savepoint
 from streamweave_lab.state.sqlite_store import SqliteStore
 from streamweave_lab.state.transactional_store import TransactionalStore
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.graph.node import Node
-    from streamweave_lab.state.returns import has_gone_back
-from streamweave_lab.state.savepoints import read_savepoint
-from streamweave_lab.state.store import Store
+    from streamweave_lab.state.store import Store
 
 OK, TRY_AGAIN, BAD_CONFIG = 0, 75, 78
 """Exit codes; 75 and 78 are EX_TEMPFAIL and EX_CONFIG of sysexits.h."""

@@ -72,9 +72,7 @@ def check_name(name: object) -> str:
 
 def _check_graph(graph: object) -> str:
     if not isinstance(graph, str):
-        raise TypeError(
-            f"savepoints are found by a graph's name, such as graph.name, not by {show(graph, 80)}"
-        )
+        raise TypeError(f"savepoints are found by a graph's name, such as graph.name, not by {show(graph, 80)}")
     return graph
 
 

@@ -64,7 +64,12 @@ export class Dialogs {
   }
 
   // Send a request to the kernel, and show how far it has come.
-  request(verb: Verb, more: Fields = {}, done?: (answer: Answer, buffers: DataView[]) => void, refused = (reason: string) => this.tell(TITLES[verb], reason)) {
+  request(
+    verb: Verb,
+    more: Fields = {},
+    done?: (answer: Answer, buffers: DataView[]) => void,
+    refused = (reason: string) => this.tell(TITLES[verb], reason),
+  ) {
     if (verb !== "report") this.store.goTo(null); // its effect should be seen
     const waiting = h("p", { role: "status", "aria-live": "polite" }, `Asked to ${WORDS[verb]}.`);
     const brief = BRIEF.has(verb); // shown next to the buttons, so that nothing below moves
