@@ -308,13 +308,9 @@ def rehearse(
     `checkpoint` may be the name of a savepoint in `store`. `Rehearsal.going_back` then says for each sink what happens
     to its output since the savepoint, and for each source whether it can go back.
     """
-    from streamweave_lab.engine.rehearsal import rehearse, rehearse_savepoint
+    from streamweave_lab.engine.rehearsal import rehearse
 
-    if isinstance(checkpoint, str):
-        if store is None:
-            raise TypeError("rehearse needs store= to find a savepoint by its name; or give it a checkpoint")
-        return rehearse_savepoint(graph, store, checkpoint, items=items, config=config, allow_changed=allow_changed)
-    return rehearse(graph, checkpoint, items=items, config=config, allow_changed=allow_changed)
+    return rehearse(graph, checkpoint, items=items, config=config, allow_changed=allow_changed, store=store)
 
 
 def load_ipython_extension(ipython: Any) -> None:

@@ -145,7 +145,6 @@ def rehearse(
     from streamweave_lab.cli.loading import load
     from streamweave_lab.cli.run import config_class_of
     from streamweave_lab.engine.rehearsal import rehearse as rehearsal
-    from streamweave_lab.engine.rehearsal import rehearse_savepoint
     from streamweave_lab.state.savepoints import read_savepoint
 
     target = load(spec, config_class)
@@ -155,7 +154,7 @@ def rehearse(
     with _opened(path) as store:
         if isinstance(number, str):
             found, what = read_savepoint(store, graph.name, number), f"savepoint {number!r}"
-            report = rehearse_savepoint(graph, store, number, items=items, config=config, allow_changed=allow_changed)
+            report = rehearsal(graph, number, items=items, config=config, allow_changed=allow_changed, store=store)
         else:
             found = _one(store, path, graph.name, number)
             what = f"checkpoint {found.id}"

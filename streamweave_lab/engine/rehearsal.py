@@ -234,8 +234,9 @@ class Rehearsal:
 
 
 def rehearse(
-    graph: Graph, checkpoint: Checkpoint, *, items: int = 0, config: Config | None = None, allow_changed: bool = False
-) -> Rehearsal:
+    graph: Graph, checkpoint: Checkpoint | str, *, items: int = 0, config: Config | None = None,
+    allow_changed: bool = False, store: Store | None = None,
+) -> Rehearsal:  # fmt: skip
     """Restore the state of every node into a copy, take a snapshot of the copy, and compare.
 
     Nodes that touch the outside are not opened: their state is decoded, and migrated if needed. A source that knows how
@@ -248,10 +249,15 @@ def rehearse(
     the graph is not ready.
 
     `config` is the configuration of the nodes. With `allow_changed`, new and removed nodes are reported but do not
-    count as problems, as in `start`.
+    count as problems, as in `start`. `checkpoint` may be the name of a savepoint in `store`.
     """
+    if isinstance(checkpoint, str) and store is not None:
+        return _of_savepoint(graph, store, checkpoint, items, config, allow_changed=allow_changed)
     if not isinstance(checkpoint, Checkpoint):
-        raise TypeError(f"rehearse takes a checkpoint, such as store.latest({graph.name!r}), not {show(checkpoint)}")
+        named = "; for the name of a savepoint, add store=" if isinstance(checkpoint, str) else ""
+        raise TypeError(
+            f"rehearse takes a checkpoint, such as store.latest({graph.name!r}), not {show(checkpoint)}{named}"
+        )
     changes = changed_nodes(checkpoint, graph)
     problems = [f"nodes {change}" for change in changes]
     try:
@@ -273,8 +279,8 @@ def rehearse(
     return Rehearsal(ready, outcomes, tuple(problems), shadow)
 
 
-def rehearse_savepoint(
-    graph: Graph, store: Store, name: str, *, items: int = 0, config: Config | None = None, allow_changed: bool = False
+def _of_savepoint(
+    graph: Graph, store: Store, name: str, items: int, config: Config | None, *, allow_changed: bool
 ) -> Rehearsal:
     """Rehearse as `rehearse` does, and say what going back to a savepoint does. Raises: StateError if it is missing."""
     found = savepoint_of_one_loop(store, graph.name, name)
