@@ -64,6 +64,8 @@ class SpreadPlan:
     """By node: why it runs there."""
     parts: dict[str, Mapping[int, Source[Any]]] = field(default_factory=dict)
     """Of sources that can be divided: the part that each shard reads."""
+    divided: dict[str, Callable[[Any], Any]] = field(default_factory=dict)
+    """By node: the key by which the items that it sends are divided among the shards, if they are."""
 
     def __getstate__(self) -> dict[str, Any]:
         """Add the classes that workers cannot import, so that they can store and send objects of them."""
@@ -149,6 +151,11 @@ def are_in_splits(parts: Mapping[int, Source[Any]] | None) -> bool:
     return parts is not None and all(isinstance(part, InSplits) and part._part is not None for part in parts.values())
 
 
+def hook_of_user(node: Node, hooks: tuple[str, ...]) -> str | None:
+    """Return one of `hooks` that a user's class defines; None if the node has only those of this package."""
+    return _added(node, None, hooks)
+
+
 def _is_stateless(node: Node) -> bool:
     return node.spread == "anywhere" and _added(node, "spread", _STATE_HOOKS) is None
 
@@ -228,7 +235,7 @@ class _Planner:
                 self._place_by_key(node, edges)
             self._marks[node.name] = self._marks_after(node, edges)
         plans = tuple(self._edges.get(id(edge), EdgePlan(edge, "local")) for edge in self._graph.edges)
-        return SpreadPlan(self._graph, self._shards, self._places, plans, self._reasons, self._parts)
+        return SpreadPlan(self._graph, self._shards, self._places, plans, self._reasons, self._parts, self._divided)
 
     def _marks_after(self, node: Node, edges: list[Edge]) -> Marks:
         """Return how the watermarks that a node sends on its shards are related."""

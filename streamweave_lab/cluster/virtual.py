@@ -15,6 +15,7 @@ from typing import Any
 from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.blocks import Block, encode_entries
 from streamweave_lab.cluster.exchange import Outgoing, Reading, wake_receives
+from streamweave_lab.cluster.moving import SavedRun, is_settled, layout_of
 from streamweave_lab.cluster.reaches import reaches_of
 from streamweave_lab.cluster.shard_writer import Commit, ShardWriter, StaleShardError
 from streamweave_lab.cluster.shards import graph_of_shard
@@ -27,6 +28,7 @@ from streamweave_lab.engine.losses import warn_if_unwatched
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.start import VirtualLoop, open_shard
+from streamweave_lab.engine.step import Gate
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.tabular import from_run
 from streamweave_lab.state.store import Info
@@ -41,6 +43,7 @@ _STOP_SECONDS = 5.0
 _COMMIT_SECONDS = 0.5
 _EARLY_COMMIT_SECONDS = 0.1
 _ROUND_SECONDS = 0.25
+_SUSPEND_SECONDS = 3600.0
 
 
 class MemoryLog:
@@ -59,6 +62,25 @@ class MemoryLog:
         """The unread blocks by edge and sender, and then by receiver."""
         self._stopped: dict[tuple[int, str], set[int]] = {}
         """By run and edge: the receivers that need no more items."""
+
+    @classmethod
+    def continuing(cls, saved: SavedRun, run: int) -> MemoryLog:
+        """Return a log from which the run with this number resumes. `moved` makes a state that fits its plan."""
+        log = cls()
+        log.run, log.newest = run, {shard: (1, dict(each)) for shard, each in saved.snapshots.items()}
+        for edge, sender, receiver, block in saved.blocks:
+            log._blocks.setdefault((edge, sender), {}).setdefault(receiver, []).append(block)
+        return log
+
+    def saved(self, plan: SpreadPlan) -> SavedRun:
+        """Return what the shards of a plan have committed. That is consistent at any moment."""
+        blocks = [
+            (edge, sender, receiver, block)
+            for (edge, sender), unread in self._blocks.items()
+            for receiver, some in unread.items()
+            for block in some
+        ]
+        return SavedRun(layout_of(plan), plan.shards, {shard: each for shard, (_, each) in self.newest.items()}, blocks)
 
     def take_over(self, shard: int) -> int:
         """Begin a new epoch of a shard: earlier runs of it can commit nothing any more."""
@@ -264,6 +286,28 @@ class VirtualShards:
         for run in self.runs.values():
             await run.execution.over()
         return ShardedRun(self.plan, self.runs)
+
+    async def suspend(self, *, settle: bool = True) -> None:
+        """Suspend all shards, so that `run` returns. With `settle` they first finish the items between them."""
+        while any(run.lifecycle.state is State.STARTING for run in self._working):  # noqa: ASYNC110 - virtual time
+            await asyncio.sleep(self._every)
+        if settle:
+            await self._settle()
+        await asyncio.gather(*(run.suspend(_SUSPEND_SECONDS) for run in self._running()), return_exceptions=True)
+
+    async def _settle(self) -> None:
+        """Let in no more items, and have all shards commit until none is between two of them."""
+        for source in (source for run in self._running() for source in run.core.sources):
+            if not source.source.gives_marks:
+                Gate(source)
+        while not self._is_over():
+            await asyncio.gather(*(run.checkpointer.take("demand") for run in self._running() if run.checkpointer))
+            if is_settled(self.log.saved(self.plan)):
+                return
+            await asyncio.sleep(self._every)
+
+    def _running(self) -> list[LocalRun]:
+        return [run for run in self.runs.values() if run.lifecycle.state is State.RUNNING]
 
     def interrupt(self, loop: asyncio.AbstractEventLoop) -> None:
         """Stop all shards. From any thread."""

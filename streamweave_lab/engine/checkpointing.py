@@ -13,8 +13,8 @@ from functools import partial
 from streamweave_lab.engine.checkpoint_writer import CheckpointWriter, Cut, StoreWriter, UnkeptError
 from streamweave_lab.engine.commits import STORE, Commits, NodeError
 from streamweave_lab.engine.core.interfaces import NO_ITEM, NodeSnapshot
-from streamweave_lab.engine.core.node_snapshot import capture, log_changes
-from streamweave_lab.engine.core.opening import take_first_snapshots
+from streamweave_lab.engine.core.node_snapshot import log_changes
+from streamweave_lab.engine.core.opening import first_snapshot, take_first_snapshots
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.going_back import WayBack
 from streamweave_lab.engine.lifecycle import State
@@ -156,7 +156,7 @@ class CheckpointScheduler:
         run, self._beginning = self._run, None
         for sink in self._steps.sinks:
             try:
-                snapshots[sink.node.name] = capture(sink)
+                snapshots[sink.node.name] = first_snapshot(run.core, sink)
             except user_failure() as error:
                 raise NodeError(sink.node.name, error) from error
         async with self._writing:

@@ -42,6 +42,9 @@ class StartSteps:
         self.undoings: deque[Step] = deque()
         for state in self.sinks:
             name, driver = state.node.name, state.attach()
+            if (handover := state.node._handover) is not None:
+                self.checks.append(Step(name, driver, handover.check))
+                self.beginnings.append(Step(name, driver, handover.finish))
             self.checks.append(Step(name, driver, driver.check))
             if resume is not None and driver.is_resumed:
                 lost = [each.node.name for each in _sources_of(core, state) if not _comes_again(each, resume)]
@@ -57,6 +60,8 @@ def needs_first_checkpoint(core: Core, resume: Resume) -> bool:
 
     A final checkpoint must not stay the newest if a crash may lose items: the next resume would not warn of them.
     """
+    if any(isinstance(state, DestinationRunner) and state.node._handover for state in core.states):
+        return True
     return not resume.secured or (resume.is_final and not all(_comes_again(each, resume) for each in core.sources))
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from heapq import heappop, heappush
 from itertools import repeat
 from typing import Any
@@ -13,6 +13,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, T
 from streamweave_lab.operators.holding import check_at_least_one, do_in_turns
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.throttle import EarliestTime
 from streamweave_lab.operators.timers import Alarm
 
@@ -55,7 +56,7 @@ class WaitingStep(Step[I_contra, O_co]):
         times.append(time)
 
 
-class PostponingStep(WaitingStep[I_contra, O_co]):
+class PostponingStep(WaitingStep[I_contra, O_co], Divisible):
     """A step that keeps each waiting item until a time of its own."""
 
     _longest: float
@@ -86,6 +87,12 @@ class PostponingStep(WaitingStep[I_contra, O_co]):
         for due, _, item, time, tried in sorted(state):
             self._postpone(min(due, latest), item, time, tried)
         self._set_alarm()
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        """It has no keys, so `deal` gives the shard of an item."""
+        waiting = sorted((each for state in states for each in state), key=lambda each: (each[0], each[1]))
+        numbered = [(due, number, *rest) for number, (due, _, *rest) in enumerate(waiting)]
+        return deal.lists([numbered], lambda each: each[2])
 
     def _release(self, item: Any, time: float | None, tried: int) -> None:
         """Process an item that is due."""

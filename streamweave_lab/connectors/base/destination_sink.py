@@ -10,6 +10,7 @@ from streamweave_lab.connectors.base.destination import Destination, check_metho
 from streamweave_lab.connectors.base.driver.after_commit import AfterCommit
 from streamweave_lab.connectors.base.driver.at_once import AtOnce
 from streamweave_lab.connectors.base.driver.common import Driver
+from streamweave_lab.connectors.base.driver.handover import MOVED, Handover
 from streamweave_lab.connectors.base.undoable import Undoable
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
@@ -34,6 +35,7 @@ class DestinationSink(Sink[Any], Committing):
     _can_undo: ClassVar[bool] = False
     """Whether `_undoable` returns one."""
     _driver: Driver
+    _handover: Handover | None = None
     _is_restarting = False
 
     def destination(self) -> Destination:
@@ -45,12 +47,8 @@ class DestinationSink(Sink[Any], Committing):
         if self._is_restarting:
             self._driver.reopened()
             return
-        self.holds, self._own_thread = 0, get_ident()
-        check_methods(self, destination := self.destination())
-        if self._needs_commits(has_store=self._link is not None and self._link.has_store):
-            self._driver = AfterCommit(self, destination)
-        else:
-            self._driver = AtOnce(self, destination, self._undoable(destination))
+        self.holds, self._own_thread, self._handover = 0, get_ident(), None
+        self._driver = self._new_driver()
         self.wake_at(self.clock.now())
 
     def accepts(self, port: str) -> bool:
@@ -63,11 +61,16 @@ class DestinationSink(Sink[Any], Committing):
 
     def woken(self, now: float) -> None:
         """Forget the rows that were written, reject those that were refused, and write the next."""
+        if self._handover is not None:
+            self._handover.reject()
         self._driver.woken(now)
 
     def snapshot(self) -> dict[str, Any]:
         """Return how much was written, or the rows that are not known to be."""
-        return {} if self._is_restarting else self._driver.snapshot()  # a restart keeps the driver, and needs nothing
+        if self._is_restarting:  # a restart keeps the driver, and needs nothing
+            return {}
+        state = self._driver.snapshot()
+        return state if self._handover is None else self._handover.added_to(state)
 
     def make_durable(self) -> None:
         """Wait until the rows that were written before the last snapshot are on the disk."""
@@ -81,6 +84,8 @@ class DestinationSink(Sink[Any], Committing):
         """Continue from a checkpoint. Later rows are removed once the run has started, if they will come again."""
         if self._is_restarting:
             self._is_restarting = False
+        elif MOVED in state:
+            self._take_over(state)
         else:
             self._driver.restore(state)
 
@@ -116,6 +121,32 @@ class DestinationSink(Sink[Any], Committing):
     def after_commit(self, state: Any) -> None:
         """Call `committed`, the present name of this method."""
         self.committed(state)
+
+    def _new_driver(self) -> Driver:
+        check_methods(self, destination := self.destination())
+        if self._needs_commits(has_store=self._link is not None and self._link.has_store):
+            return AfterCommit(self, destination)
+        return AtOnce(self, destination, self._undoable(destination))
+
+    def _take_over(self, state: dict[str, Any]) -> None:
+        self._handover = Handover(self, state[MOVED])
+        if self._can_undo:  # its destination must know the new mode
+            self._driver.close()
+            self._driver = self._new_driver()
+        else:
+            self._driver.follow_others()
+        if own := {name: value for name, value in state.items() if name != MOVED}:
+            self._driver.restore(own)
+
+    def _as_it_was_on(self, shard: int | None) -> Self:
+        """Return this open sink as it ran on one of several shards; with None, as it ran in one place."""
+        former = copy(self)
+        former._placement = Placement(shard or 0, frozenset(), 0)
+        return former
+
+    def _was_continued(self, writer: str) -> bool:
+        """Return whether a start that failed later has finished the work of a former writer, and made it unknown."""
+        return False
 
     def _undoable(self, destination: Any) -> Undoable | None:
         """Return the journal with which this sink writes to `destination` on one loop."""

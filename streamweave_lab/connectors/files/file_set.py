@@ -87,11 +87,11 @@ class FileSet:
 
     def is_mine(self, name: str) -> bool:
         """Return whether this part of the source reads a file. That stays the same when files are added."""
-        if self.part is None:
-            return True
-        return (
-            part_of(Path(log_of(name) if self.keeps_logs_together else name).as_posix(), self.part[1]) == self.part[0]
-        )
+        return self.part is None or self.reader_of(name, self.part[1]) == self.part[0]
+
+    def reader_of(self, name: str, parts: int) -> int:
+        """Return which of so many parts reads a file."""
+        return part_of(Path(log_of(name) if self.keeps_logs_together else name).as_posix(), parts)
 
     def may_mean(self, name: str) -> bool:
         """Return False for a file that is not data. A checkpoint of an earlier version may name such files."""

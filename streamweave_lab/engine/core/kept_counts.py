@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -22,6 +23,20 @@ def counts_of(state: NodeRunner) -> dict[str, Any]:
         "error_kinds": [[*kind, count] for kind, count in state.error_kinds.items()],
         **{name: getattr(state, name) for name in _NUMBERS},
     }
+
+
+def summed_counts(parts: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """Return what a node has counted on several shards together, in the form of `counts_of`."""
+    whole: dict[str, Any] = {name: sum(part.get(name, 0) for part in parts) for name in _NUMBERS}
+    for name in ("in", "out", "edges", "dropped_by"):
+        sums = Counter[str]()
+        for part in parts:
+            sums.update(part.get(name, {}))
+        whole[name] = dict(sums)
+    kinds = Counter[tuple[Any, ...]]()
+    for *kind, count in (each for part in parts for each in part.get("error_kinds", ())):
+        kinds[tuple(kind)] += count
+    return whole | {"error_kinds": [[*kind, count] for kind, count in kinds.items()]}
 
 
 def continue_counts(state: NodeRunner, counts: Mapping[str, Any]) -> None:

@@ -13,7 +13,7 @@ from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.core.state_log import StateLog
 from streamweave_lab.engine.core.watermarks import Frontier
 from streamweave_lab.errors import StateError, user_failure
-from streamweave_lab.graph.batch import Watermark
+from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.supervision import ESCALATE
 from streamweave_lab.operators.copies import at_once, copy_state
@@ -21,6 +21,9 @@ from streamweave_lab.showing import show_error
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.node import NodeRunner
+
+UNREAD = "unread"
+"""The mark with what was on its way to a node that was moved: by input, `[items, times]` and `[watermark]`."""
 
 
 class Restorable(Protocol):
@@ -87,6 +90,8 @@ def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
             state.progress.promise(channel, watermark)
         if idle:
             state.progress.idle(channel)
+        for entry in marks.get(UNREAD, {}).get(channel.name, ()):
+            channel.put(Batch(*copy_state(entry)) if entry[1:] else Watermark(entry[0]))
     _tell_new_edges(state)
     if isinstance(state, SourceRunner):
         _seek(state, kept)

@@ -16,7 +16,7 @@ from streamweave_lab.engine.core.destination_node import DestinationRunner
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
 from streamweave_lab.engine.core.marked_ends import HearingSinkRunner, MarkedSourceRunner
 from streamweave_lab.engine.core.node import NodeRunner
-from streamweave_lab.engine.core.node_snapshot import Restorable, capture, restore
+from streamweave_lab.engine.core.node_snapshot import UNREAD, Restorable, capture, restore
 from streamweave_lab.engine.core.paced_source import PacedAsyncRunner
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.core.splits_runner import SplitsRunner
@@ -128,8 +128,16 @@ def take_first_snapshots(core: Opened) -> dict[str, NodeSnapshot]:
     for state in reversed(core.states):
         if not isinstance(state, DestinationRunner):
             core.opening = state.node.name
-            beginning[state.node.name] = capture(state)
+            beginning[state.node.name] = first_snapshot(core, state)
     return beginning
+
+
+def first_snapshot(core: Opened, state: NodeRunner) -> NodeSnapshot:
+    """Return the snapshot of a node before its first turn. The items that a move has left for it still wait."""
+    snapshot, kept = capture(state), core.kept.get(state.node.name)
+    if kept is not None and UNREAD in kept.marks:
+        snapshot.marks[UNREAD] = kept.marks[UNREAD]
+    return snapshot
 
 
 def take_apart(core: Opened) -> None:

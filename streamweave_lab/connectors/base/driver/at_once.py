@@ -75,11 +75,7 @@ class AtOnce(Driver):
         """Remove or keep the rows after the checkpoint, and report their number."""
         if self._undoable is not None and self._mark is not None:
             rows = self._call(partial(self._undoable.go_back, self._mark, keep=bool(lost)))
-            if rows and lost:
-                self._sink.tell("sink.rows_kept", _kept_text(self._sink.name, rows, lost), "warning")
-            elif rows:
-                said = f"{self._sink.name} removed {how_many(rows, 'row')} from after the checkpoint, to write again"
-                self._sink.tell("sink.rows_removed", said)
+            tell_of_later_rows(self._sink, rows, lost)
         super().go_back(lost)
 
     # --- The hooks of the sink ---
@@ -276,6 +272,15 @@ class AtOnce(Driver):
             with suppress(Exception):  # `close` tries it again, and reports that
                 self._job[1].result()
         (self._undoable or self._destination).close()
+
+
+def tell_of_later_rows(sink: DestinationSink, rows: int, lost: Sequence[str]) -> None:
+    """Report the rows from after the checkpoint: they were removed, or kept because of the sources `lost`."""
+    if rows and lost:
+        sink.tell("sink.rows_kept", _kept_text(sink.name, rows, lost), "warning")
+    elif rows:
+        said = f"{sink.name} removed {how_many(rows, 'row')} from after the checkpoint, to write again"
+        sink.tell("sink.rows_removed", said)
 
 
 def _kept_text(sink: str, rows: int, lost: Sequence[str]) -> str:

@@ -77,9 +77,14 @@ class Driver(ABC):
         self.is_resumed, self._is_started = True, False
         self._start_alone()
 
+    def follow_others(self) -> None:
+        """Begin as a writer that adds to the rows of earlier ones: its destination must not prepare anything anew."""
+        self._waiting.is_begun = True
+
     def check(self) -> None:
         """Raise an exception if the sink cannot start. This changes nothing. From any thread, unless `is_quick`."""
-        if not self.is_resumed and (check := optional_method(self._destination, "check")) is not None:
+        is_new = not (self.is_resumed or self._waiting.is_begun)
+        if is_new and (check := optional_method(self._destination, "check")) is not None:
             self._call(check)
 
     def begin(self) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, wait
 from dataclasses import dataclass
 from datetime import datetime
@@ -20,6 +20,7 @@ from streamweave_lab.durations import Duration, Seconds, seconds_if_duration
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, time_function
 from streamweave_lab.graph.source import lag_and_idle_after
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.state.committing import Committing
 
 T = TypeVar("T")
@@ -52,7 +53,7 @@ class _Place:
         return [position, skip, self.is_over and unsent is None, self.split.marks()]
 
 
-class SplitSource(InSplits[T], Committing):
+class SplitSource(InSplits[T], Committing, Divisible):
     """A source whose input has named splits, such as the partitions of a topic. Define `splits` and `reader`.
 
     Each split has its own position, watermark and idleness, and the source promises only what all have reached. The
@@ -146,6 +147,13 @@ class SplitSource(InSplits[T], Committing):
             self._add(name, marks)
             place = self._places[name]
             place.position, place.skip, place.is_over = position, skip, is_over
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        shards = deal.shards
+        by_name = Deal(shards, lambda name: shards[self._shard_of(name, len(shards)) if shards[1:] else 0])
+        positions = deal.to_first(sum(state["position"] for state in states), 0)
+        splits = by_name.dicts(state["splits"] for state in states)
+        return {shard: {"position": positions[shard], "splits": splits[shard]} for shard in shards}
 
     def committed(self, state: dict[str, Any]) -> None:
         """Let the reader acknowledge the positions of a durable checkpoint."""

@@ -95,7 +95,7 @@ class ListReader(TextReader):
         files = {name: file for name, file in listing.files.items() if self._files.is_mine(name)}
         if len(listing.files) > 1:
             yield from self._judge_together(listing.files.values)
-        saved = self._saved_files(self._saved or {}, list(files))
+        saved = saved_files(self._saved or {}, list(files), are_several=self._are_several)
         self._files.tell_of_unfinished(listing)
         gone = [name for name, (_, _, is_done) in saved.items() if name not in files and not is_done]
         self._files.tell_of_removed(gone)
@@ -131,24 +131,6 @@ class ListReader(TextReader):
         listing = yield from result_of(thread.submit(self._find))
         self._files.check_found(listing)
         return listing
-
-    def _saved_files(self, state: dict[str, Any], names: list[str]) -> dict[str, _Saved]:
-        """Return what a state of any version says of each file."""
-        if "places" in state and self._are_several:
-            files = zip(state["names"], state["sent"], state["done"], strict=True)
-            return {name: (*state["places"].get(name, ([sent], None)), is_done) for name, sent, is_done in files}
-        if "places" in state:  # the path has become that of one of the files
-            state = state["places"].get(names[0], (None, None))[1] or {}
-        place = state if "offset" in state else None
-        if "files" not in state or not self._are_several:
-            sent = state.get("position", 0) - state.get("skip", 0)
-            return {names[0]: ([sent], place, False)} if place and names else {}
-        # Versions 1 and 2 read one file after the other, and did not count the items of each.
-        saved = {name: ([0], None, number < state["file"]) for number, name in enumerate(state["files"])}
-        begun: dict[str, _Saved] = {}
-        if place is not None:
-            begun[state["files"][state["file"]]] = [max(1, place["line"] + place["taken"])], place, state["complete"]
-        return {**saved, **begun}
 
     def _open(self, each: _Text) -> Steps[None]:
         text = self._new_text(each.file)
@@ -218,3 +200,22 @@ class ListReader(TextReader):
         self._stop.set()
         for each in self._texts:
             each.close()
+
+
+def saved_files(state: dict[str, Any], names: list[str], *, are_several: bool) -> dict[str, _Saved]:
+    """Return what a state of any version says of each file."""
+    if "places" in state and are_several:
+        files = zip(state["names"], state["sent"], state["done"], strict=True)
+        return {name: (*state["places"].get(name, ([sent], None)), is_done) for name, sent, is_done in files}
+    if "places" in state:  # the path has become that of one of the files
+        state = state["places"].get(names[0], (None, None))[1] or {}
+    place = state if "offset" in state else None
+    if "files" not in state or not are_several:
+        sent = state.get("position", 0) - state.get("skip", 0)
+        return {names[0]: ([sent], place, False)} if place and names else {}
+    # Versions 1 and 2 read one file after the other, and did not count the items of each.
+    saved = {name: ([0], None, number < state["file"]) for number, name in enumerate(state["files"])}
+    begun: dict[str, _Saved] = {}
+    if place is not None:
+        begun[state["files"][state["file"]]] = [max(1, place["line"] + place["taken"])], place, state["complete"]
+    return {**saved, **begun}

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import copy
 from datetime import datetime
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Any, Self, TypeVar
@@ -16,14 +17,16 @@ from streamweave_lab.connectors.base.splits.split import Steps
 from streamweave_lab.connectors.base.splits.splits import Splits
 from streamweave_lab.connectors.files.file_set import FileSet, Paths
 from streamweave_lab.connectors.files.places import STDIN, is_pipe, locate
+from streamweave_lab.connectors.files.read.dealing import dealt_places
 from streamweave_lab.connectors.files.read.reader import Reader
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.errors import GraphError
+from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, time_function
 from streamweave_lab.graph.source import lag_and_idle_after
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.showing import show
 
 T = TypeVar("T")
@@ -34,7 +37,7 @@ _STEPS_AT_START = 64
 """How many steps are taken at once to find the place to begin. Polls take the rest."""
 
 
-class FileSourceBase(InSplits[T]):
+class FileSourceBase(InSplits[T], Divisible):
     """The base of FileSource and RecordSource."""
 
     _reads_subfolders = False
@@ -153,6 +156,17 @@ class FileSourceBase(InSplits[T]):
         Raises: StateError if the file of that place is another one now. If that takes long to see, a poll raises it.
         """
         self._begin(state["position"], state.get("skip", 0), state)
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        is_of_one_file = any("offset" in state and "files" not in state for state in states)
+        if is_of_one_file or not self._has_several or any(state.get("skip") for state in states):
+            raise StateError(
+                f"{self.name}: its saved state does not say how far each file was read, so it cannot move to other "
+                f"shards; first resume where it was saved, and suspend that run"
+            )
+        parts = len(deal.shards)
+        dealt = dealt_places(states, parts, partial(self._files.reader_of, parts=parts))
+        return dict(zip(deal.shards, dealt, strict=True))
 
     def _begin(self, position: int, skip: int, state: dict[str, Any] | None = None) -> None:
         FileSourceBase.closed(self)

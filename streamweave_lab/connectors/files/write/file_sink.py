@@ -52,6 +52,12 @@ class FileSink(DestinationSink):
         """Return why a run that is not resumed cannot write here, or "" if it can."""
         return next(filter(None, map(check_no_lines, self._old_files())), "") if self.mode == "new" else ""
 
+    def _as_it_was_on(self, shard: int | None) -> Self:
+        former = super()._as_it_was_on(shard)
+        whole = self.path if self._shard is None else self._whole
+        former.path, former._shard = whole if shard is None else file_of_shard(whole, shard), shard
+        return former
+
     def _check_before_replacing(self) -> None:
         self._check_mode()
 

@@ -8,6 +8,7 @@ from typing import Any
 from streamweave_lab.connectors.base.destination import Destination
 from streamweave_lab.connectors.base.output_paths import Mode, check_mode_and_limits
 from streamweave_lab.connectors.base.undoable import Undoable
+from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.spooled.destination import SpoolDestination
 from streamweave_lab.connectors.files.write.spooled.journal import SpoolJournal
@@ -51,6 +52,10 @@ class TableFile(FileSink):
                 f'{self!r}: the running graph has rows for {self.path}; use mode="append" or mode="replace", or resume '
                 f"that run"
             )
+
+    def _was_continued(self, writer: str) -> bool:
+        counts = Counts(self._full_path()).read()
+        return bool(counts) and writer not in counts and not any(counts.values())
 
     def _undoable(self, destination: Any) -> Undoable | None:
         return SpoolJournal(self, destination.spools)

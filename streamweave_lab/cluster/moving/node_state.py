@@ -1,0 +1,135 @@
+"""Move the state of one node: whole to another single shard, or divided anew."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from streamweave_lab.cluster.moving.marks import merged_marks
+from streamweave_lab.cluster.moving.next_run import NextRun
+from streamweave_lab.cluster.moving.saved import SavedRun
+from streamweave_lab.cluster.spread import hook_of_user
+from streamweave_lab.connectors.base.destination_sink import DestinationSink
+from streamweave_lab.connectors.base.driver.handover import handed_over
+from streamweave_lab.connectors.base.splits.in_splits import InSplits
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.core.kept_counts import summed_counts
+from streamweave_lab.errors import StateError, user_failure
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.source import Source
+from streamweave_lab.operators.keyed.dealing import Divisible
+from streamweave_lab.operators.waiting import PostponingStep
+from streamweave_lab.showing import how_many, show_error
+
+
+def stays(node: Node, saved: SavedRun, to: NextRun) -> bool:
+    """Return whether a node continues on each shard with the snapshot that it has there."""
+    if saved.places(node.name) != to.places(node.name) or _changes_driver(node, saved, to):
+        return False
+    if isinstance(node, PostponingStep) and to.plan is not None and node.name in to.plan.divided:
+        # A new node before it may have divided its items by a key, on which the nodes after it now rely.
+        return saved.layout == to.layout or not _can_divide(node)
+    return True
+
+
+def refuse_indivisible(nodes: Sequence[Node], saved: SavedRun, to: NextRun) -> None:
+    """Raise StateError, naming them all, if some of these nodes cannot move."""
+    names = [
+        node.name
+        for node in nodes
+        if not (_moves_whole(node, saved, to) or _can_divide(node))
+        and any(part.state is not None or part.position for part in saved.parts(node.name).values())
+    ]
+    if not names:
+        return
+    before, after = _where(saved.layout, saved.shards), _where(to.layout, to.shards)
+    way = f"to other shards than it had among {saved.shards}" if before == after else f"from {before} to {after}"
+    back = "with the graph as it was" if before == after else f"on {before}"
+    raise StateError(
+        f"{to.graph.name}: the state of {', '.join(names)} cannot move {way}, because only its own class knows how it "
+        f"is divided; resume {back}, or give {'these nodes other names' if names[1:] else 'the node another name'} and "
+        f"pass allow_changed=True to start without that state; state that a KeyedStep or PerKey keeps can move"
+    )
+
+
+def dealt_snapshots(node: Node, saved: SavedRun, to: NextRun) -> dict[int, NodeSnapshot]:
+    """Return a snapshot for each of the node's next shards. The first gets the counts. Raises: StateError."""
+    parts, places = saved.parts(node.name), to.places(node.name)
+    states = {shard: _migrated(node, part) for shard, part in parts.items() if part.state is not None}
+    dealt = _dealt(node, states, saved, to) if states else {}
+    marks = merged_marks([part.marks for part in parts.values()], len(saved.places(node.name)))
+    counts = [part.marks["counts"] for part in parts.values() if "counts" in part.marks]
+    first = marks | {"counts": summed_counts(counts)} if counts else marks
+    position = sum(part.position or 0 for part in parts.values()) if isinstance(node, Source) else None
+    return {
+        shard: NodeSnapshot(
+            node.state_version,
+            dealt.get(shard),
+            first if shard == places[0] else marks,
+            position if shard == places[0] else position and 0,
+            node.pickled_state,
+        )
+        for shard in places
+    }
+
+
+def _migrated(node: Node, part: NodeSnapshot) -> Any:
+    try:
+        return node.brought_up(part.state, part.version)
+    except StateError:
+        raise
+    except user_failure() as error:
+        raise StateError(
+            f"{node.name}: migrate failed on its saved state of version {part.version} ({show_error(error)}); "
+            f"correct {node.kind}.migrate, or resume with the former code"
+        ) from error
+
+
+def _dealt(node: Node, states: dict[int, Any], saved: SavedRun, to: NextRun) -> Mapping[int, Any]:
+    if _moves_whole(node, saved, to):
+        return dict(zip(to.places(node.name), states.values(), strict=True))
+    try:
+        if isinstance(node, DestinationSink):
+            before, after = saved.layout and saved.places(node.name), to.layout and to.places(node.name)
+            return handed_over(node, states, before or (), after or (), _lost_sources(to.graph, node))
+        assert isinstance(node, Divisible)  # noqa: S101 - others were refused
+        return node._dealt(list(states.values()), to.deal(node))
+    except StateError:
+        raise
+    except user_failure() as error:
+        kind = next(iter(saved.parts(node.name).values())).marks.get("kind", node.kind)
+        raise StateError(
+            f"{node.name}: this {node.kind} cannot divide the state that a {kind} saved under its name "
+            f"({show_error(error)}); increase its state_version and define migrate(state, version), "
+            f"or give the node another name to start without state"
+        ) from error
+
+
+def _moves_whole(node: Node, saved: SavedRun, to: NextRun) -> bool:
+    return len(saved.places(node.name)) == len(to.places(node.name)) == 1 and not _changes_driver(node, saved, to)
+
+
+def _changes_driver(node: Node, saved: SavedRun, to: NextRun) -> bool:
+    """Return whether a sink goes from writing at once to writing after commits, or back."""
+    return isinstance(node, DestinationSink) and node._can_undo and (saved.layout is None) != (to.layout is None)
+
+
+def _can_divide(node: Node) -> bool:
+    if isinstance(node, DestinationSink):
+        return not hook_of_user(node, ("snapshot", "restore", "on_shard", "among_shards", "on_epoch"))
+    hooks = ("snapshot", "restore", "parts") if isinstance(node, InSplits) else ("snapshot", "restore")
+    return isinstance(node, Divisible) and not hook_of_user(node, hooks)
+
+
+def _lost_sources(graph: Graph, sink: Node) -> list[str]:
+    """Return the sources before a sink that cannot send their items again."""
+    before = {sink.name}
+    for node in reversed(list(graph)):  # from the sinks upstream
+        if node.name in before:
+            before.update(edge.source.node.name for edge in graph.edges if edge.target.node.name == node.name)
+    return [node.name for node in graph if node.name in before and isinstance(node, Source) and not node._goes_back()]
+
+
+def _where(layout: object, shards: int) -> str:
+    return "one loop" if layout is None else how_many(shards, "shard")

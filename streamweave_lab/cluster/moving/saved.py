@@ -1,0 +1,39 @@
+"""SavedRun: a consistent state of a whole run, and where its nodes and edges were."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from streamweave_lab.cluster.blocks import Block
+from streamweave_lab.cluster.spread import SpreadPlan
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
+
+
+@dataclass(frozen=True)
+class SavedRun:
+    """A consistent state of a whole run. A run on one loop has the single shard 0."""
+
+    layout: dict[str, list[int]] | None
+    """What `layout_of` returns; None for one loop."""
+    shards: int
+    snapshots: Mapping[int, Mapping[str, NodeSnapshot]]
+    """By shard and node, with the ends of the edges between shards. Nodes that begin without state are left out."""
+    blocks: Sequence[tuple[str, int, int, Block]] = ()
+    """Those that are not read to their end, each with its edge, its sender and its receiver."""
+
+    def places(self, node: str) -> tuple[int, ...]:
+        """Return the shards on which a node ran; none if the run did not have it."""
+        if self.layout is None:
+            return (0,) if node in self.snapshots.get(0, ()) else ()
+        return tuple(self.layout.get(node, ()))
+
+    def parts(self, node: str) -> dict[int, NodeSnapshot]:
+        """Return the snapshots of a node by shard. A shard that never committed has none."""
+        return {shard: each[node] for shard, each in sorted(self.snapshots.items()) if node in each}
+
+
+def layout_of(plan: SpreadPlan) -> dict[str, list[int]]:
+    """Return the shards of each node, and the edges between shards. State fits only the layout that wrote it."""
+    edges: dict[str, list[int]] = {repr(each.edge): [] for each in plan.exchanged}
+    return {name: sorted(places) for name, places in plan.places.items()} | edges

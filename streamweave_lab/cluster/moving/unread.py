@@ -1,0 +1,158 @@
+"""Find the next node for items that were on their way between two shards, if their edge does not stay as it was.
+
+They wait in that node's snapshot, and come before all else on their edge. Each comes after the watermark after which it
+was sent, so the move does not change which items are late.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from itertools import groupby, repeat
+from math import inf
+from operator import attrgetter
+from typing import Any, NamedTuple
+
+from streamweave_lab.cluster.blocks import Block, End
+from streamweave_lab.cluster.keys import shard_finder
+from streamweave_lab.cluster.moving.marks import edge_in
+from streamweave_lab.cluster.moving.next_run import NextRun
+from streamweave_lab.cluster.moving.saved import SavedRun
+from streamweave_lab.engine.core.node_snapshot import UNREAD
+from streamweave_lab.errors import StateError
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.port import Edge
+from streamweave_lab.showing import how_many
+from streamweave_lab.status.combined import RECEIVE
+
+Unread = dict[tuple[str, int], dict[str, list[list[Any]]]]
+"""By node and shard, and then by the name of an input: entries as the mark `UNREAD` has them."""
+
+
+class UnsettledError(StateError):
+    """Items were on their way between shards, and cannot move without changing their order."""
+
+
+class _Item(NamedTuple):
+    item: Any
+    time: float | None
+    after: float
+    """The last watermark before it."""
+    sender: int
+
+
+def is_settled(saved: SavedRun) -> bool:
+    """Return whether no item is on its way between two shards. Then `moved` raises no UnsettledError."""
+    return not any(next(_items_on(saved, edge), None) for edge in _edges_of(saved))
+
+
+def unread_of(saved: SavedRun, to: NextRun, kept: Collection[str]) -> Unread:
+    """Return where the unread items of all edges but the `kept` ones go. Raises: UnsettledError."""
+    unread: Unread = {}
+    old_edges = _edges_of(saved)
+    for old in old_edges:
+        if old in kept or not (items := list(_items_on(saved, old))):
+            continue
+        source = old.partition(" -> ")[0]
+        # The sender's next shards promise no more than the slowest of its former ones had.
+        most = min((part.marks["promised"] for part in saved.parts(source.rpartition(".")[0]).values()), default=-inf)
+        for edge in _next_edges(old, old_edges, to):
+            for shard, some in _by_shard(items, edge, saved, to).items():
+                entries = _entries(some, most if repr(edge.source) == source else -inf)
+                unread.setdefault((edge.target.node.name, shard), {}).setdefault(to.channel(edge), []).extend(entries)
+    return unread
+
+
+def _edges_of(saved: SavedRun) -> dict[str, None]:
+    """Return the edges of the saved run, as they were drawn."""
+    marks = [part.marks for each in saved.snapshots.values() for part in each.values()]
+    channels = (name for each in marks for name in (*each["inputs"], *each.get(UNREAD, ())))
+    return dict.fromkeys((*(name for name in saved.layout or () if " -> " in name), *map(edge_in, channels)))
+
+
+def _items_on(saved: SavedRun, edge: str) -> Iterator[_Item]:
+    """Yield the unread items of an edge: first those that an earlier move has left, then those in blocks."""
+    source, _, target = edge.partition(" -> ")
+    reached: dict[int, float] = {}
+    for shard, part in saved.parts(target.rpartition(".")[0]).items():
+        for entry in (e for name, each in part.marks.get(UNREAD, {}).items() if edge_in(name) == edge for e in each):
+            if entry[1:]:
+                yield from _items_in(Batch(*entry), reached.get(shard, -inf), shard)
+            else:
+                reached[shard] = entry[0]
+    name, streams = f"{source}.to.{target}", dict[tuple[int, int], list[Block]]()
+    for _, sender, receiver, block in (each for each in saved.blocks if each[0] == name):
+        streams.setdefault((sender, receiver), []).append(block)
+    receives = saved.parts(name + RECEIVE)
+    for (sender, receiver), blocks in sorted(streams.items()):
+        position = receives[receiver].state["senders"][sender] if receiver in receives else (0, 0, 0, False, -inf)
+        yield from _items_of_blocks(blocks, position, reached.get(receiver, -inf), sender)
+
+
+def _items_of_blocks(blocks: list[Block], position: Any, reached: float, sender: int) -> Iterator[_Item]:
+    number, entries, items, _, after, *_ = position
+    rest = [e for block in sorted(blocks, key=attrgetter("number")) if block.number > number for e in block.entries]
+    for entry in rest[entries:]:
+        if isinstance(entry, Batch):
+            part = Batch(entry.items[items:], entry.times and entry.times[items:])
+            yield from _items_in(part, max(after, reached), sender)
+        elif not isinstance(entry, End) and entry.time is not None:
+            after = max(after, entry.time)
+        items = 0
+
+
+def _items_in(batch: Batch, after: float, sender: int) -> Iterator[_Item]:
+    return map(_Item, batch.items, batch.times or repeat(None), repeat(after), repeat(sender))
+
+
+def _next_edges(old: str, old_edges: Collection[str], to: NextRun) -> list[Edge]:
+    """Return the edges of the next graph on which the items of an old one continue.
+
+    They pass the nodes that were put into their edge, as on one loop. If their branch was removed, so are they.
+    """
+    source, _, target = old.partition(" -> ")
+    edges = to.graph.edges
+    if same := [edge for edge in edges if repr(edge) == old]:
+        return same[:1]
+    new = [edge for edge in edges if repr(edge) not in old_edges]
+    instead = [edge for edge in new if repr(edge.source) == source]
+    into = [edge for edge in edges if repr(edge.target) == target]
+    if not into:
+        return instead
+    return [edge for edge in instead if _leads_to(edge, target, new)] or [min(into, key=lambda edge: edge not in new)]
+
+
+def _leads_to(edge: Edge, target: str, edges: list[Edge]) -> bool:
+    following = (each for each in edges if each.source.node.name == edge.target.node.name)
+    return repr(edge.target) == target or any(_leads_to(each, target, edges) for each in following)
+
+
+def _by_shard(items: list[_Item], edge: Edge, saved: SavedRun, to: NextRun) -> dict[int, list[_Item]]:
+    sender, places = edge.source.node.name, to.places(edge.target.node.name)
+    if (key := to.item_key(edge)) is not None:
+        shards = shard_finder(key, to.shards)([each.item for each in items])
+    elif len(senders := to.places(sender)) == 1:
+        shards = [senders[0] if senders[0] in places else places[0]] * len(items)
+    elif len(places) == 1 or not saved.places(sender):
+        shards = [places[0]] * len(items)
+    elif saved.places(sender) == senders:
+        shards = [each.sender if each.sender in places else places[0] for each in items]
+    else:  # later items of the same key could overtake them on another shard
+        raise UnsettledError(
+            f"{to.graph.name}: {how_many(len(items), 'item')} from {sender} were on their way between shards, and "
+            f"cannot both pass {edge.target.node.name} and move to other shards; first resume on "
+            f"{how_many(saved.shards, 'shard')} and suspend that run, then change the number of shards"
+        )
+    found: dict[int, list[_Item]] = {}
+    for shard, each in zip(shards, items, strict=True):
+        found.setdefault(shard, []).append(each)
+    return found
+
+
+def _entries(items: list[_Item], most: float) -> Iterator[list[Any]]:
+    """Yield batches, each after its watermark. No watermark is later than `most`."""
+    in_order = sorted(items, key=attrgetter("after"))
+    for (after, has_times), some in groupby(in_order, lambda each: (min(each.after, most), each.time is not None)):
+        values, times, *_ = zip(*some, strict=True)
+        if after > -inf:
+            yield [float(after)]
+        yield [list(values), list(map(float, times)) if has_times else None]

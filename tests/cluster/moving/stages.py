@@ -1,0 +1,114 @@
+"""Run a graph in stages, in virtual time: each on one loop or on some shards, from the moved state of the last."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any, Literal
+
+import streamweave_lab as sw
+from streamweave_lab.cluster.moving import SavedRun, moved
+from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.virtual import MemoryLog, VirtualShards
+from streamweave_lab.engine.checkpoint_writer import CheckpointWriter, Cut
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.parts import Resume
+from streamweave_lab.engine.start import VirtualLoop, open_shard
+from streamweave_lab.state.codec import decode, encode
+from streamweave_lab.state.store import Info
+
+_COMMIT_SECONDS = 0.02
+_PATIENCE = 3000
+
+
+@dataclass(frozen=True)
+class Stage:
+    """`shards` is None for one loop. Without `seconds` the run goes to its end."""
+
+    shards: int | None
+    seconds: float | None = None
+    end: Literal["suspend", "settle", "crash"] = "suspend"
+    crashes: Mapping[float, int] = field(default_factory=dict)
+    """After how many seconds which shard crashes, and starts again."""
+
+
+class _OneLoop(CheckpointWriter):
+    lost = False
+
+    def __init__(self, kept: Mapping[str, NodeSnapshot]) -> None:
+        super().__init__()
+        self.kept, self.every = kept, _COMMIT_SECONDS
+
+    def write(self, cut: Cut) -> Info:
+        self.kept = dict(cut.snapshots)
+        return Info(1, 0.0, 0, cut.reason, cut.epoch)
+
+
+class Journey:
+    """The stages of one run. `saved` is its state after the last."""
+
+    def __init__(self, config: Any = None) -> None:
+        self.saved, self._config, self._runs = SavedRun(None, 1, {}), config, 0
+
+    def go(self, graph: sw.Graph, *stages: Stage, may_fail: bool = False) -> Any:
+        """Run these stages, and return the run of the last."""
+        for stage in stages:
+            self._runs += 1
+            with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+                work = self._on_one_loop if stage.shards is None else self._on_shards
+                run = runner.run(asyncio.wait_for(work(graph, stage), _PATIENCE))
+            for each in () if may_fail else [run] if stage.shards is None else run.shards.values():
+                each.raise_failure()
+        return run
+
+    def _moved(self, graph: sw.Graph, plan: Any) -> SavedRun:
+        saved = moved(self.saved, graph, plan)
+        stored = {n: {name: _stored(part) for name, part in each.items()} for n, each in saved.snapshots.items()}
+        return replace(saved, snapshots=stored)
+
+    async def _on_one_loop(self, graph: sw.Graph, stage: Stage) -> Any:
+        writer = _OneLoop(self._moved(graph, None).snapshots.get(0, {}))
+        resume = Resume(1, writer.kept, "from the stage before") if writer.kept else None
+        run = open_shard(graph, self._config, writer, lambda: resume, gate=None, batch_size=8)
+        if stage.seconds is not None:
+            await asyncio.sleep(stage.seconds)
+            if stage.end == "crash":
+                run.execution.stop()
+            elif run.lifecycle.state is State.RUNNING:
+                await run.suspend(_PATIENCE)
+        await run.execution.over()
+        self.saved = SavedRun(None, 1, {0: writer.kept})
+        return run
+
+    async def _on_shards(self, graph: sw.Graph, stage: Stage) -> Any:
+        plan = plan_spread(graph, stage.shards or 1)
+        log = MemoryLog.continuing(self._moved(graph, plan), self._runs)
+        shards, loop = VirtualShards(plan, self._config, log, _COMMIT_SECONDS), asyncio.get_running_loop()
+
+        def crash(number: int) -> None:
+            shard = sorted(shards.runs)[number % len(shards.runs)]
+            if shards.runs[shard].lifecycle.state is State.RUNNING:
+                shards.runs[shard].execution.stop()
+                shards.start(shard)
+
+        async def end(seconds: float) -> None:
+            await asyncio.sleep(seconds)
+            for timer in timers:
+                timer.cancel()
+            shards.interrupt(loop) if stage.end == "crash" else await shards.suspend(settle=stage.end == "settle")
+
+        timers = [loop.call_later(seconds, crash, number) for seconds, number in stage.crashes.items()]
+        ending = None if stage.seconds is None else asyncio.create_task(end(stage.seconds))
+        run = await shards.run()
+        for each in (*timers, *([ending] if ending else ())):
+            each.cancel()
+        self.saved = log.saved(plan)
+        return run
+
+
+def _stored(part: NodeSnapshot) -> NodeSnapshot:
+    """Return a snapshot as it comes back from a store."""
+    state, marks = decode(encode([part.state, part.marks]))
+    return replace(part, state=state, marks=marks)
