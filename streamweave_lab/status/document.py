@@ -286,7 +286,7 @@ class CheckpointStatus(_Document):
     last_id: int | None
     """The newest checkpoint that this run has written."""
     last_at: float | None
-    """When that was, as wall time in seconds."""
+    """When that was, as wall time in seconds. A shard at rest renews it, because its checkpoint is still up to date."""
     problem: str | None
     """Why the last checkpoint could not be written; None if it was written."""
     resumed_from: int | None

@@ -205,10 +205,13 @@ groups:
 
       - alert: StreamweaveCheckpointTooOld
         # If a run has no checkpoint yet, the age is that of the run. A paused run writes no checkpoints; if the pause
-        # is long, StreamweaveNotReady reports it.
+        # is long, StreamweaveNotReady reports it. The age is that at the scrape, because the interval on workers is
+        # much shorter than the time between two scrapes. A shard at rest renews the time of its checkpoint.
         expr: |
           abs(
-            time() - (streamweave_checkpoint_last_committed_timestamp_seconds or streamweave_run_started_timestamp_seconds)
+            timestamp(streamweave_checkpoint_last_committed_timestamp_seconds)
+              - streamweave_checkpoint_last_committed_timestamp_seconds
+            or timestamp(streamweave_run_started_timestamp_seconds) - streamweave_run_started_timestamp_seconds
           )
             > 3 * streamweave_checkpoint_interval_seconds
             and ignoring (streamweave_run_state) streamweave_run_state{streamweave_run_state="running"} == 1
