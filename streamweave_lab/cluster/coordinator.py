@@ -33,7 +33,7 @@ from streamweave_lab.engine.parts import Reloads
 from streamweave_lab.engine.resuming import config_differs
 from streamweave_lab.engine.snapshot import config_status
 from streamweave_lab.engine.start_steps import left_behind
-from streamweave_lab.errors import GraphError, RemoteError, StateError, StreamweaveError, UnreachableError
+from streamweave_lab.errors import RemoteError, StateError, StreamweaveError, UnreachableError
 from streamweave_lab.showing import how_many, show_error
 from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.lease import Lease
@@ -165,13 +165,9 @@ class Coordinator:
         """Check the workers before anything in the store is changed."""
         await self.workers.connect()
         self._heartbeats.update(await self.workers.addresses())
-        members = self._heartbeats.members.values()
-        await asyncio.gather(*map(self._heartbeats.admit, members))
-        for member in members:
-            if member.refusal is not None:
-                raise GraphError(f"worker {member.name} cannot run {self.name!r}: {member.refusal}")
+        await self._heartbeats.admit_all(has_store=False)
         if not self._available():
-            paused = ", ".join(each.name for each in members if each.is_paused)
+            paused = ", ".join(each.name for each in self._heartbeats.members.values() if each.is_paused)
             but = paused and f" but those that have paused for lack of memory ({paused})"
             raise UnreachableError(
                 f"the Dask scheduler at {self.workers.address} has no workers{but}; start some first"
@@ -180,6 +176,7 @@ class Coordinator:
     async def _prepare(self) -> None:
         """Have every shard open its nodes and check its sinks. The state in the store stays as it is."""
         await self._when_free(self._take_store)
+        await self._heartbeats.admit_all(has_store=True)
         self.run_number = await self._when_free(self.log.next_run, self.plan, self._unpacked.resume)
         for number in sorted(frozenset[int]().union(*self.plan.places.values())):
             self.roster.shards[number] = shard = KnownShard(number)

@@ -9,11 +9,11 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.messages import Orders, PackedJob, WorkerAnswer
+from streamweave_lab.cluster.messages import Admission, Orders, PackedJob, WorkerAnswer
 from streamweave_lab.cluster.shard_config import ANSWER_SECONDS
 from streamweave_lab.cluster.worker import admit, heartbeat
 from streamweave_lab.engine.events import Events
-from streamweave_lab.errors import RemoteError, UnreachableError
+from streamweave_lab.errors import GraphError, RemoteError, UnreachableError
 
 _WAIT_SECONDS = 0.25
 """How long one round waits for answers. Later ones are taken when they come."""
@@ -54,6 +54,7 @@ class Member:
     """Its host and process id; empty until it has answered."""
     refusal: str | None = None
     """Why it cannot run the graph."""
+    is_loaded: bool = False
     is_paused: bool = False
     """Whether it lacks memory, so that Dask would not start a shard there."""
     event_count: int = 0
@@ -63,7 +64,7 @@ class Member:
 
     @property
     def is_admitted(self) -> bool:
-        """Whether it has loaded the graph."""
+        """Whether it can run the graph."""
         return bool(self.name) and self.refusal is None
 
     @property
@@ -92,16 +93,33 @@ class Heartbeats:
         self.members = {address: self.members.get(address) or Member(address) for address in addresses}
         return gone
 
-    async def admit(self, member: Member) -> None:
+    async def admit_all(self, *, has_store: bool) -> None:
+        """Have all workers load the graph. Raises: GraphError if one cannot.
+
+        A worker on which an earlier run of the graph needs other code waits with that until this run `has_store`.
+        """
+        members = [member for member in self.members.values() if not member.is_loaded]
+        await asyncio.gather(*(self._admit(member, has_store=has_store) for member in members))
+        for member in members:
+            if member.refusal is not None:
+                raise GraphError(f"worker {member.name} cannot run {self._job.graph!r}: {member.refusal}")
+        if has_store and (edited := ", ".join(self._job.code.edited())):
+            said = (
+                f"{edited} was edited after this process imported it, and the workers run the new file; if the graph "
+                f"has other parts of the old one, call importlib.reload and draw the graph again"
+            )
+            self._events.add("run.code_edited", said, level="warning")
+
+    async def _admit(self, member: Member, *, has_store: bool) -> None:
         """Have a worker load the graph, and note its name and whether it could."""
         try:
-            found = await self._workers.call(member.address, admit, self._job, seconds=_PATIENCE_SECONDS)
+            found = await self._workers.call(member.address, admit, self._job, has_store, seconds=_PATIENCE_SECONDS)
         except UnreachableError:
             return
         except RemoteError as error:
             versions = f"Python {self._job.coordinator.python} and streamweave_lab {self._job.coordinator.package}"
-            found = member.address, f"{error}; install {versions} on all workers", False
-        member.name, member.refusal, is_paused = found
+            found = Admission(member.address, f"{error}; install {versions} on all workers")
+        member.name, member.refusal, is_paused, member.is_loaded = found
         self._note_pause(member, is_paused)
 
     async def beat(self, orders: Orders) -> None:
@@ -116,7 +134,7 @@ class Heartbeats:
             await asyncio.wait(asked, timeout=ANSWER_SECONDS if is_new_config else _WAIT_SECONDS)
 
     async def _greet(self, member: Member) -> None:
-        await self.admit(member)
+        await self._admit(member, has_store=True)
         if member.refusal is not None:
             self._events.add("worker.refused", f"worker {member.name} gets no shards: {member.refusal}", level="error")
         elif member.name:

@@ -9,12 +9,13 @@ import socket
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import uuid4
 
 from streamweave_lab.cluster.reaches import Reaches
 from streamweave_lab.cluster.shard_log import Wanted
 from streamweave_lab.cluster.spread import SpreadPlan
+from streamweave_lab.cluster.user_code.gather import UserCode, pack_with_code
 from streamweave_lab.config.model import Config
 from streamweave_lab.connectors.base.splits.reach import Reach
 from streamweave_lab.engine.reports import Checkpointed
@@ -66,7 +67,21 @@ class PackedJob:
     graph: str
     coordinator: Machine
     needs_same_host: bool
+    store: str
+    """Where the state is, without a password."""
     data: bytes = field(repr=False)
+    code: UserCode = field(repr=False)
+
+
+class Admission(NamedTuple):
+    """A worker's answer when it is asked to load a job."""
+
+    name: str
+    refusal: str | None
+    """Why it cannot run the job."""
+    is_paused: bool = False
+    is_loaded: bool = False
+    """False without a refusal if an earlier run of the graph still needs other code there."""
 
 
 @dataclass(frozen=True)
@@ -140,13 +155,15 @@ def pack_job(job: Job) -> PackedJob:
     """Return a job as bytes, with a new id. Raises: GraphError naming the node that cannot be sent."""
     graph = job.plan.graph
     try:
-        return PackedJob(uuid4().hex, graph.name, machine(), isinstance(job.store, SqliteStore), pack(job))
+        data, code = pack_with_code(job, graph)
     except Exception as error:
         culprit = next((f"node {node.name!r} of " for node in graph if not _can_pack(node)), "")
         raise GraphError(
             f"{culprit}graph {graph.name!r} cannot be sent to other processes: {error}; make files, connections, locks "
             f"and generators in a node's `opened`, not in `__init__` or in a notebook cell"
         ) from error
+    is_sqlite = isinstance(job.store, SqliteStore)
+    return PackedJob(uuid4().hex, graph.name, machine(), is_sqlite, job.store._where, data, code)
 
 
 def _can_pack(value: object) -> bool:

@@ -11,15 +11,17 @@ import threading
 from collections import deque
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from functools import cache
 from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.block_reader import BlockReader
 from streamweave_lab.cluster.hosted_shard import HostedShard
-from streamweave_lab.cluster.messages import Job, Orders, PackedJob, WorkerAnswer, machine, unpack
+from streamweave_lab.cluster.messages import Admission, Job, Orders, PackedJob, WorkerAnswer, machine, unpack
 from streamweave_lab.cluster.pacing.pacer import Pacer
 from streamweave_lab.cluster.shard_config import until_acknowledged
+from streamweave_lab.cluster.user_code.load import SentModules, other_installation
 from streamweave_lab.engine.events import KEPT
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import IllegalMoveError, user_failure
@@ -33,6 +35,8 @@ _FORGET_SECONDS = 300.0
 """A job without shards is forgotten when its coordinator has been silent for this long."""
 _CONNECTIONS = 4
 """To the store, for all shards of a job."""
+_WORKING_SECONDS = 10.0
+"""For this long after a heartbeat, a job without shards keeps its version of the user's modules."""
 _THREADS = 128
 """Enough for every shard to wait for the store at the same time."""
 
@@ -40,7 +44,9 @@ _THREADS = 128
 class _HostedJob:
     """The shards of one job in this process."""
 
-    def __init__(self, job: Job) -> None:
+    def __init__(self, packed: PackedJob) -> None:
+        job: Job = unpack(packed.data)
+        self.packed = replace(packed, data=b"")
         self.job, self.config, self.orders = job, job.config, Orders()
         self.store = job.store._pooled(_CONNECTIONS)
         self.reader = BlockReader(self.store, job.plan.graph.name)
@@ -50,6 +56,11 @@ class _HostedJob:
         self.events: deque[tuple[int, EventStatus]] = deque(maxlen=KEPT)
         """With their numbers."""
         self.heard_at = SYSTEM_CLOCK.now()
+
+    @property
+    def is_working(self) -> bool:
+        has_shards = not all(life.done() for life in self.lives.copy().values())
+        return has_shards or SYSTEM_CLOCK.now() - self.heard_at < _WORKING_SECONDS
 
     def report(self, event: EventStatus) -> None:
         if event.event.startswith("shard."):
@@ -87,11 +98,13 @@ class _HostedJob:
     async def close(self) -> None:
         self.follow(Orders(self.orders.number + 1, "stop"))
         await asyncio.gather(*self.lives.values())
+        _MODULES.withdraw(self.packed.id)
         self.reader.close()
         await asyncio.to_thread(self.store.close)
 
 
 _JOBS: dict[str, _HostedJob] = {}
+_MODULES = SentModules()
 _ADMITTING = threading.Lock()
 PAUSED = threading.Event()
 """Set while Dask starts no tasks in this process. Shards that run already continue."""
@@ -105,8 +118,11 @@ def _loop() -> asyncio.AbstractEventLoop:
     return loop
 
 
-def _admit(packed: PackedJob) -> str | None:
-    """Load a job. Return why this worker cannot run it, or None."""
+def _admit(packed: PackedJob, *, has_store: bool = False) -> str | None:
+    """Load a job. Return why this worker cannot run it, or None.
+
+    Until its run `has_store`, the job stays unloaded if an earlier run of the graph needs other code.
+    """
     here, there = machine(), packed.coordinator
     if (here.python, here.package) != (there.python, there.package):
         return (
@@ -120,23 +136,47 @@ def _admit(packed: PackedJob) -> str | None:
         for name, job in tuple(_JOBS.items()):
             if not job.shards and SYSTEM_CLOCK.now() - job.heard_at > _FORGET_SECONDS:
                 forget(name)
-        try:
-            if packed.id not in _JOBS:
-                _JOBS[packed.id] = _HostedJob(unpack(packed.data))
-        except user_failure() as error:
-            return f"it cannot load the graph ({show_error(error)}); install the graph's modules on all workers"
+        if packed.id in _JOBS:
+            return None
+        rivals = [job for job in tuple(_JOBS.values()) if packed.code.differs_from(job.packed.code)]
+        working = [job.packed for job in rivals if job.is_working]
+        for other in working:
+            if other.graph != packed.graph or (has_store and other.store != packed.store):
+                return (
+                    f"the graph {other.graph!r} runs there with another version of the module "
+                    f"{', '.join(packed.code.differs_from(other.code))}; end that run first, or use other workers"
+                )
+        return None if working and not has_store else _load(packed, rivals)
+
+
+def _load(packed: PackedJob, rivals: list[_HostedJob]) -> str | None:
+    """Load a job with its own code, in place of jobs with other code. Return why that is not possible, or None."""
+    try:
+        if refusal := other_installation(packed.code):
+            return refusal
+        for rival in rivals:
+            forget(rival.packed.id)
+        if machine() != packed.coordinator:  # else the user's own modules would be replaced
+            others = [job.packed.code for job in tuple(_JOBS.values())]
+            _MODULES.make_way(packed.code, others)
+            _MODULES.serve(packed.id, packed.code)
+        _JOBS[packed.id] = _HostedJob(packed)
+    except user_failure() as error:
+        _MODULES.withdraw(packed.id)
+        return f"it cannot load the graph ({show_error(error)}); install the packages that it needs on all workers"
     return None
 
 
-async def admit(packed: PackedJob) -> tuple[str, str | None, bool]:
-    """Load a job. Return the name of this worker, why it cannot run the job if so, and whether it has paused."""
-    return str(machine()), await asyncio.to_thread(_admit, packed), PAUSED.is_set()
+async def admit(packed: PackedJob, has_store: bool) -> Admission:
+    """Load a job. If its run `has_store`, earlier runs of the graph in that store have no coordinator any more."""
+    refusal = await asyncio.to_thread(_admit, packed, has_store=has_store)
+    return Admission(str(machine()), refusal, PAUSED.is_set(), packed.id in _JOBS)
 
 
 def run_shard(packed: PackedJob, run: int, number: int) -> None:
     """Run a shard, and return when it has ended or left this worker."""
-    if _admit(packed) is None:
-        asyncio.run_coroutine_threadsafe(_JOBS[packed.id].run(run, number), _loop()).result()
+    if _admit(packed) is None and (job := _JOBS.get(packed.id)) is not None:
+        asyncio.run_coroutine_threadsafe(job.run(run, number), _loop()).result()
 
 
 async def heartbeat(job_id: str, orders: Orders, event_count: int) -> WorkerAnswer | None:

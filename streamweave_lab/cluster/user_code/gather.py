@@ -1,0 +1,217 @@
+"""Find the user's modules that a graph needs, and read them once for the whole run.
+
+A module outside installed packages is sent. An installed package that the nodes come from is only compared.
+"""
+
+from __future__ import annotations
+
+import dis
+import sys
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import cache, lru_cache, partial
+from hashlib import sha256
+from importlib.machinery import EXTENSION_SUFFIXES, SourceFileLoader
+from importlib.util import find_spec, resolve_name
+from io import BytesIO
+from pathlib import Path
+from types import CodeType, FunctionType, ModuleType
+from typing import Any, NamedTuple
+from warnings import catch_warnings
+
+from streamweave_lab.graph.graph import Graph
+
+_NEVER = frozenset(
+    {__name__.partition(".")[0], "__main__", "cloudpickle", "dask", "distributed", *sys.stdlib_module_names}
+)
+"""Packages that a worker runs itself."""
+
+
+class SentModule(NamedTuple):
+    """A module as the coordinator has read it."""
+
+    text: bytes | None
+    """None for a package without `__init__.py`."""
+    file: str | None
+    folders: tuple[str, ...] | None
+    """Of a package: where its modules are."""
+
+
+@dataclass(frozen=True)
+class UserCode:
+    """The user's code of one run."""
+
+    modules: dict[str, SentModule] = field(default_factory=dict, repr=False)
+    installed: dict[str, str] = field(default_factory=dict)
+    """The digests of installed packages, by name."""
+
+    def differs_from(self, other: UserCode) -> list[str]:
+        """Return the modules that both have, in different versions."""
+        both = self.modules.keys() & other.modules.keys()
+        return sorted(name for name in both if self.modules[name].text != other.modules[name].text)
+
+    def edited(self) -> list[str]:
+        """Return the modules whose files have other functions than this process has imported."""
+        return sorted(name for name, sent in self.modules.items() if _was_edited(sys.modules.get(name), sent))
+
+
+def pack_with_code(value: object, graph: Graph) -> tuple[bytes, UserCode]:
+    """Return a value that contains `graph` as bytes, and the code that another process needs for it."""
+    import cloudpickle
+
+    named: set[str] = set()
+
+    class Noting(cloudpickle.Pickler):  # type: ignore[misc]
+        def reducer_override(self, part: Any) -> Any:
+            reduced = super().reducer_override(part)
+            if isinstance(part, ModuleType):
+                named.add(part.__name__)
+            elif reduced is NotImplemented and callable(part):  # only its name is sent
+                named.add(_module_of(part))
+            elif isinstance(part, FunctionType):
+                named.update(_imports(part.__code__, part.__globals__.get("__package__")))
+            return reduced
+
+    Noting(data := BytesIO()).dump(value)
+    installed = {name: digest for name in _packages_of_nodes(graph) if (digest := digest_of(name))}
+    return data.getvalue(), UserCode(_with_imports(named), installed)
+
+
+@cache
+def digest_of(package: str) -> str | None:
+    """Return a digest of an installed package, as it was at the first call: a process keeps what it has imported.
+
+    Return None for other packages, and for those with compiled parts, whose files differ between systems.
+    """
+    file, folders = _place_of(package)
+    if file is None or not _is_installed(file, package):
+        return None
+    files = [Path(file)] if folders is None else sorted(Path(file).parent.rglob("*"))
+    if any(each.name.endswith(tuple(EXTENSION_SUFFIXES)) for each in files):
+        return None
+    return sha256(b"".join(each.read_bytes() for each in files if each.suffix == ".py")).hexdigest()
+
+
+def _module_of(part: object) -> str:
+    name = getattr(part, "__module__", None)
+    return name if isinstance(name, str) else "builtins"
+
+
+def _packages_of_nodes(graph: Graph) -> set[str]:
+    """Return the packages that define the classes of the nodes, and their functions."""
+    held = [each for node in graph for each in (type(node), *vars(node).values()) if callable(each)]
+    modules = (_module_of(each.func if isinstance(each, partial) else each) for each in held)
+    return {name.partition(".")[0] for name in modules} - _NEVER
+
+
+def _with_imports(names: Iterable[str]) -> dict[str, SentModule]:
+    """Return those of the modules that are the user's, with their packages and everything that they import."""
+    found: dict[str, SentModule] = {}
+    waiting, seen = [*names], set[str]()
+    while waiting:
+        name = waiting.pop()
+        if name in seen or not name or name.partition(".")[0] in _NEVER:
+            continue
+        seen.add(name)
+        parent = name.rpartition(".")[0]
+        waiting.append(parent)
+        file, folders = _place_of(name)
+        if file is not None and file.endswith(".py") and not _is_installed(file, name):
+            with suppress(OSError):  # such as a file in an archive, which the worker must have itself
+                found[name] = SentModule(text := Path(file).read_bytes(), file, folders)
+                waiting += _imports_of_file(text, parent if folders is None else name)
+    for name in tuple(found):
+        while (name := name.rpartition(".")[0]) and name not in found:
+            found[name] = SentModule(None, None, _place_of(name)[1] or ())
+    return found
+
+
+def _place_of(name: str) -> tuple[str | None, tuple[str, ...] | None]:
+    """Return the file of a module and, of a package, its folders. Nothing is imported."""
+    parent, _, last = name.rpartition(".")
+    file = folders = None
+    if isinstance(module := sys.modules.get(name), ModuleType):
+        file, folders = vars(module).get("__file__"), vars(module).get("__path__")
+    elif parent:
+        places = [Path(folder, last) for folder in _place_of(parent)[1] or ()]
+        for place in places:
+            if (place / "__init__.py").is_file():
+                return str(place / "__init__.py"), (str(place),)
+            if place.with_suffix(".py").is_file():
+                return str(place.with_suffix(".py")), None
+        folders = [str(place) for place in places if place.is_dir()] or None
+    elif name not in sys.modules and (spec := find_spec(name)) is not None:
+        file, folders = spec.origin, spec.submodule_search_locations
+    return file, None if folders is None else tuple(folders)
+
+
+def _is_installed(file: str, name: str) -> bool:
+    path = Path(file)
+    root = path.parents[min(name.count(".") + (path.stem == "__init__"), len(path.parents) - 1)]
+    if {"site-packages", "dist-packages"} & {*path.parts}:
+        return True
+    # `pip install --target` installs into any folder, and lists the files there.
+    return any(f"\n{path.relative_to(root).as_posix()}," in listed for listed in _installed_files(root))
+
+
+@cache
+def _installed_files(folder: Path) -> tuple[str, ...]:
+    return tuple(f"\n{each.read_text('utf-8', 'replace')}" for each in folder.glob("*.dist-info/RECORD"))
+
+
+@lru_cache(1024)
+def _compiled(text: bytes) -> CodeType | None:
+    try:
+        with catch_warnings(action="ignore"):  # they are for the one who imports the module
+            return compile(text, "", "exec", dont_inherit=True)
+    except (SyntaxError, ValueError):  # a worker that needs the module reports this
+        return None
+
+
+@lru_cache(1024)
+def _imports_of_file(text: bytes, package: str) -> tuple[str, ...]:
+    return () if (code := _compiled(text)) is None else tuple(_imports(code, package))
+
+
+def _imports(outer: CodeType, package: str | None) -> Iterator[str]:
+    """Yield the names of all that code may import, also inside its functions. Some are not those of modules."""
+    for code in _with_inner(outer):
+        if "import_module" in code.co_names:
+            texts = (each for each in code.co_consts if isinstance(each, str))
+            yield from (text for text in texts if all(map(str.isidentifier, text.split("."))))
+        if dis.opmap["IMPORT_NAME"] not in code.co_code[::2]:
+            continue
+        steps = [step for step in dis.get_instructions(code) if step.opname != "EXTENDED_ARG"]
+        for level, members, step in zip(steps, steps[1:], steps[2:], strict=False):
+            if step.opname == "IMPORT_NAME":
+                with suppress(ImportError):  # a relative import outside a package
+                    yield (name := resolve_name("." * level.argval + step.argval, package))
+                    yield from (f"{name}.{member}" for member in members.argval or () if member != "*")
+
+
+def _with_inner(code: CodeType) -> Iterator[CodeType]:
+    yield code
+    for each in code.co_consts:
+        if isinstance(each, CodeType):
+            yield from _with_inner(each)
+
+
+def _was_edited(module: ModuleType | None, sent: SentModule) -> bool:
+    """Compare names and constants, not instructions: IPython's autoreload compiles a function in another way."""
+    is_plain = type(getattr(module, "__loader__", None)) is SourceFileLoader  # pytest, for one, changes the code
+    if not is_plain or sent.text is None or (compiled := _compiled(sent.text)) is None:
+        return False
+    now: dict[str, list[object]] = {}
+    for code in _with_inner(compiled):
+        now.setdefault(code.co_qualname, []).append(_outline(code))
+    members = [*vars(module).values()]
+    members += [member for each in members if isinstance(each, type) for member in vars(each).values()]
+    loaded = [
+        each.__code__ for each in members if type(each) is FunctionType and each.__code__.co_filename == sent.file
+    ]
+    return any(code.co_qualname in now and _outline(code) not in now[code.co_qualname] for code in loaded)
+
+
+def _outline(code: CodeType) -> object:
+    return code.co_names, [each for each in code.co_consts if not isinstance(each, CodeType)]
