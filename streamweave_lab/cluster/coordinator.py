@@ -21,6 +21,7 @@ from streamweave_lab.cluster import worker
 from streamweave_lab.cluster.account import close_account
 from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.heartbeats import Heartbeats, Member, Workers
+from streamweave_lab.cluster.hot_keys import hot_shards
 from streamweave_lab.cluster.messages import Job, Orders, ShardAnswer, WorkerAnswer, pack_job
 from streamweave_lab.cluster.placement import fixed_shards, idlest, next_move
 from streamweave_lab.cluster.roster import MISSING_SECONDS, RESTART_SECONDS, KnownShard, Roster
@@ -418,6 +419,7 @@ class Coordinator:
             reasons = [(f"starting: {next(filter(None, problems), 'waiting for the workers')}", "starting")]
         plan, workers = self.plan, self.roster.placed()
         sums = combine(plan.graph, self.roster.statuses(), places=plan.places, advice=self._advice, workers=workers)
+        keys = {number: shard.answer.keys for number, shard in self.roster.shards.items()}
         status = sums.model_copy(
             update={
                 "host": "cluster",
@@ -433,6 +435,7 @@ class Coordinator:
                 "events": self.events.newest,
                 "shards": tuple(shard.document() for shard in self.roster.shards.values()),
                 "cluster": health,
+                "hot_shards": hot_shards(plan, self.roster.statuses(), keys),
             }
         )
         return status.model_copy(update={"progress": self._meter.follow(status)})

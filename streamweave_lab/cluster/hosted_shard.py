@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.block_reader import BlockReader, ShardBlocks
 from streamweave_lab.cluster.exchange import Outgoing
+from streamweave_lab.cluster.hot_keys import summaries_of
 from streamweave_lab.cluster.messages import Job, Orders, ShardAnswer, machine
 from streamweave_lab.cluster.pacing.pacer import Pacer
 from streamweave_lab.cluster.reaches import Reaches, reaches_of
@@ -113,7 +114,7 @@ class HostedShard:
             settings.acknowledged, settings.refusal, drain.phases if drain else {},
             run.execution.last_checkpoint if run else None, bool(scheduler and scheduler.is_prepared), reaches_of(run),
             store_problem=self._store_problem or self._host.reader.problem,
-            is_resting=self._host.pacer.resting.has(self.number),
+            is_resting=self._host.pacer.resting.has(self.number), keys=summaries_of(run),
         )  # fmt: skip
 
     async def live(self) -> None:

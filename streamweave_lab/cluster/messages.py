@@ -12,6 +12,7 @@ from functools import cache
 from typing import Any, NamedTuple
 from uuid import uuid4
 
+from streamweave_lab.cluster.hot_keys import Summary
 from streamweave_lab.cluster.reaches import Reaches
 from streamweave_lab.cluster.shard_log import Wanted
 from streamweave_lab.cluster.spread import SpreadPlan
@@ -129,6 +130,8 @@ class ShardAnswer:
     """Why it cannot read its blocks or its state."""
     is_resting: bool = False
     """Whether it has nothing to commit."""
+    keys: Mapping[str, Summary] = field(default_factory=dict)
+    """Where the items went that it has lately sent by key."""
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,7 @@ from copy import copy
 from functools import partial
 
 from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, Send
-from streamweave_lab.cluster.keys import shard_finder
+from streamweave_lab.cluster.hot_keys import SampledKeys
 from streamweave_lab.cluster.reaches import reach_of_others
 from streamweave_lab.cluster.spread import SpreadPlan, are_in_splits
 from streamweave_lab.connectors.base.splits.in_splits import InSplits
@@ -55,7 +55,7 @@ def graph_of_shard(
         name = exchange_name(edge)
         if source in here:
             receivers = sorted(plan.places[target])
-            finder = None if each.key is None else shard_finder(each.key, plan.shards)
+            finder = None if each.key is None else SampledKeys(target, each.key, plan.shards, shard)
             route = Route(shard, len(plan.places[source]), edge.capacity or (None if adapts else DEFAULT_CAPACITY))
             if route.capacity is None:
                 if has_source:  # other shards send only what this one lets in

@@ -15,6 +15,7 @@ from typing import Any
 from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.blocks import Block, encode_entries
 from streamweave_lab.cluster.exchange import Outgoing, Reading, wake_receives
+from streamweave_lab.cluster.hot_keys import hot_shards, summaries_of
 from streamweave_lab.cluster.moving import SavedRun, is_settled, layout_of
 from streamweave_lab.cluster.reaches import reaches_of
 from streamweave_lab.cluster.shard_writer import Commit, ShardWriter, StaleShardError
@@ -184,7 +185,9 @@ class ShardedRun:
     def status(self) -> Status:
         """Return the sums over all shards."""
         statuses = {shard: run.status() for shard, run in self.shards.items()}
-        return combine(self.graph, statuses, places=self.spread.places, advice=self.spread.advice())
+        sums = combine(self.graph, statuses, places=self.spread.places, advice=self.spread.advice())
+        keys = {shard: summaries_of(run) for shard, run in self.shards.items()}
+        return sums.model_copy(update={"hot_shards": hot_shards(self.spread, statuses, keys)})
 
     def explain(self) -> Explained:
         """Explain the frontier and the bottleneck, as of the end."""

@@ -22,6 +22,7 @@ from streamweave_lab.jupyter.shard_rows import Row, ShardNews, settled, shard_ro
 from streamweave_lab.showing import show
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ENDED, ending
+from streamweave_lab.status.hot_shards import hot_shard_warnings
 from streamweave_lab.status.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
 from streamweave_lab.status.progress import ProgressMeter, progress_of
 from streamweave_lab.status.shards import shard_troubles
@@ -91,7 +92,7 @@ def summary(status: Status | Counters) -> dict[str, Any]:
     if not isinstance(status, Counters):
         ended = ending(status)
         if status.shards:
-            troubles = [said for _, said, _ in shard_troubles(status, quorum=True)]
+            troubles = [said for _, said, _ in shard_troubles(status, quorum=True)] + hot_shard_warnings(status)
             shards = {"text": shards_text(status), "troubles": troubles}
     return {
         "state": status.state,

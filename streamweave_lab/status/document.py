@@ -401,6 +401,32 @@ class ShardStatus(_Document):
     """Of a missing shard: why it waits before it starts again."""
 
 
+class HeavyKey(_Document):
+    """A key that many items of a node have."""
+
+    key: str | None
+    """The beginning of its `repr`; None if the graph has its own `redact`."""
+    share: float
+    """Of all recent items of the node, from 0 to 1."""
+
+
+class HotShard(_Document):
+    """A shard that gets far more of a node's recent items than its share. The figures come from a sample."""
+
+    node: str
+    shard: int
+    shards: int
+    """How many shards the node has."""
+    share: float
+    """From 0 to 1."""
+    keys: tuple[HeavyKey, ...] = ()
+    """The heaviest keys of this shard, heaviest first."""
+    few_keys: int | None = None
+    """How many keys the sample has, if the cause is that they are few."""
+    undivided_type: str | None = None
+    """The type of the keys, if the cause is that such keys all meet on one shard."""
+
+
 class ClusterStatus(_Document):
     """How many shards of a graph are healthy: they run, or have ended well."""
 
@@ -480,6 +506,8 @@ class Status(_Document):
     """What a drain has to wait for, whether it is under way or would begin now; None if nothing is in flight."""
     frontier_split: HoldingSplit | None = None
     """The split that the frontier cannot pass; None unless the source that is furthest behind has splits."""
+    hot_shards: tuple[HotShard, ...] = ()
+    """Of a run on several shards: at most one for each node with a key."""
 
     def __str__(self) -> str:
         return text_of(self)

@@ -21,6 +21,7 @@ from streamweave_lab.status.causes import (
 )
 from streamweave_lab.status.document import NodeStatus, ReasonCause, Status, slow_barrier
 from streamweave_lab.status.ending import error_of
+from streamweave_lab.status.hot_shards import hot_shard_explanations
 from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.status.losses import (
     total_of,
@@ -89,6 +90,7 @@ def explain(status: Status) -> Explained:
             *_trouble(status),
             *_checkpoint(status),
             *spread,
+            *hot_shard_explanations(status),
             *_formats(status),
         ),
     )

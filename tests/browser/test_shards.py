@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from streamweave_lab import Status
+from streamweave_lab.status.document import HeavyKey, HotShard
 from tests.browser.bare import BarePage
 from tests.browser.lab import REPOSITORY
 from tests.status.example import CONFIG, EDGES, NODES, on_cluster
@@ -111,3 +112,14 @@ def test_an_ended_run_still_shows_its_nodes_by_shard(page: BarePage) -> None:
     page.find(".sw-node").nth(0).click()
     page.find("[data-tab='By shard']").click()
     page.find(".sw-chosen tbody tr").nth(1).wait_for()
+
+
+def test_a_hot_shard_is_named_with_its_keys_as_text(page: BarePage) -> None:
+    keys = (HeavyKey(key="'<b>bot</b>'", share=0.61), HeavyKey(key="'ORD'", share=0.04))
+    hot = HotShard(node="parse", shard=2, shards=4, share=0.72, keys=keys)
+    page.open(seen(hot_shards=(hot,), **on_cluster("running", "running", "running", "running")))
+    assert page.text("[data-tab='Shards'] .sw-badge") == "1"
+    (told,) = page.tab("Shards").locator(".sw-troubles li").all_inner_texts()
+    assert told.startswith("Shard 2 gets about 72% of the recent items of parse")
+    assert "'<b>bot</b>' (61%), 'ORD' (4%)" in told
+    page.screenshot("shards-hot")
