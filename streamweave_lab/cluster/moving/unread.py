@@ -154,5 +154,5 @@ def _entries(items: list[_Item], most: float) -> Iterator[list[Any]]:
     for (after, has_times), some in groupby(in_order, lambda each: (min(each.after, most), each.time is not None)):
         values, times, *_ = zip(*some, strict=True)
         if after > -inf:
-            yield [float(after)]
-        yield [list(values), list(map(float, times)) if has_times else None]
+            yield [after]
+        yield [list(values), list(times) if has_times else None]

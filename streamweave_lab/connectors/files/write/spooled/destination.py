@@ -51,8 +51,9 @@ class SpoolDestination:
         """Raise an exception if the files cannot be written, are in use, or hold rows that must not be lost."""
         self.spools.check_access(self._sink.name)
         self._sink._check_mode()
-        with explain_errors(self.spools.path, "written"):
-            self.spools.check_no_rows_left()
+        if self._sink._handover is None:  # or such rows become a file before this run begins
+            with explain_errors(self.spools.path, "written"):
+                self.spools.check_no_rows_left()
 
     def end(self) -> None:
         """Finish the file with the next commit."""
