@@ -163,6 +163,10 @@ class OwnRun(Run):
         """Call `observer` with each event from now on, on the run's `loop`. Return a function that ends this."""
         return self._parts.events.observe(observer)
 
+    @abstractmethod
+    def heartbeat(self) -> float:
+        """Return when the run last showed that it is alive, in seconds of the system's monotonic clock."""
+
     def explain(self) -> Explained:
         """Explain why the frontier does not move, what slows the run, and why it is not ready."""
         from streamweave_lab.status.explain import explain

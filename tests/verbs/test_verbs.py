@@ -15,9 +15,11 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.cluster import messages
 from streamweave_lab.cluster.local import LocalWorkers
+from streamweave_lab.engine import registry
 from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.protocol import VERBS
 from streamweave_lab.errors import ConfigError, GraphError, IllegalMoveError, RunFailedError, StreamweaveError
+from streamweave_lab.jupyter.extension import end_runs
 from tests.verbs.counting import KINDS, PATIENCE, Starter, arrived, history_of, until
 
 
@@ -379,3 +381,19 @@ async def test_a_run_on_workers_that_cannot_start_leaves_the_earlier_run_in_its_
         await until(first, lambda status: "run.not_replaced" in [event.event for event in status.events])
         assert sw.runs()[starter.name] is first
         assert first.status().state == "running"
+
+
+@pytest.mark.parametrize("outlives", [False, True])
+@on_a_loop
+async def test_a_kernel_that_shuts_down_suspends_its_own_workers_and_leaves_a_cluster_alone(
+    scheduler, tmp_path, monkeypatch, outlives
+):
+    monkeypatch.setattr(registry, "_RUNS", {})  # the shared run must continue
+    with closing(Starter("cluster", tmp_path, scheduler)) as starter:
+        run = await starter.start()
+        assert run._outlives_process
+        run._outlives_process = outlives  # False with workers=, whose processes would take seconds to start
+        await end_runs(PATIENCE)
+        assert (run.status().state, run.events[0].cause) == (
+            ("running", None) if outlives else ("stopped", "suspended")
+        )
