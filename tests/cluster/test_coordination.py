@@ -103,9 +103,13 @@ def test_a_stop_counts_the_items_between_shards_and_a_resumed_run_has_them(begin
     async def main():
         run = begin(endless("stopped"), checkpoint_every=600)
         await until(run, lambda status: status.node("numbers").sent)
-        await run.checkpoint()
-        sent = (await until(run, lambda status: arrived(status) and status)).node("numbers").sent
-        await until(run, lambda status: status.node("numbers").sent > sent or status.edges[0].blocked)
+        while True:  # until some items have arrived, and others are on their way
+            await run.checkpoint()
+            await until(run, arrived)
+            await run.pause()
+            if run.status().node("numbers").sent > arrived(run.status()):
+                break
+            await run.resume()
         report, status = await run.stop(), run.status()
         assert sum(report.dropped.values()) == status.node("numbers").sent - arrived(status) > 0
         with pytest.raises(StateError, match="picky"):
