@@ -38,7 +38,7 @@ class WholeSeconds(click.IntRange):
         return super().convert(_without_unit(value, param, ctx), param, ctx)
 
 
-class IdOrName(click.ParamType):
+class IdOrName(click.types.StringParamType):
     """The type of an option that is the id of a checkpoint, or the name of a savepoint."""
 
     name = "id or name"

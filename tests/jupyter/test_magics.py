@@ -172,3 +172,11 @@ def test_a_verb_that_a_run_surely_refuses_is_refused_at_once_with_the_reason(fli
     flights.cell("await plain.stop()")
     for verb in ("reload", "drain", "stop"):
         assert mentions(flights.cell(f"%weave {verb} plain").complained, "plain has stopped", verb=verb)
+
+
+def test_savepoint_takes_its_name_last_and_needs_a_store(flights: Kernel) -> None:
+    assert "pass store=" in flights.cell("%weave savepoint before").complained
+    flights.cell('kept = endless("kept").start(store=sw.FolderStore("kept"))')
+    assert "needs a name for the savepoint" in flights.cell("%weave savepoint").complained
+    assert "'before-12'" in flights.cell("%weave savepoint kept 12").complained
+    assert flights.cell("asked = %weave savepoint kept before-1.5\nprint((await asked).name)").printed == "before-1.5\n"

@@ -52,6 +52,9 @@ class TableSink(Protocol):
     def tell(self, event: str, message: str, level: str = "info") -> None:
         """Report an event."""
 
+    def _has_savepoints(self) -> bool:
+        """Return whether a journal must forget nothing."""
+
 
 def rows_message(database: object, table: str) -> str:
     """Say that a table which should be new has rows, and what to do."""
