@@ -60,7 +60,8 @@ def needs_first_checkpoint(core: Core, resume: Resume) -> bool:
 
     A final checkpoint must not stay the newest if a crash may lose items: the next resume would not warn of them.
     """
-    if any(isinstance(state, DestinationRunner) and state.node._handover for state in core.states):
+    sinks = (state.node for state in core.states if isinstance(state, DestinationRunner))
+    if any(sink._handover or not sink._driver.is_resumed for sink in sinks):  # no checkpoint knows their writers
         return True
     return not resume.secured or (resume.is_final and not all(_comes_again(each, resume) for each in core.sources))
 

@@ -24,6 +24,9 @@ from streamweave_lab.graph.port import Edge
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.combined import RECEIVE
 
+_BATCH = 4096
+"""Items. An edge copies the rest of a batch each time it has room for a part."""
+
 Unread = dict[tuple[str, int], dict[str, list[list[Any]]]]
 """By node and shard, and then by the name of an input: entries as the mark `UNREAD` has them."""
 
@@ -155,4 +158,5 @@ def _entries(items: list[_Item], most: float) -> Iterator[list[Any]]:
         values, times, *_ = zip(*some, strict=True)
         if after > -inf:
             yield [after]
-        yield [list(values), list(times) if has_times else None]
+        for part in (slice(start, start + _BATCH) for start in range(0, len(values), _BATCH)):
+            yield [list(values[part]), list(times[part]) if has_times else None]

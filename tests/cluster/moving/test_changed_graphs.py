@@ -79,6 +79,12 @@ def test_unread_items_go_to_the_node_that_replaces_their_target() -> None:
     assert len(set(run["rest"].items)) == len(run["rest"].items) == 40 - done
 
 
+def test_unread_items_go_to_a_new_file(tmp_path: Path) -> None:
+    sink = connectors.JSONLinesFile("rest", tmp_path / "rest.jsonl")
+    poisoned(sums()).go(sw.Graph("sums", numbers() >> sink), Stage(3))
+    assert sink.path.read_text().split().count(str(POISON)) == 1
+
+
 def test_unread_items_survive_moves_without_a_run_between_them_and_a_crash_at_the_start() -> None:
     journey, graph = poisoned(sums()), sums(step=mended)
     for shards in (5, 2):

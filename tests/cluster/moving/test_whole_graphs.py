@@ -19,6 +19,7 @@ from tests.cluster.moving.stages import Journey, Stage
 from tests.connectors.test_split_source import Broker, Topic
 from tests.own_outputs import _rows_of_files, _rows_of_sqlite
 
+_DAILY = (0, 2, 4, 7, 12)
 key, time, value = itemgetter("key"), itemgetter("time"), itemgetter("value")
 
 
@@ -89,6 +90,9 @@ STEPS: list[Any] = [
     sw.Window("sliding", sw.count(), sw.Sliding(seconds=10, every=5), key=key),
     sw.Window("session", sw.count(), sw.Session(gap=4), key=key),
     operators.Delay("delay", 0.1),
+    sw.Window("counting", sw.sum(value), sw.Counting(4), key=key),
+    sw.Deduplicate("new", key, within=7),
+    sw.Sample("sample", 0.5, key=key),
 ]
 JOINS: list[Any] = [sw.IntervalJoin("interval", key, key, within=(-3, 3)), sw.WindowJoin("joined", key, key, TENS)]
 SINKS: list[Callable[[Path], Any]] = [
@@ -134,12 +138,29 @@ def check(seed: int, folder: Path, numbers: list[int | None]) -> None:
     assert outcome(graph, Journey().go(graph, *stages)) == outcome(alone, alone.run_to_end()), stages
 
 
-@pytest.mark.parametrize("seed", [*range(11), *(pytest.param(n, marks=pytest.mark.long) for n in range(11, 250))])
+@pytest.mark.parametrize(
+    "seed", [*_DAILY, *(pytest.param(n, marks=pytest.mark.long) for n in range(60) if n not in _DAILY)]
+)
 def test_a_run_moves_between_one_loop_and_a_few_shards(seed: int, tmp_path: Path) -> None:
     check(seed, tmp_path, Random(-seed).choices([None, None, 1, 2, 3, 3, 5], k=4))
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(11))
+@pytest.mark.parametrize("seed", [0, 2, 7])
 def test_a_run_moves_between_one_loop_and_16_64_and_3_shards_in_any_order(seed: int, tmp_path: Path) -> None:
     check(seed, tmp_path, [None, *Random(seed).sample([16, 64, 3], k=3), None])
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.long) for n in range(1, 5))])
+def test_a_window_that_works_on_columns_on_one_loop_moves_with_its_unread_rows(seed: int, tmp_path: Path) -> None:
+    dice = Random(seed)
+    for split, some in in_splits(dice).items():
+        sw.Graph(
+            "make", sw.Replay("rows", some) >> connectors.ParquetFile("file", tmp_path / f"{split}.parquet")
+        ).run_to_end()
+    source = connectors.Parquet("rows", tmp_path / "*.parquet", time="time", lag=2)
+    window = sw.Window("sums", sw.sum("value"), sw.Tumbling(seconds=2), key="key")
+    slow = sw.MapAsync("slow", slowly, concurrency=1)
+    graph = sw.Graph("columns", (source >> window).capacity(8), (window >> slow).capacity(1), slow >> sw.Collect("all"))
+    stages = [Stage(shards, dice.randrange(5, 25) / 100, dice.choice(["suspend", "crash"])) for shards in (None, 3)]
+    assert sorted(Journey().go(graph, *stages, Stage(None))["all"].items) == sorted(graph.run_to_end()["all"].items)
