@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import math
-from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict
-from heapq import heappop, heappush
 from itertools import islice
 from operator import itemgetter
 from typing import Any, Generic
@@ -19,10 +17,13 @@ from streamweave_lab.errors import GraphError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.port import In, Out, Outlet
+from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.exact_time import TimeBound, last_instant, plus
 from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import HoldingNode, do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.keyed.join_buffer import JoinBuffer
+from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
 from streamweave_lab.operators.windows.dealing import renumbered
 from streamweave_lab.operators.windows.sizes import Tumbling
 
@@ -31,7 +32,7 @@ R = TypeVar("R", bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
 
 
-class _Join(HoldingNode, Outlet[tuple[L, R]], Divisible, Generic[L, R]):
+class _Join(HoldingNode, Outlet[tuple[L, R]], HasTables, Divisible, Generic[L, R]):
     """The ports and keys that both joins have."""
 
     left: In[L]
@@ -122,7 +123,7 @@ class IntervalJoin(_Join[L, R]):
     def opened(self) -> None:
         """Start without items."""
         super().opened()
-        self._buffers = {"left": _JoinBuffer(), "right": _JoinBuffer()}
+        self._buffers = {"left": JoinBuffer(), "right": JoinBuffer()}
         self._number = 0
 
     def on_batch(self, port: str, batch: Batch) -> None:
@@ -131,6 +132,9 @@ class IntervalJoin(_Join[L, R]):
         mine, other = self._buffers[port], self._buffers["right" if port == "left" else "left"]
         pairs: list[tuple[Any, Any]] = []
         times: list[float] = []
+        my_matches: list[int] = []
+        other_matches: list[int] = []
+        mine.row_table.touch(range(self._number, self._number + len(batch.items)))
         for item, time in self._on_time(batch):
             try:
                 self._check_room("items that may still have a match")
@@ -145,11 +149,13 @@ class IntervalJoin(_Join[L, R]):
                 match = other.rows[number][2]
                 pairs.append((item, match) if port == "left" else (match, item))
                 times.append(max(time, at))
-                other.matched.add(number)
-                mine.matched.add(self._number)
+                other_matches.append(number)
+                my_matches.append(self._number)
             self._number += 1
             self.holds += 1
         if pairs:
+            mine.note_matches(my_matches)
+            other.note_matches(other_matches)
             self.send("out", pairs, times)
 
     def _advance_to(self, reached: float) -> None:
@@ -174,15 +180,19 @@ class IntervalJoin(_Join[L, R]):
         if unmatched:
             self.send(f"{port}_only", unmatched, times)
 
+    def _state_tables(self) -> Sequence[Table]:
+        return [table for buffer in self._buffers.values() for table in buffer.tables]
+
+    @returns_copy
     def snapshot(self) -> Any:
         """Return the items of both sides, and how far the frontier has advanced."""
-        sides = {port: buffer.snapshot() for port, buffer in self._buffers.items()}
+        sides = {port: buffer.tables for port, buffer in self._buffers.items()}
         return {"reached": self._reached, "number": self._number, **sides}
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
         self._reached, self._number = state["reached"], state["number"]
-        self._buffers = {port: _JoinBuffer.restored(state[port]) for port in ("left", "right")}
+        self._buffers = {port: JoinBuffer.restored(state[port]) for port in ("left", "right")}
         self.holds = sum(map(len, self._buffers.values()))
         self._is_restored = True
 
@@ -203,89 +213,6 @@ class IntervalJoin(_Join[L, R]):
 
 def _latest_reached(states: Sequence[Any]) -> float:
     return max((float(state["reached"]) for state in states), default=-math.inf)
-
-
-_Row = tuple[float, Any, Any]
-"""Event time in seconds, key, item."""
-
-
-class _JoinBuffer:
-    """The items of one side of an IntervalJoin that can still have a match, by number."""
-
-    def __init__(self) -> None:
-        # A snapshot copies only these two, which are flat and whose values never change. The rest is made from them.
-        self.rows: dict[int, _Row] = {}
-        self.matched: set[int] = set()
-        """The numbers of the items that had a match."""
-        self._by_key: dict[Any, list[tuple[float, int]]] = {}
-        """The time and number of each key's items, the earliest first."""
-        self._forgotten: dict[Any, int] = {}
-        """How many entries at the start of a key's list are forgotten. Deleting them one by one would move the rest."""
-        self._oldest: list[tuple[float, int]] = []
-
-    def __len__(self) -> int:
-        return len(self.rows)
-
-    def add(self, number: int, row: _Row) -> None:
-        """Keep an item. Raises: TypeError if its key cannot be hashed."""
-        time, key, _ = row
-        entry = (time, number)
-        known = self._by_key.get(key)
-        if known is None:
-            self._by_key[key] = [entry]
-        elif known[-1] < entry:
-            known.append(entry)
-        else:
-            known.insert(bisect_left(known, entry, self._forgotten.get(key, 0)), entry)
-        self.rows[number] = row
-        heappush(self._oldest, entry)
-
-    def between(self, key: Any, time: float, before: TimeBound, after: TimeBound) -> list[tuple[float, int]]:
-        """Return the time and number of the items of `key` that are near enough to `time`, the earliest first."""
-        known = self._by_key.get(key)
-        if known is None:
-            return []
-        start = bisect_left(known, (before.earliest(time), -1), self._forgotten.get(key, 0))
-        end = bisect_right(known, (after.latest(time), math.inf), start)
-        while start < end and not before.allows(known[start][0], time):
-            start += 1
-        while start < end and not after.allows(time, known[end - 1][0]):
-            end -= 1
-        return known[start:end]
-
-    def forget(self, after: TimeBound, reached: float) -> Iterator[tuple[_Row, bool]]:
-        """Forget the items too old to match one at `reached`, the earliest first; yield each and whether it matched."""
-        while self._oldest and not after.allows(self._oldest[0][0], reached):
-            _, number = heappop(self._oldest)
-            row = self.rows.pop(number)
-            self._forget_first(row[1])
-            matched = number in self.matched
-            self.matched.discard(number)
-            yield row, matched
-
-    def _forget_first(self, key: Any) -> None:
-        """Forget the first entry of a key. It is the earliest of all, so it is the earliest of its key."""
-        known, forgotten = self._by_key[key], self._forgotten.pop(key, 0) + 1
-        if forgotten == len(known):
-            del self._by_key[key]
-        elif 2 * forgotten >= len(known):
-            del known[:forgotten]
-        else:
-            self._forgotten[key] = forgotten
-
-    def snapshot(self) -> tuple[dict[int, _Row], set[int]]:
-        """Return the items, and the numbers of those that had a match."""
-        return self.rows.copy(), self.matched.copy()
-
-    @classmethod
-    def restored(cls, state: Any) -> _JoinBuffer:
-        """Return a buffer with what `snapshot` returned."""
-        rows, matched = state
-        buffer = cls()
-        for number, row in rows.items():
-            buffer.add(number, row)
-        buffer.matched = set(matched)
-        return buffer
 
 
 _WindowItems = list[tuple[bool, Any, Any]]
@@ -334,12 +261,14 @@ class WindowJoin(_Join[L, R]):
     def opened(self) -> None:
         """Start without windows."""
         super().opened()
-        self._windows: dict[float, _WindowItems] = {}
+        self._windows: dict[float, GrowingList] = {}
+        """The `_WindowItems` of each window, by its start."""
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Put each item into its window."""
         key, left = self._keys[port], port == "left"
         start = end = -math.inf
+        items: _WindowItems = []
         for item, time in self._on_time(batch):
             try:
                 self._check_room("items of windows that are still open")
@@ -352,7 +281,10 @@ class WindowJoin(_Join[L, R]):
                 continue
             if not start <= time < end:
                 start, end = self._every.bounds(time)
-            self._windows.setdefault(start, []).append((left, k, item))
+                if start not in self._windows:
+                    self._windows[start] = GrowingList([])
+                items = self._windows[start].values
+            items.append((left, k, item))
             self.holds += 1
 
     def frontier_out(self, frontier: float) -> float:
@@ -365,7 +297,7 @@ class WindowJoin(_Join[L, R]):
 
     def _sending(self, reached: float) -> Iterator[None]:
         for start in sorted(start for start in self._windows if start < reached):
-            items = self._windows.pop(start)
+            items = self._windows.pop(start).values
             yield from self._send_window(items, last_instant(self._every.bounds(start)[1]))
             self.holds -= len(items)
 
@@ -394,10 +326,13 @@ class WindowJoin(_Join[L, R]):
         # Earlier versions saved only the length. `restore` checks where the windows begin.
         return {**super().made_with(), "size": Tumbling(seconds=self._every.seconds)}
 
+    def _state_tables(self) -> Sequence[Table]:
+        return [*self._windows.values()]
+
+    @returns_copy
     def snapshot(self) -> Any:
         """Return the items of the open windows, and how far the frontier has advanced."""
-        windows = {start: items[:] for start, items in self._windows.items()}
-        return {"reached": self._reached, "windows": windows, "size": asdict(self._every)}
+        return {"reached": self._reached, "windows": self._windows, "size": asdict(self._every)}
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot. Raises: StateError if its open windows are not windows of this size."""
@@ -411,7 +346,7 @@ class WindowJoin(_Join[L, R]):
                 f"it without windows"
             )
         self._reached = state["reached"]
-        self._windows = {start: items[:] for start, items in state["windows"].items()}
+        self._windows = {start: GrowingList(items[:]) for start, items in state["windows"].items()}
         self.holds = sum(map(len, self._windows.values()))
         self._is_restored = True
 

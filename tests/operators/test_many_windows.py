@@ -13,6 +13,7 @@ import streamweave_lab as sw
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.engine.loop import SLICE_SECONDS
 from streamweave_lab.errors import GraphError
+from streamweave_lab.operators.copies import at_once, copying_snapshot
 from streamweave_lab.operators.windows import session, session_list, sliding
 from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.operators.windows.session_list import SessionList
@@ -159,11 +160,11 @@ def test_a_lateness_that_is_not_a_number_is_refused() -> None:
 @pytest.mark.parametrize(
     "size", [sw.Tumbling(seconds=10), sw.Sliding(seconds=10, every=5), sw.Session(gap=5), sw.Counting(5)], ids=repr
 )
-def test_a_snapshot_that_was_prepared_is_the_snapshot_and_is_used_once(size: Any) -> None:
+def test_a_snapshot_is_copied_in_pieces(size: Any) -> None:
     drive = Drive(sw.Window("w", lambda pane: pane, size, key=lambda n: n % 40)).batch([*range(100)], [1.0] * 100)
     before = drive.node.snapshot()
-    assert len(list(drive.node.prepare_snapshot())) > 2
-    assert drive.node.snapshot() == before
+    assert len([*drive.node.prepare_snapshot(), *copying_snapshot(drive.node)]) > 2
+    assert at_once(copying_snapshot(drive.node)) == before
     assert drive.batch([7], [1.0]).node.snapshot() != before
 
 

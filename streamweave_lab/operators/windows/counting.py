@@ -11,16 +11,10 @@ from typing import Any
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows import dealing
-from streamweave_lab.operators.windows.window_state import (
-    DuePane,
-    WindowOptions,
-    WindowState,
-    free,
-    load_accumulators,
-    save_accumulators,
-)
+from streamweave_lab.operators.windows.window_state import DuePane, WindowOptions, WindowState, free, loader, touching
 
 _OpenPane = tuple[int, int, Any, Any, Any, Any]
 """Number, how many items it has, the event times of its first item and of the earliest and the latest one (None if they
@@ -35,21 +29,25 @@ class CountingState(WindowState):
     def __init__(self, node: Node, options: WindowOptions) -> None:
         super().__init__(node, options)
         self._items: int = options.size.items
-        self._panes: dict[Any, _OpenPane] = {}
+        self._begin_with({})
         self._initial = Accumulators(self.fold.initial)
         """Stays empty, and gives each pane an initial value of its own."""
         self._number = 0
-        self._copies: dict[Any, Any] | None = None
         self._frontier = -inf
         self._firsts: list[tuple[float, int, Any]] = []
         """A heap of the event times of first items, as the earliest one holds the frontier. It may have sent panes."""
         self._changed: dict[Any, None] = {}
 
+    def _begin_with(self, panes: dict[Any, _OpenPane]) -> None:
+        save = self.fold.save
+        self._panes = panes
+        self._table = KeyedTable(panes, save=None if save is None else lambda pane: (*pane[:5], save(pane[5])))
+
     def take(self, batch: Batch) -> None:
         """Put each item into the pane of its key, and send the panes that are complete."""
         # This is one long loop because calls of our own for each item would take half of the time.
-        key_of, step, panes, complete = self.options.key, self.fold.step, self._panes, self._items
-        never, ever, early = -inf, inf, self.options.early
+        key_of, step, panes = touching(self._table, self.options.key), self.fold.step, self._panes
+        never, ever, early, complete = -inf, inf, self.options.early, self._items
         due: list[DuePane] = []
         rejected = sent = 0
         for item, time in zip(batch.items, batch.times or repeat(None), strict=False):
@@ -106,7 +104,8 @@ class CountingState(WindowState):
     def finished(self) -> None:
         """Send the panes that are left, with fewer items."""
         panes, firsts = self._panes, self._firsts
-        self._panes, self._firsts, self._changed = {}, [], {}
+        self._firsts, self._changed = [], {}
+        self._begin_with({})
         self.send_in_turns(self._closing(panes, firsts), len(panes))
 
     def open_panes(self) -> int:
@@ -132,37 +131,26 @@ class CountingState(WindowState):
     def send_early(self) -> None:
         """Send the panes that have changed, as far as they have come."""
         changed, self._changed = self._changed, {}
+        self._table.touch(changed)  # a fold's `result` may change an accumulator
         self.send_in_turns(self._due_pane(key, *self._panes[key][3:]) for key in changed)
 
     def is_empty(self) -> bool:
         """Return whether no pane is open."""
         return not self._panes
 
-    def prepare_snapshot(self) -> Iterator[None]:
-        """Save the accumulators, if the fold has a function for that."""
-        if self.fold.save is not None:
-            copies: dict[Any, Any] = {}
-            for key, pane in self._panes.items():
-                copies[key] = (*pane[:5], save_accumulators(self.fold, {0: pane[5]})[0])
-                yield
-            self._copies = copies
+    def tables(self) -> list[KeyedTable]:
+        """Return the table of the panes."""
+        return [self._table]
 
     def snapshot(self) -> Any:
         """Return the frontier and the panes."""
-        if self._copies is not None:
-            copies, self._copies = self._copies, None
-            return self._number, self._frontier, copies
-        panes: dict[Any, Any] = dict(self._panes)
-        if self.fold.save is not None:
-            values = save_accumulators(self.fold, {key: pane[5] for key, pane in panes.items()})
-            panes = {key: (*pane[:5], values[key]) for key, pane in panes.items()}
-        return self._number, self._frontier, panes
+        return self._number, self._frontier, self._table
 
     def restore(self, state: Any) -> None:
         """Continue with these panes."""
         self._number, self._frontier, saved = state
-        values = load_accumulators(self.fold, {key: pane[5] for key, pane in saved.items()})
-        self._panes = {key: (*pane[:5], values[key]) for key, pane in saved.items()}
+        load = loader(self.fold)
+        self._begin_with({key: (*pane[:5], load(pane[5])) for key, pane in saved.items()})
         self.node.holds = sum(pane[1] for pane in self._panes.values())
         self._rebuild_firsts()
         if self.options.early:

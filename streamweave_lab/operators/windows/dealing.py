@@ -70,7 +70,7 @@ def clock_windows(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
     promised = min((state[3] for state in states), default=-inf)
     dealt = {}
     for shard, own in rows.items():
-        last = own.pop() if own else (-inf, -inf, -inf, 0, {})
+        last: tuple[Any, ...] = own.pop() if own else (-inf, -inf, -inf, 0, {})
         dealt[shard] = (*last[:2], sent_until, promised, *last[2:], *own)
     return dealt
 

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from heapq import heappop, heappush
-from itertools import islice
 from typing import Any
 
 from streamweave_lab.graph.batch import BehindTime
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.exact_time import Grid, common, last_instant
 from streamweave_lab.operators.function import check_key
+from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.sizes import Sliding, Tumbling
@@ -23,11 +24,7 @@ from streamweave_lab.operators.windows.window_state import (
     WindowState,
     free,
     load_accumulators,
-    save_accumulators,
 )
-
-_COPIED_AT_ONCE = 16
-"""Accumulators to copy at a time for a snapshot."""
 
 
 class EventTimeState(WindowState):
@@ -42,8 +39,6 @@ class EventTimeState(WindowState):
         """Whether panes are lists, to which items are added without calling the fold."""
         kind = TrackedAccumulators if options.early else _ItemLists if self.keeps_items else Accumulators
         self.windows = OpenWindows(size, options.allowed_lateness, kind(self.fold.initial).fresh)
-        self._copies: dict[int, dict[Any, Any]] = {}
-        """The copies that `prepare_snapshot` has made, by the id of the panes."""
 
     def advanced(self, frontier: float) -> None:
         """Send the panes of the windows that end by `frontier`."""
@@ -64,6 +59,8 @@ class EventTimeState(WindowState):
         """Yield the panes of the windows that are due, and then free the closed ones."""
         for window in due:
             time = last_instant(window.end)
+            if self.options.allowed_lateness:
+                window.touch(window.panes)  # the window stays open, and a fold's `result` may change an accumulator
             yield from self.counting_down(window.panes, window.start, window.end, time, window.held)
         closed, self.windows.closed = self.windows.closed, []
         for window in closed:
@@ -81,6 +78,7 @@ class EventTimeState(WindowState):
             assert isinstance(window.panes, TrackedAccumulators)  # noqa: S101 - they are if early results are wanted
             changed, window.panes.changed = window.panes.changed, {}
             if changed:
+                window.touch(changed)  # a fold's `result` may change an accumulator
                 self.send_in_turns(panes_of(window, changed), len(changed))
 
     def resend(self, window: OpenWindow, keys: Iterable[Any]) -> None:
@@ -91,21 +89,13 @@ class EventTimeState(WindowState):
         """Return whether no window is open."""
         return not self.windows
 
-    def prepare_snapshot(self) -> Iterator[None]:
-        """Save the accumulators, if the fold has a function for that."""
-        copies: dict[int, dict[Any, Any]] = {}
-        for panes in () if self.fold.save is None else self.windows.every_panes():
-            copy = copies[id(panes)] = {}
-            rest = iter(panes.items())
-            while few := dict(islice(rest, _COPIED_AT_ONCE)):
-                copy.update(save_accumulators(self.fold, few))
-                yield
-        self._copies = copies
+    def tables(self) -> list[KeyedTable]:
+        """Return a table for each window."""
+        return [window.as_table(self.fold.save) for window in self.windows.all()]
 
     def snapshot(self) -> Any:
         """Return the frontier and the open windows."""
-        copies, self._copies = self._copies, {}
-        return self.windows.save(lambda panes: copies.pop(id(panes), None) or save_accumulators(self.fold, panes))
+        return self.windows.save(self.fold.save)
 
     def restore(self, state: Any) -> None:
         """Continue with these windows."""
@@ -139,7 +129,7 @@ class _ItemLists(Accumulators):
 class OpenWindow:
     """One window that still accepts items."""
 
-    __slots__ = ("end", "held", "panes", "sent", "start")
+    __slots__ = ("end", "held", "panes", "sent", "start", "table")
 
     def __init__(self, start: float, end: float, sent: bool, panes: dict[Any, Any]) -> None:
         self.start = start
@@ -150,16 +140,37 @@ class OpenWindow:
         """The accumulator, or the list of items, of every key."""
         self.held = 0
         """How many of its items are in no later window."""
+        self.table: KeyedTable | None = None
+        """The table of the panes. Many windows close before a snapshot needs it."""
 
-    @property
-    def bounds(self) -> tuple[float, float, dict[Any, Any]]:
-        """Start, end and panes."""
-        return self.start, self.end, self.panes
+    def at_hand(self) -> tuple[float, float, dict[Any, Any], Callable[[Any], Any]]:
+        """Return for one batch: start, end, panes, and a function that touches a key and returns its accumulator."""
+        pane = self.panes.__getitem__
+        if self.table is None or (touch := self.table.toucher()) is None:
+            return self.start, self.end, self.panes, pane
+        return self.start, self.end, self.panes, partial(_touched_pane, touch, pane)
+
+    def touch(self, keys: Iterable[Any]) -> None:
+        """Note that the panes of some keys may change."""
+        if self.table is not None:
+            self.table.touch(keys)
+
+    def as_table(self, save: Callable[[Any], Any] | None) -> KeyedTable:
+        """Return the table of the panes."""
+        if self.table is None:
+            self.table = KeyedTable(self.panes, save=save)
+        return self.table
 
     @classmethod
     def nowhere(cls) -> OpenWindow:
         """Return a window that no instant belongs to."""
         return cls(math.inf, -math.inf, True, {})
+
+
+def _touched_pane(touch: Callable[[Any], None], pane: Callable[[Any], Any], key: Any) -> Any:
+    value = pane(key)
+    touch(key)
+    return value
 
 
 def _panes_in(windows: Iterable[OpenWindow]) -> int:
@@ -266,13 +277,9 @@ class OpenWindows:
             return before
         return after if self._closes_at(after) > frontier else self._size.ends_around(after)[1]
 
-    def every_panes(self) -> list[dict[Any, Any]]:
-        """Return the panes of every open window."""
-        return [window.panes for window in self._windows.values()]
-
-    def save(self, save_panes: Callable[[dict[Any, Any]], Any]) -> _SavedWindows:
-        """Return everything as plain data."""
-        rows = [(w.start, w.end, w.sent, w.held, save_panes(w.panes)) for w in self.all()]
+    def save(self, save_pane: Callable[[Any], Any] | None) -> _SavedWindows:
+        """Return everything as plain data and tables."""
+        rows = [(w.start, w.end, w.sent, w.held, w.as_table(save_pane)) for w in self.all()]
         return self._frontier, rows
 
     def load(self, saved: _SavedWindows, load_panes: Callable[[Any], dict[Any, Any]]) -> None:
@@ -295,7 +302,9 @@ class OpenWindows:
         overdue, self.overdue = self.overdue, []
         for window in overdue:
             if self._closes_at(window.end) > self._frontier:
-                self._open(window.start, window.end).panes.update(window.panes)
+                still_open = self._open(window.start, window.end)
+                still_open.panes.update(window.panes)
+                still_open.touch(window.panes)
         return overdue
 
     def keep_closed(self, promised: float) -> None:

@@ -9,6 +9,7 @@ from typing import Any
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.timers import TICK, WallTime
 from streamweave_lab.operators.windows import dealing
@@ -19,7 +20,7 @@ from streamweave_lab.operators.windows.window_state import (
     WindowState,
     free,
     load_accumulators,
-    save_accumulators,
+    touching,
 )
 
 
@@ -43,6 +44,7 @@ class ProcessingTimeState(WindowState):
         initial = self.fold.initial
         self._start, self._end = start, end
         self._panes: Accumulators = TrackedAccumulators(initial) if self.options.early else Accumulators(initial)
+        self._table = KeyedTable(self._panes, save=self.fold.save)
         self._latest = -inf
         """The latest event time in the window."""
         self._items = 0
@@ -55,8 +57,8 @@ class ProcessingTimeState(WindowState):
             # Not before the end of the last one: a wakeup may be a tick early, and no window may be sent twice.
             self._open(*self._bounds(max(self._time.now(), self._sent_until)))
             self._set_wakeup()
-        key, step, panes, taken = self.options.key, self.fold.step, self._panes, len(batch.items)
-        times = batch.times
+        key, step, panes = touching(self._table, self.options.key), self.fold.step, self._panes
+        times, taken = batch.times, len(batch.items)
         for index, item in enumerate(batch.items):
             try:
                 if times is not None and not isfinite(times[index]):
@@ -94,14 +96,18 @@ class ProcessingTimeState(WindowState):
         """Send the panes that have changed, as far as they have come."""
         assert isinstance(self._panes, TrackedAccumulators)  # noqa: S101 - they are if early results are wanted
         changed, self._panes.changed = self._panes.changed, {}
+        self._table.touch(changed)  # a fold's `result` may change an accumulator
         panes, start, end, time = self._panes, self._start, self._end, self._time_of_results()
         self.send_in_turns((key, start, end, panes[key], time) for key in changed)
 
+    def tables(self) -> list[KeyedTable]:
+        """Return the table of the open window."""
+        return [self._table]
+
     def snapshot(self) -> Any:
         """Return the open window."""
-        panes = save_accumulators(self.fold, self._panes)
         times = self._start, self._end, self._sent_until, self._promised, self._latest
-        return *times, self._items, panes, *self._overdue
+        return *times, self._items, self._table, *self._overdue
 
     def restore(self, state: Any) -> None:
         """Continue with this window. If it has ended meanwhile, it is sent soon."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
+from functools import partial
 from heapq import heappop, heappush, merge
 from itertools import chain, takewhile
 from math import inf, isfinite
@@ -17,6 +18,7 @@ from streamweave_lab.graph.functions import not_awaited_error
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.exact_time import last_instant, plus
 from streamweave_lab.operators.function import check_key
+from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.folds import Fold
@@ -30,8 +32,8 @@ from streamweave_lab.operators.windows.window_state import (
     WindowState,
     fold_result,
     free,
-    load_accumulators,
-    save_accumulators,
+    loader,
+    touching,
 )
 
 FEW = 16
@@ -63,9 +65,7 @@ class SessionState(WindowState):
         self._gap, self._multiples = size.gap, Tumbling(seconds=size.gap)
         self._initial = Accumulators(self.fold.initial)
         """Stays empty, and gives each session an initial value of its own."""
-        self._sessions: dict[Any, _Sessions] = {}
-        self._long: dict[Any, None] = {}
-        """Keys with a SessionList."""
+        self._begin_empty()
         self._number = 0
         """The number of the next session, or of the next item if the fold takes these."""
         self._passed = -inf
@@ -73,12 +73,16 @@ class SessionState(WindowState):
         self._closed = -inf
         """Sessions that end by then accept no more items."""
         self._promised = -inf
-        self._copies: dict[Any, Any] | None = None
         self._changes: list[tuple[float, int, Any]] = []
         """When the sessions of each key change next: a heap. Entries that are not in `_next_change` are outdated."""
         self._next_change: dict[Any, float] = {}
         self._changed: dict[int, Any] = {}
         """The numbers and keys of sessions that have changed since the last early results."""
+
+    def _begin_empty(self) -> None:
+        save = self.fold.save
+        self._sessions: dict[Any, _Sessions] = {}
+        self._table = KeyedTable(self._sessions, save=None if save is None else partial(_converted, save))
 
     def choose_fold(self, how: Any) -> tuple[Fold[Any, Any], MakeResult]:
         """Return the fold and what makes the results. Without `merge`, the fold must keep numbered items as well."""
@@ -98,17 +102,18 @@ class SessionState(WindowState):
             self.reject_timeless(batch.items)
             return
         late: list[tuple[Any, float]] = []
+        key_of = touching(self._table, self.options.key)
         for item, time in zip(batch.items, batch.times, strict=True):
             try:
-                if not self._put(item, time):
+                if not self._put(key_of(item), item, time):
                     late.append((item, time))
             except user_failure() as error:
                 self.reject(item, error, time)
         self.send_late(late)
 
-    def _put(self, item: Any, time: float) -> bool:
+    def _put(self, key: Any, item: Any, time: float) -> bool:
         """Put one item into its session. Return False if it is late. If this raises, nothing has changed."""
-        key, start, end = self.options.key(item), time, plus(time, self._gap)
+        start, end = time, plus(time, self._gap)
         if not start < end < inf:
             raise ValueError(f"the event time {time} belongs to no session; it must be finite")
         mine = self._sessions.get(key, ())
@@ -151,7 +156,7 @@ class SessionState(WindowState):
         """Store the sessions of a key in the container that suits their number."""
         if len(mine) > FEW:
             self._sessions[key] = SessionList(mine)
-            self._long[key] = None
+            self._table.save = self._table.save or tuple  # a SessionList is not plain data
         else:
             self._sessions[key] = mine
 
@@ -180,10 +185,13 @@ class SessionState(WindowState):
 
     def _all_due(self, before: float) -> Iterator[_KeySession | None]:
         """Yield the sessions that are due now and were not at `before`, and None after each key."""
+        touch = self._table.toucher()
         while self._changes and self._changes[0][0] <= self._passed:
             when, _, key = heappop(self._changes)
             if self._next_change.get(key) == when:
                 del self._next_change[key]
+                if touch:
+                    touch(key)
                 mine = self._sessions[key]
                 if isinstance(mine, SessionList):
                     yield from self._due_of_many(key, mine, before)
@@ -215,7 +223,6 @@ class SessionState(WindowState):
             if session[2] > closed:
                 mine.replace((session,), _as_sent(session))
         if len(mine) <= FEW // 2:
-            del self._long[key]
             self._keep(key, tuple(mine))
         yield from ((key, session) for session in due if not session[3])
         self._watch_next(key, passed)
@@ -240,7 +247,8 @@ class SessionState(WindowState):
     def finished(self) -> None:
         """Send every session that was not sent yet."""
         sessions, next_change, changes = self._sessions, self._next_change, self._changes
-        self._sessions, self._long, self._next_change, self._changes = {}, {}, {}, []
+        self._next_change, self._changes = {}, []
+        self._begin_empty()
         self.send_in_turns(chain(self._sending_due(_unsent(sessions)), free(next_change, changes)), len(sessions))
 
     def open_panes(self) -> int:
@@ -264,6 +272,7 @@ class SessionState(WindowState):
     def send_early(self) -> None:
         """Send the sessions that have changed."""
         changed, self._changed = self._changed, {}
+        self._table.touch(changed.values())  # a fold's `result` may change an accumulator
         every = ((key, s) for key in dict.fromkeys(changed.values()) for s in self._sessions.get(key, ()))
         rows = ((key, s) if s[0] in changed and not s[3] else None for key, s in every)
         self.send_in_turns(row and _due_pane(*row) for row in _by_end(rows))
@@ -272,31 +281,21 @@ class SessionState(WindowState):
         """Return whether no session is open."""
         return not self._sessions
 
-    def prepare_snapshot(self) -> Iterator[None]:
-        """Save the accumulators, if the fold has a function for that."""
-        if self.fold.save is not None:
-            copies: dict[Any, Any] = {}
-            for key, mine in self._sessions.items():
-                copies |= self._with_values(save_accumulators, {key: tuple(mine)})
-                yield
-            self._copies = copies
+    def tables(self) -> list[KeyedTable]:
+        """Return the table of the sessions by key."""
+        return [self._table]
 
     def snapshot(self) -> Any:
         """Return how far the frontier counts, and the sessions."""
-        if self._copies is not None:
-            copies, self._copies = self._copies, None
-            return self._number, self._passed, copies
-        sessions: dict[Any, Any] = dict(self._sessions)
-        sessions.update((key, tuple(sessions[key])) for key in self._long)
-        if self.fold.save is not None:
-            sessions = self._with_values(save_accumulators, sessions)
-        return self._number, self._passed, sessions
+        return self._number, self._passed, self._table
 
     def restore(self, state: Any) -> None:
         """Continue with these sessions."""
         self._number, self._passed, sessions = state
         self._closed = plus(self._passed, -self.options.allowed_lateness)
-        for key, mine in self._with_values(load_accumulators, sessions).items():
+        load = loader(self.fold)
+        for key, saved in sessions.items():
+            mine = _converted(load, saved)
             self._keep(key, mine)
             for session in mine:
                 self._watch(key, session)
@@ -309,13 +308,6 @@ class SessionState(WindowState):
         """Send the overdue sessions."""
         self.send(filter(None, self._sending_due(self._all_due(-inf))))
 
-    def _with_values(
-        self, convert: Callable[..., dict[Any, Any]], sessions: dict[Any, tuple[OpenSession, ...]]
-    ) -> dict[Any, Any]:
-        """Return these sessions with converted accumulators."""
-        values = convert(self.fold, {session[0]: session[5] for mine in sessions.values() for session in mine})
-        return {key: tuple([(*s[:5], values[s[0]]) for s in mine]) for key, mine in sessions.items()}
-
     def keep_closed(self, promised: float) -> None:
         """Keep the sessions closed that ended by `promised`, even if more lateness is allowed now."""
         self._promised = promised
@@ -327,6 +319,11 @@ def _first_after(mine: tuple[OpenSession, ...], time: float) -> int:
     while index and time < mine[index - 1][2]:
         index -= 1
     return index
+
+
+def _converted(convert: Callable[[Any], Any], mine: _Sessions) -> tuple[OpenSession, ...]:
+    """Return these sessions with converted accumulators."""
+    return tuple([(*session[:5], convert(session[5])) for session in mine])
 
 
 def _as_sent(session: OpenSession) -> OpenSession:
@@ -404,10 +401,10 @@ def _mergeable(fold: Fold[Any, Any]) -> Fold[Any, Any]:
         return value, kept
 
     def save(seen: tuple[Any, Any]) -> tuple[Any, Any]:
-        return save_accumulators(fold, {0: seen[0]})[0], list(seen[1])
+        return seen[0] if fold.save is None else fold.save(seen[0]), list(seen[1])
 
     def load(saved: tuple[Any, Any]) -> tuple[Any, Any]:
-        return load_accumulators(fold, {0: saved[0]})[0], list(saved[1])
+        return loader(fold)(saved[0]), list(saved[1])
 
     def result(seen: tuple[Any, Any]) -> Any:
         if type(seen[0]) is CoroutineType:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Any
 
@@ -52,6 +52,8 @@ class SlidingState(EventTimeState):
                     late.append((item, time))
                     continue
                 k = key(item)
+                if cell.touchers:
+                    cell.touch(k)
                 # Calculate all values before storing any, because an item that fails for one window must be in none.
                 values = [step(panes[k], item) for panes in cell.panes]
             except user_failure() as error:
@@ -98,10 +100,13 @@ class SlidingState(EventTimeState):
         step = self.fold.step
         values: list[Any] = []
         k: Any = None
-        for panes in _pieces(cell.panes):
+        for windows in _pieces(cell.windows):
             try:
                 k = k if values else self.options.key(item)
-                values += [step(each[k], item) for each in panes]
+                for window in windows:
+                    if window.table is not None:
+                        window.table.touch((k,))
+                    values.append(step(window.panes[k], item))
             except user_failure() as error:
                 self._reject_held(item, error, time)
                 return
@@ -123,15 +128,17 @@ class SlidingState(EventTimeState):
 
 
 class _Cell:
-    """An interval whose instants all belong to the same windows. It is valid until the frontier advances."""
+    """An interval whose instants all belong to the same windows. It is valid for one batch."""
 
-    __slots__ = ("end", "last", "panes", "partly_late", "sent", "start", "total")
+    __slots__ = ("end", "last", "panes", "partly_late", "sent", "start", "total", "touchers", "windows")
 
     def __init__(self, size: Sliding, time: float) -> None:
         self.start, self.end = size.cell(time)
         self.total = 0
         """How many windows were looked up."""
+        self.windows: list[OpenWindow] = []
         self.panes: list[dict[Any, Any]] = []
+        self.touchers: list[Callable[[Any], None]] = []
         self.sent: list[OpenWindow] = []
         """The windows that must be sent again with each item."""
         self.last: OpenWindow | None = None
@@ -142,10 +149,20 @@ class _Cell:
     def add(self, windows: list[OpenWindow], total: int) -> None:
         """Add the next `total` windows, of which `windows` still accept items."""
         self.total += total
-        self.panes += [window.panes for window in windows]
-        self.sent += [window for window in windows if window.sent]
+        self.windows += windows
+        for window in windows:
+            self.panes.append(window.panes)
+            if window.sent:
+                self.sent.append(window)
+            if window.table is not None and (touch := window.table.toucher()):
+                self.touchers.append(touch)
         self.last = windows[-1] if windows else self.last
         self.partly_late = int(0 < len(self.panes) < self.total)
+
+    def touch(self, key: Any) -> None:
+        """Note that the panes of a key may change."""
+        for touch in self.touchers:
+            touch(key)
 
 
 def _pieces(values: Iterable[Any]) -> Iterator[list[Any]]:

@@ -77,8 +77,8 @@ class TumblingState(EventTimeState):
         key, step, windows, keeps_items = self.options.key, self.fold.step, self.windows, self.keeps_items
         never, on_time = -inf, windows.on_time
         first = second = OpenWindow.nowhere()
-        (start, end, ours), (other_start, other_end, others) = first.bounds, second.bounds
-        our_pane = other_pane = ours.__getitem__  # with a subclass of dict, `ours[k]` looks up this method each time
+        # With a subclass of dict, `ours[k]` looks up `__getitem__` each time, and `our_pane(k)` does not.
+        start, end, ours, our_pane = other_start, other_end, others, other_pane = first.at_hand()
         behind: list[tuple[Any, float]] = []
         rest, since, in_second = iter(items), len(items), 0
         for item, time in zip(rest, times, strict=True):
@@ -102,8 +102,7 @@ class TumblingState(EventTimeState):
                     second.held += in_second
                     first, second, since, in_second = found, first, left, 0
                     other_start, other_end, others, other_pane = start, end, ours, our_pane
-                    start, end, ours = first.bounds
-                    our_pane = ours.__getitem__
+                    start, end, ours, our_pane = first.at_hand()
                 k = key(item)
                 if keeps_items:
                     our_pane(k).append(item)
@@ -131,6 +130,7 @@ class TumblingState(EventTimeState):
     def _amend(self, window: OpenWindow, item: Any, time: float) -> None:
         try:
             key = self.options.key(item)
+            window.touch((key,))
             window.panes[key] = self.fold.step(window.panes[key], item)
         except user_failure() as error:
             self.reject(item, error, time)
@@ -145,6 +145,7 @@ class TumblingState(EventTimeState):
         for window, grouped in parts:
             known = len(failed)
             indexes = partial(self._indexes, window, items, times, failed)
+            window.touch(grouped)
             failed += fold_batch(at_once.take, window.panes, grouped, indexes)
             taken = sum(map(len, grouped.values())) - (len(failed) - known)
             window.held += taken

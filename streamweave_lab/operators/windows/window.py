@@ -22,6 +22,7 @@ from streamweave_lab.graph.port import I_contra, O_co, Out
 from streamweave_lab.operators.copies import copy_state, returns_copy
 from streamweave_lab.operators.exact_time import granularity
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.keyed.table import HasTables, Table
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds import Fold, WindowResult, fields_ordered
@@ -50,7 +51,7 @@ _STATES: dict[type, type[WindowState]] = {
 }
 
 
-class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, Divisible):
+class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisible):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -319,8 +320,11 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, Divisible):
         return arguments
 
     def prepare_snapshot(self) -> Iterator[None]:
-        """Call the fold's `save` piece by piece. The engine calls this right before `snapshot`."""
-        return self._state.prepare_snapshot()
+        """Do nothing: the engine itself calls the fold's `save` piece by piece. A subclass may prepare more."""
+        return iter(())
+
+    def _state_tables(self) -> Sequence[Table]:
+        return self._state.tables()
 
     def key_for(self, port: str) -> Callable[[Any], Any] | None:
         """Return the function that gives the key of an item."""

@@ -7,7 +7,7 @@ from copy import deepcopy
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
 from types import CoroutineType
-from typing import Any, ClassVar, Generic, NamedTuple, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from streamweave_lab.errors import NoEventTimeError, user_failure
 from streamweave_lab.graph.batch import Batch
@@ -15,6 +15,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.function import check_value
 from streamweave_lab.operators.holding import do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.result_rows import RowLayout
@@ -71,7 +72,7 @@ class WindowState:
     """How many items were too late for some of their windows, and are in the others."""
     is_overdue = False
     """Whether restored panes were already due. That happens when the states of shards were dealt out anew."""
-    dealt: ClassVar[Callable[[Sequence[Any], Deal], dict[int, Any]]]
+    dealt: Callable[[Sequence[Any], Deal], dict[int, Any]]
     """Deals snapshots out among other shards."""
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
@@ -121,12 +122,12 @@ class WindowState:
         """Return about how many results `finished` would send. From any thread."""
         raise NotImplementedError
 
-    def prepare_snapshot(self) -> Iterator[None]:
-        """Call the fold's `save` piece by piece. The next snapshot follows at once and uses the copies."""
-        return iter(())
+    def tables(self) -> list[KeyedTable]:
+        """Return the tables that a snapshot has."""
+        raise NotImplementedError
 
     def snapshot(self) -> Any:
-        """Return the whole state as plain data, which the caller copies."""
+        """Return the whole state as plain data and tables, which the caller copies."""
         raise NotImplementedError
 
     def restore(self, state: Any) -> None:
@@ -255,20 +256,26 @@ def fold_result(fold: Fold[Any, Any], resends: bool) -> MakeResult:
     return lambda key, start, end, value: WindowResult(key, start, end, result(value))
 
 
-def save_accumulators(fold: Fold[Any, Any], values: dict[Any, Any]) -> dict[Any, Any]:
-    """Return accumulators by key, as plain data. Without `save` they are not copied."""
-    if fold.save is not None:
-        save = fold.save
-        return {key: save(value) for key, value in values.items()}
-    return dict(values)
+def loader(fold: Fold[Any, Any]) -> Callable[[Any], Any]:
+    """Return the function that makes an accumulator of a saved one."""
+    return fold.load or fold.save or (lambda value: value)
 
 
 def load_accumulators(fold: Fold[Any, Any], saved: dict[Any, Any]) -> dict[Any, Any]:
-    """Return accumulators made of what `save_accumulators` returned."""
-    if fold.load is None:
-        return save_accumulators(fold, saved)
-    load = fold.load
-    return {key: load(value) for key, value in saved.items()}
+    """Return accumulators by key, made of saved ones."""
+    return dict(zip(saved, map(loader(fold), saved.values()), strict=True))
+
+
+def touching(table: KeyedTable, key_of: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """Return the key function for one batch. It touches each key in `table`, if there is a need."""
+    if (touch := table.toucher()) is None:
+        return key_of
+
+    def touched_key(item: Any) -> Any:
+        touch(key := key_of(item))
+        return key
+
+    return touched_key
 
 
 _FREED_AT_ONCE = 10_000

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from math import inf
 from typing import Any
 
@@ -15,7 +15,7 @@ from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.folding import folded
-from streamweave_lab.operators.windows.open_windows import EventTimeState
+from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow
 from streamweave_lab.operators.windows.sliding import SlidingState
 from streamweave_lab.operators.windows.tumbling import TumblingState
 from streamweave_lab.operators.windows.window_state import WindowState
@@ -44,7 +44,7 @@ def _take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None
     if len(on_time):
         groups = Groups.of_codes(interval, len(bounds))
         opened = [windows.at(bounds[index][0]) for index in interval[groups.first_rows].tolist()]
-        _add(state, on_time, groups, [window.panes for window in opened])
+        _add(state, on_time, groups, opened)
         for window, count in zip(opened, np.bincount(groups.of_row).tolist(), strict=True):
             window.held += count
         state.node.holds += len(on_time)
@@ -60,17 +60,17 @@ def _take_sliding(state: SlidingState, columns: Columns, times: Times) -> None:
     cells = [state.cell_of(time) for time in times.seconds[by_cell.first_rows].tolist()]
     if any(cell.sent for cell in cells):
         raise NeedsRows("an item within allowed_lateness sends its windows again")
-    # Each row comes once for each of its windows. `places` are the indexes of those in `every_panes`.
-    every_panes = [panes for cell in cells for panes in cell.panes]
-    sizes = np.array([len(cell.panes) for cell in cells])
+    # Each row comes once for each of its windows. `places` are the indexes of those in `windows`.
+    windows = [window for cell in cells for window in cell.windows]
+    sizes = np.array([len(cell.windows) for cell in cells])
     repeats = sizes[by_cell.of_row]
     rows = np.repeat(np.arange(len(columns)), repeats)
     if len(rows):
         places = np.arange(len(rows)) + ((sizes.cumsum() - sizes)[by_cell.of_row] - repeats.cumsum() + repeats)[rows]
         numbers: dict[int, int] = {}
-        number_of_place = np.array([numbers.setdefault(id(panes), len(numbers)) for panes in every_panes])
+        number_of_place = np.array([numbers.setdefault(id(window), len(numbers)) for window in windows])
         groups = Groups.of_codes(number_of_place[places], len(numbers))
-        _add(state, columns.at(rows), groups, [every_panes[place] for place in places[groups.first_rows].tolist()])
+        _add(state, columns.at(rows), groups, [windows[place] for place in places[groups.first_rows].tolist()])
     for cell, count in zip(cells, np.bincount(by_cell.of_row).tolist(), strict=True):
         if cell.last is not None:
             state.partly_late += cell.partly_late * count
@@ -104,12 +104,19 @@ def _intervals(
     return bounds, np.array([end for _, end in bounds]).searchsorted(seconds, "right")
 
 
-def _add(state: EventTimeState, columns: Columns, by_window: Groups, panes_of: list[dict[Any, Any]]) -> None:
-    """Add each row to the pane of its key. `panes_of` has the panes of each group. Raises: NeedsRows."""
-    groups, keys = by_window, [None] * len(panes_of)
+def _add(state: EventTimeState, columns: Columns, by_window: Groups, windows: list[OpenWindow]) -> None:
+    """Add each row to the pane of its key. `windows` has the window of each group. Raises: NeedsRows."""
+    groups, keys, panes_of = by_window, [None] * len(windows), [window.panes for window in windows]
+    indexes: Sequence[int] = range(len(windows))
     if (key := expression_of(state.options.key)) is not None:
         groups, keys = by_key(by_window, key, columns)
-        panes_of = [panes_of[index] for index in by_window.of_row[groups.first_rows].tolist()]
+        indexes = by_window.of_row[groups.first_rows].tolist()
+        panes_of = [panes_of[index] for index in indexes]
+    touchers = [None if window.table is None else window.table.toucher() for window in windows]
+    if any(touchers):
+        for index, each in zip(indexes, keys, strict=True):
+            if touch := touchers[index]:
+                touch(each)
     before = [panes[key] for panes, key in zip(panes_of, keys, strict=True)]
     for panes, each, after in zip(panes_of, keys, folded(state.fold, before, groups, columns), strict=True):
         panes[each] = after
