@@ -62,8 +62,9 @@ class CheckpointScheduler:
         self._is_asked = self._is_taking = self._ends = False
         run.on_end(self._cancel_timer)
         run.core.keeping = writer is not None or self.commits.are_needed
-        for state in run.core.states if writer is not None and writer.takes_pieces else ():
-            log_changes(state)
+        if writer is not None and writer.takes_pieces:
+            for state in run.core.states:
+                log_changes(state, lambda: writer.takes_pieces)
 
     # --- The start ---
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import shutil
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path, PurePosixPath
 from typing import Any, Protocol
@@ -29,6 +29,12 @@ class Files(Protocol):
 
     def read(self, path: str) -> bytes | None:
         """Return the content of a file; None if there is none."""
+
+    def exists(self, path: str) -> bool:
+        """Return whether there is such a file."""
+
+    def add_files(self, folder: str, files: Iterable[tuple[str, bytes]]) -> None:
+        """Write files durably to a folder, which is created if it is missing. They replace those of the same names."""
 
     def create_folder(self, folder: str, files: Mapping[str, bytes]) -> None:
         """Create a folder with these files, durably; the last file is written last.
@@ -65,12 +71,31 @@ class LocalFiles:
         except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
             return None
 
+    def exists(self, path: str) -> bool:
+        """Return whether there is such a file."""
+        return (self.base / path).is_file()
+
+    def add_files(self, folder: str, files: Iterable[tuple[str, bytes]]) -> None:
+        """Write each file under a temporary name, and rename it; see `Files`."""
+        target = self.base / folder
+        if not target.is_dir():
+            self._create_base()
+            target.mkdir(parents=True, exist_ok=True)
+            for above in Path(folder).parents:
+                _sync_folder(self.base / above)
+        for name, content in files:
+            temporary = target / f".tmp-{uuid4().hex}"
+            try:
+                _write_durably(temporary, content)
+                temporary.replace(target / name)
+            except BaseException:
+                temporary.unlink(missing_ok=True)
+                raise
+        _sync_folder(target)
+
     def create_folder(self, folder: str, files: Mapping[str, bytes]) -> None:
         """Write the files to a temporary folder, and rename that; see `Files`."""
-        if not self.base.is_dir():
-            if self.base.exists():
-                raise NotADirectoryError(errno.ENOTDIR, "it is not a folder", str(self.base))
-            self.base.mkdir(parents=True, exist_ok=True)
+        self._create_base()
         self._delete_leftovers()
         target = self.base / folder
         temporary = self.base / f".tmp-{folder.replace('/', '-')}-{uuid4().hex}"
@@ -96,6 +121,12 @@ class LocalFiles:
         if "/" in folder:
             with suppress(OSError):
                 (self.base / folder).parent.rmdir()
+
+    def _create_base(self) -> None:
+        if not self.base.is_dir():
+            if self.base.exists():
+                raise NotADirectoryError(errno.ENOTDIR, "it is not a folder", str(self.base))
+            self.base.mkdir(parents=True, exist_ok=True)
 
     def _delete_leftovers(self) -> None:
         """Delete the temporary folders that a crash has left."""
@@ -164,6 +195,21 @@ class RemoteFiles:
             content: bytes = self._files.cat_file(str(self._base / path))
             return content
         return None
+
+    def exists(self, path: str) -> bool:
+        """Return whether there is such a file."""
+        with suppress(FileNotFoundError), _as_os_error():
+            self._files.invalidate_cache(str(self._base / path))
+            self._files.info(str(self._base / path))  # `exists` takes every failure for a no
+            return True
+        return False
+
+    def add_files(self, folder: str, files: Iterable[tuple[str, bytes]]) -> None:
+        """Write the files one after the other; see `Files`."""
+        with _as_os_error():
+            self._files.makedirs(str(self._base / folder), exist_ok=True)
+            for name, content in files:
+                self._files.pipe_file(str(self._base / folder / name), content)
 
     def create_folder(self, folder: str, files: Mapping[str, bytes]) -> None:
         """Write the files one after the other; see `Files`."""

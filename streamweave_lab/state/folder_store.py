@@ -5,8 +5,9 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from os import PathLike, fspath
 from pathlib import Path
 from threading import RLock
@@ -20,13 +21,16 @@ from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import (
     Manifest,
     checksum,
-    find_damage,
+    logs_in,
     read_manifest,
     to_checkpoint,
     to_info,
     write_manifest,
 )
 from streamweave_lab.state.outages import may_wait
+from streamweave_lab.state.piece_logs.in_folders import LogFolders
+from streamweave_lab.state.piece_logs.stored_form import PieceReader
+from streamweave_lab.state.pieces import Pieces
 from streamweave_lab.state.remote_lease import RemoteLease
 from streamweave_lab.state.store import (
     Checkpoint,
@@ -55,6 +59,8 @@ class FolderStore(OwnNames):
     Raises: MissingExtraError if `base` is a URL and fsspec is not installed.
     """
 
+    _takes_pieces = True
+
     def __init__(
         self,
         base: str | PathLike[str],
@@ -68,6 +74,8 @@ class FolderStore(OwnNames):
         self.shard = shard
         self._files = _files_at(self.base, options or {})
         self._graphs: dict[int, str] = {}  # the graph of each checkpoint, which never changes
+        self._uses: dict[int, set[str]] = {}  # the logs of pieces that each uses, if its manifest could be read
+        self._just_held: set[str] = set()  # the graphs for which the owner of a new lease has not written yet
         self._lock = RLock()
 
     def __repr__(self) -> str:
@@ -76,19 +84,20 @@ class FolderStore(OwnNames):
     def write(self, checkpoint: Checkpoint) -> Info:
         """Write a checkpoint to a folder of its own; see `Store`."""
         with self._working("written"):
-            checkpoint = self._create(checkpoint)
+            if checkpoint.graph in self._just_held:
+                self._delete_orphans(checkpoint.graph)
+            checkpoint = self._create_with_pieces(checkpoint)
             # Do not read the older ones again, which would take longer than this write: they were intact when written.
-            gone = ids_to_prune(self._ids(checkpoint.graph), self.keep, self._is_committed)
-            self._delete(gone)
+            self._prune(checkpoint.graph, self.keep, self._is_committed)
         return Info(checkpoint.id, checkpoint.taken_at, checkpoint.bytes, checkpoint.reason, checkpoint.epoch)
 
     def latest(self, graph: str) -> Checkpoint | None:
         """Return the newest intact checkpoint; see `Store`."""
         with self._working("read"):
             while True:
-                ids = self._ids(graph)
+                ids, read = self._ids(graph), partial(self._read, reader=self._reader(graph))
                 try:
-                    found = newest_intact(ids, self._read, what=f"{self.base}, graph {graph!r}")
+                    found = newest_intact(ids, read, what=f"{self.base}, graph {graph!r}")
                 except StateError:
                     if self._exist(ids):
                         raise
@@ -100,7 +109,7 @@ class FolderStore(OwnNames):
         """Return the checkpoint with that id, verified; see `Store`."""
         with self._working("read"):
             try:
-                return self._read(self._existing(graph, id))
+                return self._read(self._existing(graph, id), self._reader(graph))
             except StateError:
                 self._existing(graph, id)  # another process may have pruned it meanwhile: then say so
                 raise
@@ -109,7 +118,8 @@ class FolderStore(OwnNames):
         """Verify and return all checkpoints, the newest first."""
         with self._working("read"):
             while ids := self._ids(graph):
-                infos = [self._info(number) for number in ids]
+                reader = self._reader(graph)
+                infos = [self._info(number, reader) for number in ids]
                 there = set(self._numbers())
                 if found := tuple(info for info in infos if info.id in there):
                     return found
@@ -127,7 +137,7 @@ class FolderStore(OwnNames):
         """Return what is wrong with a checkpoint; see `Store`."""
         try:
             with self._working("read"):
-                problems = self._info(self._existing(graph, id)).problems
+                problems = self._info(self._existing(graph, id), self._reader(graph)).problems
                 self._existing(graph, id)  # as in `read`
                 return problems
         except StateError as error:
@@ -136,9 +146,8 @@ class FolderStore(OwnNames):
     def prune(self, graph: str, keep: int) -> tuple[int, ...]:
         """Delete the checkpoints older than the newest `keep` intact ones; see `Store`."""
         with self._working("pruned"):
-            gone = ids_to_prune(self._ids(graph), check_keep(keep), lambda number: not self._info(number).problems)
-            self._delete(gone)
-        return gone
+            reader = self._reader(graph)
+            return self._prune(graph, check_keep(keep), lambda number: not self._info(number, reader).problems)
 
     def hold(self, graph: str, alive: Callable[[], bool] = always) -> Lease:
         """Take the lease on a graph; see `Store`.
@@ -149,9 +158,11 @@ class FolderStore(OwnNames):
         """
         self._check_answers()
         try:  # without the lock, because the previous owner may still be writing
-            return self._lease(graph, alive).take()
+            lease = self._lease(graph, alive).take()
         except OSError as error:
             raise StateError(error_text(self.base, "written", error)) from error
+        self._just_held.add(graph)
+        return lease
 
     def held(self, graph: str) -> StoreHeldError | None:
         """Return the StoreHeldError that `hold` would raise now, or None. This changes nothing. Raises: OSError."""
@@ -216,11 +227,13 @@ class FolderStore(OwnNames):
     def _graph(self, number: int) -> str | None:
         if number not in self._graphs:
             try:
-                self._graphs[number] = str(self._manifest(number)["graph"])
+                manifest = self._manifest(number)
             except UncommittedError:
                 return self._uncommitted_graph(number)
             except StateError:  # a damaged manifest may name a wrong graph
                 return None
+            self._graphs[number] = str(manifest["graph"])
+            self._uses[number] = {pieces.log for logs in logs_in(manifest).values() for pieces in logs}
         return self._graphs[number]
 
     def _uncommitted_graph(self, number: int) -> str | None:
@@ -235,15 +248,21 @@ class FolderStore(OwnNames):
 
     # --- Reading ---
 
-    def _read(self, number: int) -> Checkpoint:
-        manifest = self._manifest(number)
-        data = self._data(number, manifest)
-        return to_checkpoint(manifest, data, self._damage(manifest, data), what=self._what(number))
+    def _logs(self, graph: str) -> LogFolders:
+        return LogFolders(self._files, graph, self.shard)
 
-    def _info(self, number: int) -> Info:
+    def _reader(self, graph: str) -> PieceReader:
+        return PieceReader(self._logs(graph).fetch)
+
+    def _read(self, number: int, reader: PieceReader) -> Checkpoint:
+        manifest = self._manifest(number)
+        data, problems = reader.whole(manifest, self._data(number, manifest))
+        return to_checkpoint(manifest, data, problems + self._damage(manifest), what=self._what(number))
+
+    def _info(self, number: int, reader: PieceReader) -> Info:
         try:
             manifest = self._manifest(number)
-            return to_info(manifest, self._damage(manifest, self._data(number, manifest)))
+            return to_info(manifest, reader.problems(manifest, self._data(number, manifest)) + self._damage(manifest))
         except (StateError, OSError) as error:
             return Info(number, 0.0, 0, "", problems=(str(error),))
 
@@ -261,13 +280,23 @@ class FolderStore(OwnNames):
         folder = self._folder(number)
         return {name: self._files.read(f"{folder}/{entry['file']}") for name, entry in manifest["nodes"].items()}
 
-    def _damage(self, manifest: Manifest, data: Mapping[str, bytes | None]) -> tuple[str, ...]:
+    def _damage(self, manifest: Manifest) -> tuple[str, ...]:
         expected = _metadata(manifest["id"], manifest["positions"])
         if self._files.read(f"{self._folder(manifest['id'])}/{METADATA}") == expected:
-            return find_damage(manifest, data)
-        return (*find_damage(manifest, data), f"{METADATA} does not match {MANIFEST}")
+            return ()
+        return (f"{METADATA} does not match {MANIFEST}",)
 
     # --- Writing ---
+
+    def _create_with_pieces(self, checkpoint: Checkpoint) -> Checkpoint:
+        graph, logs = checkpoint.graph, _pieces_of(checkpoint)
+        try:
+            self._logs(graph).write(logs, self.base)
+            return self._create(checkpoint)
+        except (OSError, StateError):
+            with suppress(OSError):  # else each attempt on a full disk could leave another log
+                self._delete_logs(graph, {pieces.log for pieces in logs.values()})
+            raise
 
     def _create(self, checkpoint: Checkpoint) -> Checkpoint:
         for _ in range(_TRIES):
@@ -279,12 +308,39 @@ class FolderStore(OwnNames):
                 self._files.create_folder(self._folder(one.id), _contents(one))
             except FileExistsError:  # another process has just used this id
                 continue
+            self._graphs.pop(one.id, None)  # somebody may have emptied the folder, so that ids begin again
             return one
         raise StateError(f"{self.base}: other processes took the next id {_TRIES} times; try again")
 
+    # --- Deleting ---
+
+    def _prune(self, graph: str, keep: int, is_intact: Callable[[int], bool]) -> tuple[int, ...]:
+        gone = ids_to_prune(self._ids(graph), keep, is_intact, self._uses)
+        self._delete(gone)
+        return gone
+
     def _delete(self, numbers: Sequence[int]) -> None:
+        """Delete checkpoints, and then the logs that only they have used."""
+        logs: dict[str, set[str]] = {}
         for number in numbers:
             self._files.delete_folder(self._folder(number), COMMITTED)
+            if (graph := self._graphs.pop(number, None)) is not None:
+                logs.setdefault(graph, set()).update(self._uses.pop(number))
+        for graph, used in logs.items():
+            self._delete_logs(graph, used)
+
+    def _delete_logs(self, graph: str, logs: set[str]) -> None:
+        """Delete those of these logs that no checkpoint uses."""
+        if logs:
+            self._logs(graph).delete(logs.difference(*(self._uses.get(n, ()) for n in self._ids(graph))))
+
+    def _delete_orphans(self, graph: str) -> None:
+        """Delete the logs that a crash has left. Only the owner of the lease knows that nobody is writing them."""
+        logs = self._logs(graph).names()
+        if logs and any(number not in self._uses for number in self._ids(graph)):
+            return  # a manifest that cannot be read may name them: look again at the next write
+        self._delete_logs(graph, logs)
+        self._just_held.discard(graph)
 
 
 def _files_at(base: str, options: Mapping[str, Any]) -> Files:
@@ -293,10 +349,14 @@ def _files_at(base: str, options: Mapping[str, Any]) -> Files:
     return RemoteFiles(base, options) if "://" in base else LocalFiles(Path(base))
 
 
+def _pieces_of(checkpoint: Checkpoint) -> dict[str, Pieces]:
+    return {node: state._before for node, state in checkpoint.nodes.items() if state._before and state._before.count}
+
+
 def _contents(checkpoint: Checkpoint) -> dict[str, bytes]:
     """Return the files of a checkpoint, in the order in which they are written."""
     files = _file_names(checkpoint.nodes)
-    manifest = write_manifest(checkpoint, files)
+    manifest = write_manifest(checkpoint, files, {node: [log] for node, log in _pieces_of(checkpoint).items()})
     return {
         METADATA: _metadata(checkpoint.id, checkpoint.positions),
         **{files[name]: state.data for name, state in checkpoint.nodes.items()},

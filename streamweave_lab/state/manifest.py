@@ -3,19 +3,30 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from typing import Any
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.installation import VERSION, upgrade_advice
-from streamweave_lab.state.store import FORMAT_VERSION, Checkpoint, EncodedState, Info
+from streamweave_lab.state.pieces import Pieces
+from streamweave_lab.state.store import FORMAT_VERSION, Checkpoint, EncodedState, Info, NewerFormatError
 
 Manifest = dict[str, Any]
 
 
-def write_manifest(checkpoint: Checkpoint, files: Mapping[str, str] | None = None) -> bytes:
-    """Return the manifest as JSON. `files` names the file with each node's state. Raises: StateError."""
+# Earlier releases take a higher `format_version` for damage, and continue from an older checkpoint. But an encoding
+# that they do not know stops their start, and they show its name.
+_IN_PIECES = "pieces, which only a later streamweave_lab can read; upgrade it, or resume from an older checkpoint"
+
+
+def write_manifest(
+    checkpoint: Checkpoint, files: Mapping[str, str] | None = None, logs: Mapping[str, Sequence[Pieces]] | None = None
+) -> bytes:
+    """Return the manifest as JSON. Raises: StateError.
+
+    `files` names the file with each node's `data`. `logs` has the pieces that come before it, for nodes that have any.
+    """
     nodes = {
         name: {
             "version": state.version,
@@ -24,6 +35,7 @@ def write_manifest(checkpoint: Checkpoint, files: Mapping[str, str] | None = Non
             "sha256": checksum(state.data),
         }
         | ({"file": files[name]} if files else {})
+        | (_in_pieces(state, logs[name]) if logs and name in logs else {})
         for name, state in checkpoint.nodes.items()
     }
     content: Manifest = {
@@ -47,6 +59,17 @@ def write_manifest(checkpoint: Checkpoint, files: Mapping[str, str] | None = Non
         ) from None
 
 
+def _in_pieces(state: EncodedState, logs: Sequence[Pieces]) -> dict[str, Any]:
+    named = [{"log": each.log, "count": each.count, "size": each.size, "sha256": each.sha256} for each in logs]
+    return {"encoding": _IN_PIECES, "whole_encoding": state.encoding, "pieces": named}
+
+
+def logs_in(content: Manifest) -> dict[str, list[Pieces]]:
+    """Return the pieces that the state of each node begins with, for nodes that have any."""
+    entries = content["nodes"].items()
+    return {name: [Pieces(**named) for named in entry["pieces"]] for name, entry in entries if "pieces" in entry}
+
+
 def read_manifest(text: bytes, digest: str, number: int, *, what: str) -> Manifest:
     """Return the manifest of checkpoint `number`, whose sha256 is `digest`.
 
@@ -58,7 +81,7 @@ def read_manifest(text: bytes, digest: str, number: int, *, what: str) -> Manife
     if not isinstance(content, dict):
         raise StateError(f"{what}: its manifest is damaged (its sha256 is not the one that was written with it)")
     if content["format_version"] > FORMAT_VERSION:
-        raise StateError(newer_format_text(what, content["format_version"], content["written_by"]))
+        raise NewerFormatError(newer_format_text(what, content["format_version"], content["written_by"]))
     if content["id"] != number:
         raise StateError(f"{what}: its manifest belongs to checkpoint {content['id']}")
     return content
@@ -85,7 +108,7 @@ def to_checkpoint(
     if problems:
         raise StateError(f"{what} is damaged: " + "; ".join(problems))
     nodes = {
-        name: EncodedState(entry["version"], entry["encoding"], data[name] or b"")
+        name: EncodedState(entry["version"], entry.get("whole_encoding", entry["encoding"]), data[name] or b"")
         for name, entry in content["nodes"].items()
     }
     same = ("graph", "epoch", "taken_at", "positions", "config", "config_sha256", "reason", "id", "format_version")
@@ -95,6 +118,7 @@ def to_checkpoint(
 def to_info(content: Manifest, problems: tuple[str, ...] = ()) -> Info:
     """Make the line of a list about the checkpoint."""
     size = sum(entry["bytes"] for entry in content["nodes"].values())
+    size += sum(pieces.size for logs in logs_in(content).values() for pieces in logs)
     return Info(content["id"], content["taken_at"], size, content["reason"], content["epoch"], problems)
 
 

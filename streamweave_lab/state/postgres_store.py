@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from copy import copy
 
 from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.extras import needing
 from streamweave_lab.state.lease import Lease, always
 from streamweave_lab.state.manifest import newer_format_text
+from streamweave_lab.state.piece_logs import in_tables
 from streamweave_lab.state.postgres_lease import PostgresLease
 from streamweave_lab.state.store import FORMAT_VERSION
 from streamweave_lab.state.transactional_store import Database, TransactionalStore
@@ -38,7 +39,8 @@ class PostgresStore(TransactionalStore):
         super().__init__(keep)
         with needing("PostgresStore", "postgres"):
             from streamweave_lab.state.postgres_session import Session
-        self._session = Session(url, [_prepare])
+        self._piece_tables = _PieceTables()
+        self._session = Session(url, [_prepare, self._piece_tables.look])
 
     def __copy__(self) -> PostgresStore:
         """Return the same store with a connection of its own."""
@@ -60,6 +62,10 @@ class PostgresStore(TransactionalStore):
     def _where(self) -> str:
         return self._session.where
 
+    @property
+    def _takes_pieces(self) -> bool:
+        return self._piece_tables.are_allowed
+
     def hold(self, graph: str, alive: Callable[[], bool] = always) -> Lease:
         """Take the lease on a graph: a lock that the server releases when this process ends; see `Store`."""
         return self._lease(graph, alive).take()
@@ -79,8 +85,16 @@ class PostgresStore(TransactionalStore):
     def _reading(self) -> AbstractContextManager[Database]:
         return self._session.reading()
 
-    def _writing(self, done: str, *, alone: bool = False) -> AbstractContextManager[Database]:
-        return self._session.writing(done, _ALONE if alone else _NOT_ALONE)
+    @contextmanager
+    def _writing(self, done: str, *, alone: bool = False) -> Iterator[Database]:
+        while True:
+            with self._session.writing(done, _ALONE if alone else _NOT_ALONE) as db:
+                if self._piece_tables.to_create_in is None:
+                    yield db
+                    return
+                self._piece_tables.create(db)
+            with self._session.reading() as db:  # only now, because the copies in other threads go by it
+                self._piece_tables.look(db, self._where)
 
     def _new_id(self, db: Database, given: int) -> int:
         if not given:
@@ -107,6 +121,7 @@ _SCHEMA = (
     """CREATE TABLE IF NOT EXISTS streamweave_states (
         checkpoint BIGINT NOT NULL, node TEXT NOT NULL, data BYTEA NOT NULL, PRIMARY KEY (checkpoint, node))""",
     "CREATE TABLE IF NOT EXISTS streamweave_leases (graph TEXT PRIMARY KEY, owner BYTEA NOT NULL)",
+    *(f"CREATE TABLE IF NOT EXISTS {table} {columns}" for table, columns in in_tables.TABLES.items()),
 )
 
 
@@ -121,6 +136,43 @@ def _prepare(db: Database, where: str) -> None:
     known = dict(db.execute("SELECT key, value FROM streamweave_about").fetchall())
     if int(known["format_version"]) > FORMAT_VERSION:
         raise StateError(newer_format_text(where, int(known["format_version"]), known["written_by"]))
+
+
+_PIECE_TABLES = """SELECT ours.relnamespace::regnamespace::text, has_schema_privilege(ours.relnamespace, 'CREATE'),
+        count(DISTINCT new.oid), coalesce(bool_and(has_table_privilege(new.oid, wanted)), true)
+    FROM pg_class AS ours CROSS JOIN unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS wanted
+    LEFT JOIN pg_class AS new ON new.relnamespace = ours.relnamespace AND new.relname = ANY(?::name[])
+    WHERE ours.oid = to_regclass('streamweave_about') GROUP BY 1, 2"""
+
+
+class _PieceTables:
+    """What a store and its copies know of the tables for pieces, which a database of an earlier release lacks.
+
+    A writer creates them, and never a reader, whose user would own them. A user who may not stores whole states.
+    """
+
+    def __init__(self) -> None:
+        self.are_allowed = True
+        self.to_create_in: str | None = None
+        """The schema of the other tables, if these are missing and this user may create them."""
+
+    def __deepcopy__(self, _memo: object) -> _PieceTables:
+        return self  # the copy of a session greets this one
+
+    def look(self, db: Database, _where: str) -> None:
+        """Find out whether the tables exist, and what this user may do."""
+        schema, may_create, count, may_use = db.execute(_PIECE_TABLES, ([*in_tables.TABLES],)).fetchone()
+        exist = count == len(in_tables.TABLES)
+        self.are_allowed = may_use and (exist or may_create)
+        self.to_create_in = schema if self.are_allowed and not exist else None
+
+    def create(self, db: Database) -> None:
+        """Create the tables, unless another process or thread has been faster."""
+        from streamweave_lab.state.postgres_session import create_tables
+
+        if (schema := self.to_create_in) is not None:
+            tables = in_tables.TABLES.items()
+            create_tables(db, [f"CREATE TABLE IF NOT EXISTS {schema}.{name} {columns}" for name, columns in tables])
 
 
 __all__ = ["PostgresStore"]

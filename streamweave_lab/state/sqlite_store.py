@@ -18,6 +18,7 @@ from streamweave_lab.state.file_errors import DAMAGE_REMEDY, error_text
 from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import checksum, newer_format_text
 from streamweave_lab.state.outages import lock_wait_ms, may_wait
+from streamweave_lab.state.piece_logs import in_tables
 from streamweave_lab.state.store import FORMAT_VERSION
 from streamweave_lab.state.transactional_store import Database, TransactionalStore, as_bytes
 from streamweave_lab.state.turns import turn
@@ -40,6 +41,8 @@ class SqliteStore(TransactionalStore):
         self.path = Path(path)
         self._lock = RLock()
         self._open: sqlite3.Connection | None = None
+        self._upgraded: sqlite3.Connection | None = None
+        """The connection that knows that the tables for pieces exist."""
         self._graphs: dict[int, str | None] = {}
         """The graph that each manifest names: remembered, so that a write does not read those of other graphs again."""
 
@@ -53,6 +56,10 @@ class SqliteStore(TransactionalStore):
     @property
     def _where(self) -> str:
         return str(self.path)
+
+    @property
+    def _takes_pieces(self) -> bool:
+        return True
 
     def transaction(self, *, alone: bool = True) -> AbstractContextManager[Database]:
         """See TransactionalStore. With `alone=False` the last ones may stay in the `-wal` file."""
@@ -105,8 +112,11 @@ class SqliteStore(TransactionalStore):
                 db = self._connection()
                 db.execute("BEGIN IMMEDIATE")  # so that no other process takes the same id
                 try:
+                    if self._upgraded is not db:  # not when the file is opened, because a reader changes nothing
+                        _create_tables_for_pieces(db)
                     yield db
                     db.execute("COMMIT")
+                    self._upgraded = db
                     if empty_wal:
                         _empty_wal(db)
                 except BaseException:
@@ -227,8 +237,14 @@ def _create_tables(db: sqlite3.Connection) -> None:
     """Create all tables in one transaction."""
     about = {"format_version": str(FORMAT_VERSION), "written_by": ""}
     db.executescript(f"BEGIN IMMEDIATE; {_SCHEMA}")
+    _create_tables_for_pieces(db)
     db.executemany("INSERT OR IGNORE INTO streamweave_about VALUES (?, ?)", about.items())
     db.execute("COMMIT")
+
+
+def _create_tables_for_pieces(db: sqlite3.Connection) -> None:
+    for table, columns in in_tables.TABLES.items():
+        db.execute(f"CREATE TABLE IF NOT EXISTS {table} {columns}")
 
 
 def _prepare(db: sqlite3.Connection, path: Path) -> None:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal, Protocol, runtime_checkable
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.state import deltas
 from streamweave_lab.state.codec import decode, decode_pickled, encode, encode_pickled
-from streamweave_lab.state.pieces import Pieces
+from streamweave_lab.state.pieces import Pieces, is_shared
 
 FORMAT_VERSION = 1
 """The version of the layout in which checkpoints are written, and the newest that can be read."""
@@ -72,7 +72,7 @@ class Checkpoint:
     @property
     def bytes(self) -> int:
         """The size of the state of all nodes, in bytes."""
-        return sum(len(state.data) for state in self.nodes.values())
+        return sum(len(state.data) + (state._before.size if state._before else 0) for state in self.nodes.values())
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,18 +166,24 @@ class UnfinishedError(UncommittedError):
     """A checkpoint that was never completed, because its writing was interrupted."""
 
 
+class NewerFormatError(StateError):
+    """A checkpoint that a later release has written. It is not damaged, so no run goes back to an older one."""
+
+
 def newest_intact(ids: Iterable[int], read: Callable[[int], Checkpoint], *, what: str) -> Checkpoint | None:
     """Return the first of `ids` (the newest first) that can be read, with the damaged ones in `passed_over`.
 
     Return None if none was ever completed. `read` raises StateError for a damaged checkpoint. Its other errors, of a
     disk or a network, may be temporary. They are raised here too, so that no run continues from an older checkpoint.
 
-    Raises: StateError if all are damaged.
+    Raises: StateError if all are damaged, or if the newest that is not has a format that is too new.
     """
     problems: list[StateError] = []
     for id_ in ids:
         try:
             return replace(read(id_), passed_over=tuple(map(str, problems)))
+        except NewerFormatError:
+            raise
         except StateError as error:
             problems.append(error)
     if all(isinstance(problem, UnfinishedError) for problem in problems):
@@ -190,16 +196,30 @@ def newest_intact(ids: Iterable[int], read: Callable[[int], Checkpoint], *, what
     )
 
 
-def ids_to_prune(ids: Iterable[int], keep: int, is_intact: Callable[[int], bool]) -> tuple[int, ...]:
-    """Return those of `ids` (the newest first) that are older than the newest `keep` intact ones."""
-    rest = iter(ids)
-    kept = 0
-    while kept < keep:
+def ids_to_prune(
+    ids: Iterable[int], keep: int, is_intact: Callable[[int], bool], logs: Mapping[int, Collection[str]] | None = None
+) -> tuple[int, ...]:
+    """Return those of `ids` (the newest first) that are older than the newest `keep` intact ones.
+
+    `logs` has the logs of pieces that checkpoints use. One damaged log must not ruin all checkpoints. So for each log
+    of the newest, the newest intact checkpoint without that log stays too.
+    """
+    rest, logs = iter(ids), logs or {}
+    kept: list[int] = []
+    while len(kept) < keep:
         id_ = next(rest, None)
         if id_ is None:
             return ()
-        kept += is_intact(id_)
-    return tuple(rest)
+        if is_intact(id_):
+            kept.append(id_)
+    in_all = {log for log in logs.get(kept[0], ()) if is_shared(log) and all(log in logs.get(n, ()) for n in kept)}
+    gone = []
+    for id_ in rest:
+        if in_all.difference(logs.get(id_, ())) and is_intact(id_):
+            in_all.intersection_update(logs.get(id_, ()))
+        else:
+            gone.append(id_)
+    return tuple(gone)
 
 
 def check_keep(keep: int) -> int:

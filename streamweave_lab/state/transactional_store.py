@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
+from functools import partial
 from typing import Any, ClassVar, Protocol
 
 from streamweave_lab.errors import StateError, StoreHeldError
@@ -16,16 +18,21 @@ from streamweave_lab.state.lease import Lease, always
 from streamweave_lab.state.manifest import (
     Manifest,
     checksum,
-    find_damage,
+    logs_in,
     read_manifest,
     to_checkpoint,
     to_info,
     write_manifest,
 )
+from streamweave_lab.state.piece_logs import in_tables
+from streamweave_lab.state.piece_logs.stored_form import PieceReader, without_pieces
+from streamweave_lab.state.pieces import overrides
 from streamweave_lab.state.store import Checkpoint, Info, check_keep, ids_to_prune, newest_intact, old_id_text
 
 _ROWS_AT_ONCE = 100
 _MANIFEST = "SELECT graph, manifest, sha256 FROM streamweave_checkpoints WHERE id = ?"
+_COPY_STATES = """INSERT INTO streamweave_states SELECT ?, node, data FROM streamweave_states WHERE checkpoint = ?
+    RETURNING node"""
 
 
 class Cursor(Protocol):
@@ -69,6 +76,11 @@ class TransactionalStore(OwnNames, ABC):
         """Return this store for many threads, which share at most `size` connections and try again after outages."""
         return self
 
+    @property
+    def _takes_pieces(self) -> bool:
+        """Whether a transaction that writes can use the tables for pieces."""
+        return False
+
     def write(self, checkpoint: Checkpoint) -> Info:
         """Write a checkpoint in one transaction; see `Store`."""
         with self._writing("written", alone=checkpoint.id != 0) as db:
@@ -90,21 +102,37 @@ class TransactionalStore(OwnNames, ABC):
     def write_in(self, db: Database, checkpoint: Checkpoint) -> Info:
         """Write a checkpoint in a transaction that is under way."""
         checkpoint = replace(checkpoint, id=self._new_id(db, checkpoint.id))
-        text = write_manifest(checkpoint)
-        row = (checkpoint.id, checkpoint.graph, text, checksum(text))
-        db.execute("INSERT INTO streamweave_checkpoints VALUES (?, ?, ?, ?)", row)
-        states = [(checkpoint.id, name, state.data) for name, state in checkpoint.nodes.items()]
+        ends, logs = self._divided(checkpoint)
+        text = write_manifest(ends, logs=logs)
+        in_tables.write_pieces(db, logs, self._where)
+        states = [(checkpoint.id, name, state.data) for name, state in ends.nodes.items()]
         db.executemany("INSERT INTO streamweave_states VALUES (?, ?, ?)", states)
-        older = "SELECT id FROM streamweave_checkpoints WHERE graph = ? ORDER BY id DESC LIMIT 1000000 OFFSET ?"
-        self._delete(db, tuple(number for (number,) in db.execute(older, (checkpoint.graph, self.keep)).fetchall()))
+        self._add(db, checkpoint.graph, checkpoint.id, text, logs)
         return Info(checkpoint.id, checkpoint.taken_at, checkpoint.bytes, checkpoint.reason, checkpoint.epoch)
+
+    def copy_in(self, db: Database, graph: str, id: int, as_graph: str) -> Info:  # noqa: A002 - as in Store
+        """Make a checkpoint the newest of `as_graph` too, with a new id, in a transaction that is under way.
+
+        The copy shares the pieces of large states, and outlasts the original. No state is read, so none is verified.
+        The oldest checkpoints of `as_graph` are pruned, as after a write.
+
+        Raises: StateError if there is no such checkpoint, or its manifest is damaged.
+        """
+        if overrides(self, "write_in") or overrides(self, "read_in"):  # they may store it in another way
+            return self.write_in(db, replace(self.read_in(db, graph, id), graph=as_graph, id=0))
+        manifest = self._manifest(db, graph, id) | {"id": self._new_id(db, 0), "graph": as_graph}
+        logs = logs_in(manifest)
+        is_there = not logs or in_tables.lock_uses(db, graph, id)
+        if not is_there or len(db.execute(_COPY_STATES, (manifest["id"], id)).fetchall()) < len(manifest["nodes"]):
+            raise StateError(f"{self._what(id)} cannot be copied: it is damaged, or was pruned just now")
+        self._add(db, as_graph, manifest["id"], json.dumps(manifest, indent=1).encode(), logs)
+        return to_info(manifest)
 
     def latest(self, graph: str) -> Checkpoint | None:
         """Return the newest intact checkpoint; see `Store`."""
         with self._reading() as db:
-            return newest_intact(
-                self._ids(db, graph), lambda n: self.read_in(db, graph, n), what=f"{self._where}, graph {graph!r}"
-            )
+            read = self.read_in if overrides(self, "read_in") else partial(self._read_with, _reader(db))
+            return newest_intact(self._ids(db, graph), partial(read, db, graph), what=f"{self._where}, graph {graph!r}")
 
     def read(self, graph: str, id: int) -> Checkpoint:  # noqa: A002 - as in Store
         """Return the checkpoint with that id, verified; see `Store`."""
@@ -114,7 +142,8 @@ class TransactionalStore(OwnNames, ABC):
     def list(self, graph: str) -> tuple[Info, ...]:
         """Verify and return all checkpoints, the newest first."""
         with self._reading() as db:
-            return tuple(self._info(db, graph, n) for n in self._ids(db, graph))
+            reader = _reader(db)
+            return tuple(self._info(db, graph, n, reader) for n in self._ids(db, graph))
 
     def graphs(self) -> tuple[str, ...]:
         """Return the names of the graphs that have checkpoints here."""
@@ -138,12 +167,13 @@ class TransactionalStore(OwnNames, ABC):
     def verify(self, graph: str, id: int) -> tuple[str, ...]:  # noqa: A002 - as in Store
         """Return what is wrong with a checkpoint; see `Store`."""
         with self._reading() as db:
-            return self._info(db, graph, id).problems
+            return self._info(db, graph, id, _reader(db)).problems
 
     def prune(self, graph: str, keep: int) -> tuple[int, ...]:
         """Delete the checkpoints older than the newest `keep` intact ones; see `Store`."""
         with self._writing("pruned") as db:
-            gone = ids_to_prune(self._ids(db, graph), check_keep(keep), lambda n: not self._info(db, graph, n).problems)
+            ids, (_, uses), reader = self._ids(db, graph), self._ids_and_uses(db, graph), _reader(db)
+            gone = ids_to_prune(ids, check_keep(keep), lambda n: not self._info(db, graph, n, reader).problems, uses)
             self._delete(db, gone)
         return gone
 
@@ -191,19 +221,23 @@ class TransactionalStore(OwnNames, ABC):
 
     def read_in(self, db: Database, graph: str, number: int) -> Checkpoint:
         """Read and verify a checkpoint in a transaction that is under way."""
+        return self._read_with(_reader(db), db, graph, number)
+
+    def _read_with(self, reader: PieceReader, db: Database, graph: str, number: int) -> Checkpoint:
         try:
-            manifest, data = self._manifest(db, graph, number), self._data(db, number)
+            manifest = self._manifest(db, graph, number)
+            data, problems = reader.whole(manifest, self._data(db, number))
         except self._damage_errors as error:
             if not means_damage(error):
                 raise
             raise StateError(f"{self._what(number)} is damaged: {error}") from error
-        return to_checkpoint(manifest, data, find_damage(manifest, data), what=self._what(number))
+        return to_checkpoint(manifest, data, problems, what=self._what(number))
 
-    def _info(self, db: Database, graph: str, number: int) -> Info:
+    def _info(self, db: Database, graph: str, number: int, reader: PieceReader) -> Info:
         damages: tuple[type[Exception], ...] = (StateError, *self._damage_errors)
         try:
             manifest = self._manifest(db, graph, number)
-            return to_info(manifest, find_damage(manifest, self._data(db, number)))
+            return to_info(manifest, reader.problems(manifest, self._data(db, number)))
         except damages as error:
             return Info(number, 0.0, 0, "", problems=(str(error),))
 
@@ -212,7 +246,9 @@ class TransactionalStore(OwnNames, ABC):
         if number not in there:
             ids = ", ".join(map(str, there)) or "none"
             raise StateError(f"{self._where} has no checkpoint {number} of graph {graph!r}; there are: {ids}")
-        stored_as, text, digest = db.execute(_MANIFEST, (number,)).fetchone()
+        if (row := db.execute(_MANIFEST, (number,)).fetchone()) is None:  # a transaction that writes sees others' work
+            raise StateError(f"{self._what(number)} was pruned just now")
+        stored_as, text, digest = row
         manifest = read_manifest(as_bytes(text), digest, number, what=self._what(number))
         if stored_as != manifest["graph"]:
             raise StateError(f"{self._what(number)} is damaged: it is stored as one of graph {stored_as!r}")
@@ -222,11 +258,43 @@ class TransactionalStore(OwnNames, ABC):
         rows = db.execute("SELECT node, data FROM streamweave_states WHERE checkpoint = ?", (number,)).fetchall()
         return {node: as_bytes(data) for node, data in rows}
 
+    def _divided(self, checkpoint: Checkpoint) -> tuple[Checkpoint, in_tables.Logs]:
+        """Return what is stored with the checkpoint itself, and what is stored in pieces."""
+        if self._takes_pieces:
+            return in_tables.with_large_states_cut(checkpoint)
+        return without_pieces(checkpoint, self._where), {}
+
+    def _add(self, db: Database, graph: str, number: int, manifest: bytes, logs: in_tables.Logs) -> None:
+        """Add a checkpoint whose states and pieces are there, and prune the oldest without reading them."""
+        row = (number, graph, manifest, checksum(manifest))
+        db.execute("INSERT INTO streamweave_checkpoints VALUES (?, ?, ?, ?)", row)
+        in_tables.add_uses(db, graph, number, logs)
+        ids, uses = self._ids_and_uses(db, graph)
+        gone = ids_to_prune(ids, self.keep, lambda _: True, uses)
+        self._delete_rows(db, gone)
+        in_tables.delete_unused(db, graph, uses, set(ids).difference(gone))
+
+    def _ids_and_uses(self, db: Database, graph: str) -> tuple[Sequence[int], dict[int, set[str]]]:
+        if self._takes_pieces:
+            return in_tables.ids_and_uses(db, graph)
+        rows = db.execute("SELECT id FROM streamweave_checkpoints WHERE graph = ? ORDER BY id DESC", (graph,))
+        return [number for (number,) in rows.fetchall()], {}
+
     def _delete(self, db: Database, ids: tuple[int, ...]) -> None:
+        """Delete checkpoints of any graphs, and the pieces that only they have used."""
+        self._delete_rows(db, ids)
+        if ids and self._takes_pieces:
+            in_tables.delete_orphans(db)
+
+    def _delete_rows(self, db: Database, ids: tuple[int, ...]) -> None:
         if ids:
             gone = [(number,) for number in ids]
             db.executemany("DELETE FROM streamweave_states WHERE checkpoint = ?", gone)
             db.executemany("DELETE FROM streamweave_checkpoints WHERE id = ?", gone)
+
+
+def _reader(db: Database) -> PieceReader:
+    return PieceReader(partial(in_tables.fetch_pieces, db))
 
 
 def execute_for_rows(db: Database, sql: str, rows: Sequence[Sequence[Any]], *first: Any) -> None:

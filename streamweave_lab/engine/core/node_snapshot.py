@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
@@ -59,11 +60,11 @@ def capture(state: NodeRunner) -> NodeSnapshot:
     return NodeSnapshot(node.state_version, copied, marks, position, node.pickled_state)
 
 
-def log_changes(state: NodeRunner) -> None:
+def log_changes(state: NodeRunner, is_taken: Callable[[], bool] = lambda: True) -> None:
     """Have the node's snapshots hold only what has changed, if that can be known."""
     if StateLog.suits(state.node):
         is_asked = type(state.node).restart_from is not Sink.restart_from  # most sinks restart from their present state
-        state.state_log = StateLog(state.node, may_restart=is_asked and _may_restart(state))
+        state.state_log = StateLog(state.node, may_restart=is_asked and _may_restart(state), is_taken=is_taken)
 
 
 def _may_restart(state: NodeRunner) -> bool:

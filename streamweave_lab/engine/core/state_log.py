@@ -6,7 +6,7 @@ The changes are encoded at the barrier, in turns. The bytes are the copy, so no 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -103,8 +103,10 @@ class LoggedState:
 class StateLog:
     """Takes the snapshots of one node, whose store can keep state in pieces."""
 
-    def __init__(self, node: Node, *, may_restart: bool) -> None:
+    def __init__(self, node: Node, *, may_restart: bool, is_taken: Callable[[], bool] = lambda: True) -> None:
         self._node, self._may_restart = node, may_restart
+        self._is_taken = is_taken
+        """Whether the store still takes pieces. That a database refuses them is known only when it has answered."""
         self._log: _Log | None = None
 
     @staticmethod
@@ -121,7 +123,7 @@ class StateLog:
         tables = self._node._state_tables()
         log, self._log = self._log, None  # if this work is dropped halfway, some changes are in no log
         keys = sum(map(len, tables))
-        if not is_lighter((part for table in tables for part in table.parts()), SMALL_STATE):
+        if self._is_taken() and not is_lighter((part for table in tables for part in table.parts()), SMALL_STATE):
             if log is None or log.is_worn(keys):
                 log = _Log(keys, remembers=self._may_restart)
             try:
