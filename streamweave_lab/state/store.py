@@ -124,7 +124,10 @@ class Store(Protocol):
         """Return a sentence for everything that is wrong with a checkpoint, also if it is missing; () if it is fine."""
 
     def prune(self, graph: str, keep: int) -> tuple[int, ...]:
-        """Delete the checkpoints older than the newest `keep` (at least 1) intact ones, and return their ids."""
+        """Delete the checkpoints older than the newest `keep` (at least 1) intact ones, and return their ids.
+
+        If those all share the pieces of a large state, the stores of this package also keep one that does not.
+        """
 
     def hold(self, graph: str, alive: Callable[[], bool] = ...) -> GraphLease:
         """Give the caller's run a lease: until it is left, no other run can take one for `graph` in this store.

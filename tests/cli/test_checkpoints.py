@@ -14,6 +14,7 @@ import streamweave_lab as sw
 from streamweave_lab.cli.main import main
 from streamweave_lab.state.store import Store
 from tests.messages import mentions, wording
+from tests.state.logs import Log, change
 
 CODE = """
 import streamweave_lab as sw
@@ -71,6 +72,19 @@ def damage(path: Path) -> None:
         return
     with closing(sqlite3.connect(path)) as db, db:
         db.execute("UPDATE streamweave_states SET data = CAST(x'00' || substr(data, 2) AS BLOB) WHERE node = 'sum'")
+
+
+def test_the_commands_show_state_in_pieces_whole_and_name_a_damaged_piece(path: Path) -> None:
+    log = Log()
+    with closing((sw.FolderStore if path.is_dir() else sw.SqliteStore)(path)) as store:
+        log.write(store, 3)
+        shown = json.loads(invoke("show", path, "--graph", "g", "--json").stdout)["nodes"]["sums"]
+        assert (shown["bytes"], shown["encoding"]) == (len(log.whole.data), "tables")
+        assert invoke("verify", path).exit_code == 0
+        change(store, log, 3, None)
+    answer = invoke("verify", path)
+    assert answer.exit_code == 70
+    assert mentions(answer.stdout, "piece 3 of sums")
 
 
 def test_a_list_says_when_why_how_large_and_whether_it_is_whole(path: Path) -> None:

@@ -22,9 +22,10 @@ from tests.messages import mentions, wording
 from tests.state.logs import Log, change, logs_of, stored
 
 Make = Callable[..., Store]
+KINDS = ["sqlite", "folder", "remote", "postgres"]
 
 
-@pytest.fixture(params=["sqlite", "folder", "remote", "postgres"])
+@pytest.fixture(params=KINDS)
 def make(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Make]:
     """Opens the same place at each call."""
     places = {"sqlite": tmp_path / "kept.db", "folder": tmp_path / "kept", "remote": f"memory://{tmp_path}"}
@@ -65,6 +66,9 @@ class InPieces:
         return self._store.write(replace(checkpoint, nodes=nodes))
 
 
+@pytest.mark.parametrize(
+    "make", ["sqlite", *(pytest.param(kind, marks=pytest.mark.long) for kind in KINDS[1:])], indirect=True
+)
 def test_a_store_keeps_all_promises_for_state_in_pieces(make: Make) -> None:
     is_remote = getattr(make(), "base", "").startswith("memory")
     damages = {} if is_remote else dict([*damages_of(make()).items()][::3])
