@@ -25,6 +25,7 @@ MODULES = (
     "kernel",
     "browser",
     "checkpoints",
+    "large_state",
     "files",
     "files_memory",
     "folders",
@@ -34,7 +35,7 @@ MODULES = (
     "windows",
 )
 NAMES = (*throughput.CONTENDERS, *MODULES)
-ONCE = ("browser", "files_memory", "folders", "slow_graphs")
+ONCE = ("browser", "files_memory", "folders", "large_state", "slow_graphs")
 """These take minutes, and are measured once however many rounds are asked for."""
 
 
