@@ -151,11 +151,6 @@ def are_in_splits(parts: Mapping[int, Source[Any]] | None) -> bool:
     return parts is not None and all(isinstance(part, InSplits) and part._part is not None for part in parts.values())
 
 
-def hook_of_user(node: Node, hooks: tuple[str, ...]) -> str | None:
-    """Return one of `hooks` that a user's class defines; None if the node has only those of this package."""
-    return _added(node, None, hooks)
-
-
 def _is_stateless(node: Node) -> bool:
     return node.spread == "anywhere" and _added(node, "spread", _STATE_HOOKS) is None
 

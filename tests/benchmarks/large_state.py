@@ -60,7 +60,7 @@ async def _measured(path: str) -> dict[str, float]:
     holds: list[float] = []
     # From the first base to the next one, so that one compaction is in the mean.
     while len(sizes) < 2 or sizes[-1] < sizes[0] / 2:
-        while run["end"].count < KEYS + CHANGED * len(sizes):
+        while run["end"].count < KEYS + CHANGED * len(sizes):  # noqa: ASYNC110 - a count has no event
             await asyncio.sleep(0.002)
         holds.append(await _longest_hold(run))
         sizes.append(folder.new_bytes())

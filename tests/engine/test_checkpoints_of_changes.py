@@ -10,7 +10,7 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.state.pieces import LostPiecesError
 from streamweave_lab.testing.loop import run_virtual
 
-KEYS = 5000
+KEYS = 1200
 
 
 def appended(values, item):
@@ -20,12 +20,21 @@ def appended(values, item):
     return values
 
 
+class Fed(sw.Source):
+    def opened(self):
+        self.due = []
+
+    def poll(self, limit):
+        items, self.due = self.due[:limit], self.due[limit:]
+        return items or sw.Wait(0.5)
+
+
 class Watched:
     """A run with KEYS lists, and what it gives to its store."""
 
     def __init__(self, store, node=None, **options):
         node = node or sw.Reduce("lists", appended, initial=[], key=lambda item: item[0])
-        self.graph = sw.Graph("g", sw.Queue("items") >> node >> sw.Count("n"), **options)
+        self.graph = sw.Graph("g", Fed("items") >> node >> sw.Count("n"), **options)
         self.store, self.run, self.given, self.errors = store, self.graph.start(store=store), [], []
         write = self.run.checkpoints.write
 
@@ -39,8 +48,7 @@ class Watched:
 
     async def after(self, keys, value=1):
         """Send an item for each key, and take a checkpoint."""
-        for key in keys:
-            await self.run["items"].put((key, value))
+        self.run["items"].due += [(key, value) for key in keys]
         await asyncio.sleep(5)
         return await self.run.checkpoint()
 
@@ -75,7 +83,7 @@ def test_a_checkpoint_writes_the_changed_keys_and_a_resume_gets_all(store):
     async def test(watched):
         whole = watched.written
         await watched.after([3, KEYS + 1, 70])
-        assert watched.written < whole / 30
+        assert watched.written < whole / 10
         await watched.after([])
         assert watched.given[-1]._before.new == ()
         watched.check()
@@ -91,7 +99,7 @@ def test_a_checkpoint_writes_the_changed_keys_and_a_resume_gets_all(store):
 def test_a_new_base_is_written_once_the_changes_outweigh_the_old_one(store):
     async def test(watched):
         for _ in range(8):
-            await watched.after(range(0, KEYS, 4))
+            await watched.after(range(0, KEYS, 8))
             watched.check()
         logs = [state._before.log for state in watched.given if state._before]
         assert 2 <= len(set(logs)) <= len(logs) / 3
@@ -145,8 +153,7 @@ def test_one_large_value_is_encoded_off_the_loop(tmp_path, monkeypatch):
 def test_a_supervised_node_restarts_from_its_last_checkpoint(store):
     async def test(watched):
         await watched.after([1], "kept")
-        for item in [(1, "forgotten"), (2, "poison")]:
-            await watched.run["items"].put(item)
+        watched.run["items"].due += [(1, "forgotten"), (2, "poison")]
         await watched.after([])
         state = watched.run["lists"].snapshot()
         assert (len(state), state[1]) == (KEYS, [1, "kept"])

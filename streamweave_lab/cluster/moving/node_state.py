@@ -8,7 +8,6 @@ from typing import Any
 from streamweave_lab.cluster.moving.marks import merged_marks
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.saved import SavedRun
-from streamweave_lab.cluster.spread import hook_of_user
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.connectors.base.driver.handover import handed_over
 from streamweave_lab.connectors.base.splits.in_splits import InSplits
@@ -17,6 +16,7 @@ from streamweave_lab.engine.core.kept_counts import summed_counts
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.keyed.dealing import Divisible
 from streamweave_lab.operators.waiting import PostponingStep
@@ -117,9 +117,9 @@ def _changes_driver(node: Node, saved: SavedRun, to: NextRun) -> bool:
 
 def _can_divide(node: Node) -> bool:
     if isinstance(node, DestinationSink):
-        return not hook_of_user(node, ("snapshot", "restore", "on_shard", "among_shards", "on_epoch"))
+        return not users_hook(node, ("snapshot", "restore", "on_shard", "among_shards", "on_epoch"))
     hooks = ("snapshot", "restore", "parts") if isinstance(node, InSplits) else ("snapshot", "restore")
-    return isinstance(node, Divisible) and not hook_of_user(node, hooks)
+    return isinstance(node, Divisible) and not users_hook(node, hooks)
 
 
 def _lost_sources(graph: Graph, sink: Node) -> list[str]:
