@@ -178,7 +178,10 @@ class LocalRun(OwnRun):
         Raises: StateError if the name is invalid or taken, the run has no store, or the state cannot be written;
         IllegalMoveError unless the run is running or paused.
         """
-        return await asyncio.shield(asyncio.ensure_future(save(self, self._kept_somewhere("savepoint"), name)))
+        checkpointer = self._kept_somewhere("savepoint")
+        if self.settled:  # `ask` then has no loop on which a task could run
+            raise IllegalMoveError(self.name, "savepoint", self.lifecycle.state.value)
+        return await asyncio.shield(asyncio.ensure_future(save(self, checkpointer, name)))
 
     @on_own_loop
     async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
