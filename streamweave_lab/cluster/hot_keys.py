@@ -27,8 +27,8 @@ _KEPT = 2048
 """The newest samples count, which stand for half a million items at most."""
 _WIDEST_GAP = 256
 """One in so many items is sampled, once a shard has sent the square of that number. Before, more are."""
-_NEWS = 64
-"""A summary is made again after this many samples, so that it costs little and its figures do not flicker."""
+_NEW_SHARE = 0.25
+"""A summary is made again when this share of the samples is new, so that it costs little and does not flicker."""
 _FEWEST_ITEMS = 500
 _LISTED_SHARE = 0.01
 _NAMED_KEYS, _KEY_CHARACTERS = 3, 40
@@ -83,7 +83,9 @@ class SampledKeys:
 
     def summary(self, texts: ItemTexts, *, is_last: bool) -> Summary:
         """Return where the recent items went. From any thread."""
-        if self._summary is None or self._taken - self._summary[0] >= (1 if is_last else _NEWS):
+        if self._summary is None or self._taken - self._summary[0] > (
+            0 if is_last else _NEW_SHARE * len(self._samples)
+        ):
             self._summary = self._taken, self._summarised(texts)
         return self._summary[1]
 
