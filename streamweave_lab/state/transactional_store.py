@@ -120,7 +120,7 @@ class TransactionalStore(OwnNames, ABC):
         """
         if overrides(self, "write_in") or overrides(self, "read_in"):  # they may store it in another way
             return self.write_in(db, replace(self.read_in(db, graph, id), graph=as_graph, id=0))
-        manifest = self._manifest(db, graph, id) | {"id": self._new_id(db, 0), "graph": as_graph}
+        manifest: Manifest = self._manifest(db, graph, id) | {"id": self._new_id(db, 0), "graph": as_graph}
         logs = logs_in(manifest)
         is_there = not logs or in_tables.lock_uses(db, graph, id)
         if not is_there or len(db.execute(_COPY_STATES, (manifest["id"], id)).fetchall()) < len(manifest["nodes"]):
