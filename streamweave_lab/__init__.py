@@ -296,8 +296,8 @@ def log_to(
 
 
 def rehearse(
-    graph: Graph, checkpoint: Checkpoint | str, *, items: int = 0, config: Config | None = None,
-    allow_changed: bool = False, store: Store | None = None,
+    graph: Graph, checkpoint: Checkpoint | str | None = None, *, items: int = 0, config: Config | None = None,
+    allow_changed: bool = False, store: Store | None = None, shards: int | None = None,
 ) -> Rehearsal:  # fmt: skip
     """Check for each node whether `graph` can resume from `checkpoint`. Nothing outside is changed.
 
@@ -307,10 +307,15 @@ def rehearse(
 
     `checkpoint` may be the name of a savepoint in `store`. `Rehearsal.going_back` then says for each sink what happens
     to its output since the savepoint, and for each source whether it can go back.
+
+    Without `checkpoint`, the newest state in `store` is taken, also that of workers. `shards` is the number of shards
+    to resume on: 0 for one loop, and by default as many as the state has.
     """
     from streamweave_lab.engine.rehearsal import rehearse
 
-    return rehearse(graph, checkpoint, items=items, config=config, allow_changed=allow_changed, store=store)
+    return rehearse(
+        graph, checkpoint, items=items, config=config, allow_changed=allow_changed, store=store, shards=shards
+    )
 
 
 def load_ipython_extension(ipython: Any) -> None:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import sys
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -18,6 +19,7 @@ from streamweave_lab.cli.output import put_facts, put_json, put_table, say, sett
 from streamweave_lab.cli.savepoints import delete, restore, save
 from streamweave_lab.cli.stores import PLACES, existing_store, graphs_in, only_graph, whole_graphs
 from streamweave_lab.errors import StateError
+from streamweave_lab.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.rehearsal import Shadow
@@ -130,11 +132,15 @@ def verify(path: str, number: int | None, name: str | None, as_json: bool) -> No
 @click.option(
     "--allow-changed", is_flag=True, help="Accept a graph with other nodes than the checkpoint, as `run` does."
 )
+@click.option(
+    "--shards", type=click.IntRange(min=0, max=64), metavar="N",
+    help="Resume on so many shards, or with 0 on one loop; default: as the state was saved.",
+)  # fmt: skip
 @config_options
 @json_option
 def rehearse(
-    path: str, spec: str, number: int | str | None, items: int, allow_changed: bool, file: Path | None,
-    config_class: str | None, as_json: bool,
+    path: str, spec: str, number: int | str | None, items: int, allow_changed: bool, shards: int | None,
+    file: Path | None, config_class: str | None, as_json: bool,
 ) -> None:  # fmt: skip
     """Check whether GRAPH, such as a new version of it, can resume from a checkpoint.
 
@@ -145,20 +151,17 @@ def rehearse(
     from streamweave_lab.cli.loading import load
     from streamweave_lab.cli.run import config_class_of
     from streamweave_lab.engine.rehearsal import rehearse as rehearsal
-    from streamweave_lab.state.savepoints import read_savepoint
 
     target = load(spec, config_class)
     known = config_class_of(target, config_class, file)
     config = known.load(file) if known else None
     graph = target.graph(config)
     with _opened(path) as store:
-        if isinstance(number, str):
-            found, what = read_savepoint(store, graph.name, number), f"savepoint {number!r}"
-            report = rehearsal(graph, number, items=items, config=config, allow_changed=allow_changed, store=store)
-        else:
-            found = _one(store, path, graph.name, number)
-            what = f"checkpoint {found.id}"
-            report = rehearsal(graph, found, items=items, config=config, allow_changed=allow_changed)
+        found, what = _to_rehearse(store, path, graph.name, number)
+        chosen = found if isinstance(number, int) else number
+        report = rehearsal(
+            graph, chosen, items=items, config=config, allow_changed=allow_changed, store=store, shards=shards
+        )
     if as_json:
         put_json({"id": found.id, **asdict(report)})
     else:
@@ -169,8 +172,29 @@ def rehearse(
         for sentence in (*report.going_back.values(), *report.problems):
             say(sentence)
         can = "can" if report.ready else "cannot"
-        say(f"{graph.name} {can} resume from {what} of {when(found.taken_at)}")
+        where = "" if shards is None else f" on {how_many(shards, 'shard') if shards else 'one loop'}"
+        say(f"{graph.name} {can} resume{where} from {what} of {when(found.taken_at)}")
     sys.exit(Exit.DRAINED if report.ready else Exit.FAILED)
+
+
+def _to_rehearse(store: Store, path: str, graph: str, number: int | str | None) -> tuple[Checkpoint, str]:
+    """Return the state to rehearse, and what it is called. That of shards has the sums of their positions."""
+    from streamweave_lab.engine.resuming import involves_shards
+    from streamweave_lab.state.savepoints import read_savepoint
+
+    if involves_shards(store, graph, number or True):
+        from streamweave_lab.cluster.resuming.rehearsal import existing
+
+        state = existing(store, graph, number or True)
+        positions = Counter[str]()
+        for part in state.parts.values():
+            positions.update(part.positions)
+        newest = max(state.parts.values(), key=lambda part: part.id)
+        return replace(newest, positions=positions), state.told
+    if isinstance(number, str):
+        return read_savepoint(store, graph, number), f"savepoint {number!r}"
+    found = _one(store, path, graph, number)
+    return found, f"checkpoint {found.id}"
 
 
 def _put_shadow(shadow: Shadow) -> None:

@@ -115,7 +115,7 @@ _OPTIONS = (
     ),
     click.option(
         "--shards", type=click.IntRange(min=1), metavar="N",
-        help="Among how many shards to divide the graph on workers; default: 16, or as before.",
+        help="Among how many shards to divide the graph on workers; default: as in the state to resume, or 16.",
     ),
     click.option(
         "--to-end", is_flag=True,
@@ -167,9 +167,6 @@ def _check_workers(options: dict[str, Any]) -> None:
         return
     if options["workers"] is not None and options["cluster"] is not None:
         raise click.UsageError("--workers starts workers and --cluster uses others; use only one of them")
-    for name in ("resume", "allow_changed"):
-        if options[name]:
-            raise click.UsageError(f"--{name.replace('_', '-')} cannot be used with --workers and --cluster")
     if options["at_end"] == "suspend":
         raise click.UsageError("--at-end suspend cannot be used with --workers and --cluster")
 

@@ -124,7 +124,8 @@ class Headless:
             with acting("cli"):
                 run = start_on_workers(
                     self.graph, self.config, workers=self.workers, cluster=self.cluster, shards=self.shards,
-                    store=self.store, checkpoint_every=self.checkpoint_every, resume=self.resume is True,
+                    store=self.store, checkpoint_every=self.checkpoint_every, resume=self._resume(say),
+                    allow_changed=self.allow_changed,
                 )  # fmt: skip
             with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):
                 async with self._extras(run), self._served(run):

@@ -22,6 +22,7 @@ from streamweave_lab.extras import needing
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.ops.preflight import Validation
+    from streamweave_lab.state.store import Store
 
 FORMS = ("text", "mermaid", "svg")
 SUFFIXES = {".svg": "svg", ".mmd": "mermaid", ".mermaid": "mermaid", ".txt": "text"}
@@ -105,6 +106,8 @@ def _validation(
         graph, found = load_and_validate(
             load(spec, config_class), file, config_class, store, resume_from(options), options["serve"]
         )
+        if graph is not None and found.ok:
+            found = replace(found, environment=tuple(_problems_of_state(graph, found, store, options)))
         return None if graph is None else graph.name, found
     except ConfigError as error:
         return None, Validation(correct=error.problems, unchecked=("topology", "environment"))
@@ -116,6 +119,35 @@ def _validation(
         said = as_cli_options(str(error))
         problem: dict[str, Any] = {layer: (TransientProblem(said) if code_of(error) is Exit.TRY_AGAIN else said,)}
         return None, Validation(**{"correct": correct, **problem}, unchecked=others)
+
+
+def _problems_of_state(graph: Graph, found: Validation, store: Store | None, options: dict[str, Any]) -> Iterator[str]:
+    """Yield why `run` would refuse the stored state, or the graph on workers. This reads all state."""
+    from streamweave_lab.cluster.start import planned_shards
+    from streamweave_lab.engine.rehearsal import rehearse
+    from streamweave_lab.ops.preflight import begins_anew
+    from streamweave_lab.state.returns import has_gone_back
+
+    resume = resume_from(options)
+    if store is None or begins_anew(graph.name, store, resume):
+        resume = False
+    elif isinstance(resume, str) and has_gone_back(store, graph.name, resume):
+        resume = True
+    on_workers = options["workers"] is not None or options["cluster"] is not None
+    try:
+        shards = planned_shards(graph, store, resume, options["shards"]) if on_workers else 0
+        if store is None or not resume:
+            return
+        chosen = None if resume is True else resume if isinstance(resume, str) else store.read(graph.name, resume)
+        report = rehearse(
+            graph, chosen, config=found.config, allow_changed=options["allow_changed"], store=store, shards=shards
+        )
+    except StateError as error:
+        yield f"store: {as_cli_options(str(error))}"
+        return
+    outcomes = set(report.outcomes.values())
+    if not report.ready and ("differs" not in outcomes or "failed" in outcomes):  # a run does not compare
+        yield from (f"state: {as_cli_options(problem)}" for problem in report.problems)
 
 
 def _syntax_problems(file: Path | None) -> tuple[str, ...]:

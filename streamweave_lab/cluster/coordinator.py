@@ -12,7 +12,6 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import Context, copy_context
 from dataclasses import replace
-from functools import partial
 from math import inf
 from typing import Any
 
@@ -24,19 +23,20 @@ from streamweave_lab.cluster.heartbeats import Heartbeats, Member, Workers
 from streamweave_lab.cluster.hot_keys import hot_shards
 from streamweave_lab.cluster.messages import Job, Orders, ShardAnswer, WorkerAnswer, pack_job
 from streamweave_lab.cluster.placement import fixed_shards, idlest, next_move
+from streamweave_lab.cluster.resuming import backups
+from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.roster import MISSING_SECONDS, RESTART_SECONDS, KnownShard, Roster
-from streamweave_lab.cluster.shard_log import ShardLog, Wanted
+from streamweave_lab.cluster.shard_log import Wanted
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.lifecycle import Lifecycle, State
 from streamweave_lab.engine.parts import Reloads
-from streamweave_lab.engine.resuming import config_differs
 from streamweave_lab.engine.snapshot import config_status
 from streamweave_lab.engine.start_steps import left_behind
 from streamweave_lab.errors import RemoteError, StateError, StreamweaveError, UnreachableError
 from streamweave_lab.showing import how_many, show_error
-from streamweave_lab.state.file_errors import InUseError
+from streamweave_lab.state.file_errors import InUseError, is_outage
 from streamweave_lab.state.lease import Lease
 from streamweave_lab.state.outages import SAY_AFTER, Outage, impatiently, is_locked_or_away
 from streamweave_lab.status.combined import combine
@@ -52,17 +52,18 @@ _ROUND_SECONDS, _QUICK_ROUND_SECONDS, _RESTING_ROUND_SECONDS = 0.5, 0.03, 1.0
 _STORE_SECONDS = 2.0
 """How long to wait for the store where the run can do without it."""
 _MOVE_SECONDS = 40.0
+_VERIFY_SECONDS = 300.0
 
 
 class Coordinator:
     """Runs the shards of one graph. Any thread may read `status`; everything else is used on one event loop.
 
-    `shards` is the number that was asked for, if any. Raises: GraphError if the job cannot be sent to other processes.
+    Raises: GraphError if the job cannot be sent to other processes.
     """
 
-    def __init__(self, job: Job, workers: Workers, shards: int | None) -> None:
-        self.name, self.workers, self._shards_asked = job.plan.graph.name, workers, shards
-        self.log = ShardLog(job.store, self.name)
+    def __init__(self, job: Job, workers: Workers, beginning: Beginning) -> None:
+        self.name, self.workers, self._beginning = job.plan.graph.name, workers, beginning
+        self.log = beginning.log
         self.config, self.reloads, self.secrets = job.config, Reloads(), Secrets()
         self.secrets.learn(job.config)
         self.lifecycle = Lifecycle(self.name)
@@ -81,6 +82,8 @@ class Coordinator:
         self._store_thread = ThreadPoolExecutor(1, "streamweave coordinator")  # one, so that writes stay in order
         self._chores: dict[str, asyncio.Task[None]] = {}
         self._ordered, self._round_over = asyncio.Event(), asyncio.Event()
+        self.resting = asyncio.Lock()
+        """Held while the shards are paused for a savepoint."""
         self._has_warned = False
         self._outage = Outage("store", "the run", str, self._tell)
         self._meter = ProgressMeter()
@@ -157,10 +160,13 @@ class Coordinator:
 
     async def _divide_as_stored(self) -> None:
         """Take the number of shards from the state to resume, in case the store was busy when the plan was made."""
-        if self._unpacked.resume:
-            shards = await self._when_free(partial(self.log.shards_for, self._shards_asked, resume=True))
-            if shards != self.plan.shards:
-                self._adopt(replace(self._unpacked, plan=plan_spread(self.plan.graph, shards)))
+        shards = await self._when_free(self._beginning.shards_for, self.plan.graph)
+        if shards != self.plan.shards:
+            self._adopt(replace(self._unpacked, plan=plan_spread(self.plan.graph, shards)))
+
+    async def try_out(self) -> None:
+        """Raise StateError if the state cannot be moved, so that an earlier run is not ended in vain."""
+        await self._when_free(self._beginning.try_out, self.plan, is_slow=True)
 
     async def _connect(self) -> None:
         """Check the workers before anything in the store is changed."""
@@ -178,35 +184,60 @@ class Coordinator:
         """Have every shard open its nodes and check its sinks. The state in the store stays as it is."""
         await self._when_free(self._take_store)
         await self._heartbeats.admit_all(has_store=True)
-        self.run_number = await self._when_free(self.log.next_run, self.plan, self._unpacked.resume)
+        self.run_number = await self._when_free(self.log.next_run)
+        if await self._when_free(self._beginning.fits, self.plan) and not await self._workers_find_damage():
+            await self._when_free(self._beginning.keep_in_place)
+        else:
+            await self._when_free(self._beginning.move, self.plan, is_slow=bool(self._beginning.resume))
         for number in sorted(frozenset[int]().union(*self.plan.places.values())):
             self.roster.shards[number] = shard = KnownShard(number)
             await self._start(shard)
         self.order()
 
+    async def _workers_find_damage(self) -> bool:
+        """Have the workers verify the last commits. If one does not answer, its shards notice damage themselves."""
+        available = self._available()
+        calls = (
+            self.workers.call(
+                address,
+                worker.finds_damage,
+                self.job.id,
+                range(n, self.plan.shards, len(available)),
+                seconds=_VERIFY_SECONDS,
+            )
+            for n, address in enumerate(available)
+        )
+        return True in await asyncio.gather(*calls, return_exceptions=True)
+
     async def _begin(self) -> None:
         """Make way in the store and open the gates, now that all shards are prepared."""
-        resume = self._unpacked.resume
-        earlier = None if resume else await self.in_store(self.log.newest)
+        beginning = self._beginning
+        earlier = None if beginning.resume else await self.in_store(self.log.newest)
         if warning := left_behind(self.plan.graph, earlier):  # first, because this process may die in the next step
             self.events.add("run.began_anew", warning, level="warning")
-        await self._when_free(self._make_way)
-        self.order(is_begun=True)
-        last = await self.in_store(lambda: self.log.last_commit(self.log.shards()[0])) if resume else None
-        if last is not None and (differs := config_differs(last, self.config)):
+        for event, said, level, node in beginning.warnings():
+            self.events.add(event, said, level=level, node=node)
+        await self._when_free(beginning.begin, self.plan, self.run_number, self.reloads.version)
+        if differs := await self._when_free(beginning.differs, self.config):
             self.events.add("config.differs", differs, level="warning")
+        self.order(is_begun=True)
 
-    def _make_way(self) -> None:
-        if (record := self.log.record()) is None or record.run < self.run_number:  # else only an answer was lost
-            self.log.begin(self.plan, self._unpacked.resume, self.reloads.version)
+    async def _keep_backups(self) -> None:
+        while self._beginning.is_kept:
+            try:
+                await self.in_store(backups.keep_if_new, self.log, self.run_number)
+            except StateError as error:
+                if not is_outage(error):  # the shards report an outage
+                    self.events.add("checkpoint.failed", f"no backup of the shards: {error}", level="warning")
+            await asyncio.sleep(backups.EVERY_SECONDS)
 
-    async def _when_free(self, work: Callable[..., Any], *arguments: Any) -> Any:
+    async def _when_free(self, work: Callable[..., Any], *arguments: Any, is_slow: bool = False) -> Any:
         """Call `work` in the store's thread, and again while the store is locked or away and nobody ends the run."""
         with impatiently():
             context = copy_context()
         while True:
             try:
-                found = await self._watched(self._store_thread.submit(context.run, work, *arguments))
+                found = await self._watched(self._store_thread.submit(context.run, work, *arguments), is_slow)
             except StateError as error:
                 if not is_locked_or_away(error) or self.orders.wanted != "run":
                     raise
@@ -215,14 +246,14 @@ class Coordinator:
                 self._outage.passed(SYSTEM_CLOCK.now())
                 return found
 
-    async def _watched(self, answer: Future[Any]) -> Any:
+    async def _watched(self, answer: Future[Any], is_slow: bool) -> Any:
         """Return an answer of the store, and report it if that takes long. Raises: InUseError if the run must end."""
         began, awaited = SYSTEM_CLOCK.now(), asyncio.wrap_future(answer)
         while not (await asyncio.wait([awaited], timeout=_ROUND_SECONDS))[0]:
             if self.orders.wanted != "run":
                 awaited.cancel()
                 raise InUseError(f"the store of {self.name!r} has not answered")
-            if SYSTEM_CLOCK.now() - began >= SAY_AFTER:
+            if not is_slow and SYSTEM_CLOCK.now() - began >= SAY_AFTER:
                 self._outage.silent("its store", SAY_AFTER, SYSTEM_CLOCK.now())
         return awaited.result()
 
@@ -273,8 +304,8 @@ class Coordinator:
         elif self.lifecycle.state is State.STARTING and self.orders.is_begun and "starting" not in states:
             self.lifecycle.move(State.RUNNING, "start")
             size = f"{how_many(len(self.roster.shards), 'shard')} on {how_many(len(self._available()), 'worker')}"
-            resumed = any(each.checkpoint and each.checkpoint.resumed_from for each in self.roster.statuses().values())
-            self.events.add("run.started", f"started with {size}" + (", from their last commits" if resumed else ""))
+            self.events.add("run.started", ", ".join(filter(None, (f"started with {size}", self._beginning.told))))
+            self.begin_chore("backups", self._keep_backups)
 
     def _warn_of_late_drain(self) -> None:
         if not self._has_warned and (waiting := waiting_in(self.status)) is not None and waiting.will_drop:
@@ -307,6 +338,7 @@ class Coordinator:
         if self._lease is not None:
             with self._lease, suppress(StateError):
                 self.log.end(self.run_number)
+                self._beginning.clean_up()
 
     def _wake_waiters(self) -> None:
         self.round_at = SYSTEM_CLOCK.now()

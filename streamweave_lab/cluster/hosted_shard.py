@@ -6,7 +6,6 @@ import asyncio
 import random
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
 from functools import partial
 from math import inf
 from typing import Any, NamedTuple, Protocol, TypeVar
@@ -18,6 +17,7 @@ from streamweave_lab.cluster.hot_keys import summaries_of
 from streamweave_lab.cluster.messages import Job, Orders, ShardAnswer, machine
 from streamweave_lab.cluster.pacing.pacer import Pacer
 from streamweave_lab.cluster.reaches import Reaches, reaches_of
+from streamweave_lab.cluster.resuming.staging import first_state, resume_of_shard
 from streamweave_lab.cluster.shard_config import ShardConfig
 from streamweave_lab.cluster.shard_log import ClusterRecord, ShardLog, ShardRecord, Wanted
 from streamweave_lab.cluster.shard_writer import ShardWriter
@@ -25,12 +25,9 @@ from streamweave_lab.cluster.shards import graph_of_shard
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop import scheduler_of
-from streamweave_lab.engine.parts import Resume
-from streamweave_lab.engine.resuming import resume_from
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.start import open_shard
 from streamweave_lab.errors import StateError, user_failure
-from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.store import Checkpoint
 from streamweave_lab.state.transactional_store import TransactionalStore
@@ -159,11 +156,10 @@ class HostedShard:
 
         Return whether to start it again.
         """
-        record = await self._in_store(self._log.record)
-        if record is not None and record.run >= self._run_number:
+        first = await self._in_store(first_state, self._log, self._run_number, self.number, self._host.job.resume)
+        if first is None:
             return True
-        before = await self._in_store(self._log.shard, self.number)
-        last = await self._in_store(self._log.last_commit, before) if before and self._host.job.resume else None
+        before, last = await self._in_store(self._log.shard, self.number), first.checkpoint
         epoch = 1 if before is None else before.epoch + 2  # one for the new run, and one for the takeover
         self._gate = gate = asyncio.Event()
         opened = self._open(epoch, last, gate)
@@ -174,7 +170,8 @@ class HostedShard:
         if (found := await self._take_over()) is None:
             return False
         record, taken = found
-        if (taken.epoch, taken.checkpoint) != (epoch, last and last.id):  # a shard of the earlier run was still working
+        is_outdated = not first.is_staged and taken.checkpoint != (last and last.id)
+        if taken.epoch != epoch or is_outdated:  # a shard of the earlier run was still working
             self.run = self._gate = None
             opened.run.execution.stop()
             return await self._run_once(record, taken)
@@ -204,7 +201,7 @@ class HostedShard:
         graph = graph_of_shard(self._host.job.plan, self.number, outgoing, blocks, epoch=epoch)
         assert graph is not None  # noqa: S101 - only shards with something to do are started
         writer = ShardWriter(self._log, graph, self.number, epoch, outgoing)
-        resumed = partial(_resume_from, last, graph)
+        resumed = partial(resume_of_shard, last, graph, allow_changed=self._host.job.allow_changed)
         self.run = run = open_shard(graph, self.settings.config, writer, resumed, gate=gate, observer=self._host.report)
         scheduler_of(asyncio.get_running_loop()).slice_seconds = _SLICE_SECONDS
         self._problem = self._ending = None
@@ -326,10 +323,6 @@ class HostedShard:
 
 class _GivenUpError(Exception):
     """The graph was stopped while a shard was waiting for its start."""
-
-
-def _resume_from(last: Checkpoint | None, graph: Graph) -> Resume | None:
-    return None if last is None else replace(resume_from(last, graph, allow_changed=False), secured=True)
 
 
 def _failed(status: Status, why: str) -> Status:

@@ -58,6 +58,8 @@ class Job:
     commit_every: float | None
     """Seconds between two commits, with which items for other shards leave. None: as the `Pacer` sees fit."""
     resume: bool = False
+    """Whether shards open their last commits, unless a moved state was staged for them."""
+    allow_changed: bool = False
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,7 @@ from os import PathLike
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster import account, settling, shard_verbs
+from streamweave_lab.cluster import account, savepoints, settling, shard_verbs
 from streamweave_lab.cluster.config_target import ShardsTarget
 from streamweave_lab.cluster.coordinator import MARGIN_SECONDS, Coordinator
 from streamweave_lab.cluster.insight import ClusterInsight
@@ -32,6 +32,7 @@ from streamweave_lab.graph.shape import size_text
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.tabular import from_run
 from streamweave_lab.ops.events import emit_event
+from streamweave_lab.state.savepoints import Savepoint, check_name
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of
 from streamweave_lab.status.losses import Loss, losses_text
@@ -218,6 +219,24 @@ class ClusterRun(OwnRun):
         return await shard_verbs.checkpoint(self._cluster)
 
     @on_own_loop
+    async def savepoint(self, name: str) -> Savepoint:
+        """Save the state of all shards under a name. `resume=name` goes back to it, on any shards or on one loop.
+
+        The sources pause until the items between shards are finished, which usually takes a second or two.
+
+        Raises: StateError if the name is invalid or taken, the run has no store, or the state cannot be written;
+        IllegalMoveError unless the run is running or paused.
+        """
+        if not self._has_store:
+            raise StateError(
+                f"run {self.name!r} cannot savepoint: it was started without a store; pass store= to start"
+            )
+        check_name(name)
+        if (state := await self._state()) not in (State.RUNNING, State.PAUSED):
+            raise IllegalMoveError(self.name, "savepoint", state.value)
+        return await asyncio.shield(asyncio.ensure_future(savepoints.save(self._cluster, name)))
+
+    @on_own_loop
     async def pause(self) -> None:
         """Pause all shards until `resume`. Raises: IllegalMoveError unless the run is running."""
         await self._state()
@@ -284,6 +303,7 @@ class ClusterRun(OwnRun):
     async def _make_room(self) -> None:
         for earlier in self._all_earlier():
             if not earlier.settled and earlier.loop is not None and not earlier.loop.is_closed():
+                await self._cluster.try_out()
                 lost = losses_text(await earlier._give_way(), "0 items dropped")
                 self._cluster.events.add("run.replaced", f"replaced an earlier run of this name; {lost}")
         self._earlier = None

@@ -4,17 +4,18 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Literal
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import Reading
+from streamweave_lab.cluster.moving import layout_of
 from streamweave_lab.cluster.shard_commit import commit_in
 from streamweave_lab.cluster.shard_writer import Commit
 from streamweave_lab.cluster.shards import shard_name
-from streamweave_lab.cluster.spread import DEFAULT_SHARDS, SpreadPlan
+from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.store import Checkpoint, EncodedState, Info
 from streamweave_lab.state.transactional_store import Database, TransactionalStore
@@ -43,6 +44,8 @@ _OF_EPOCH = f"{_OF_SHARD} AND epoch = ? AND run > 0"
 _COLUMNS = "shard, epoch, worker, taken_at, committed_at, checkpoint, last_status, run, starts"
 
 Wanted = Literal["run", "pause", "drain", "suspend", "stop"]
+Layout = dict[str, list[int]]
+"""The shards of each node, and the edges between shards; see `layout_of`."""
 
 
 @dataclass(frozen=True)
@@ -56,7 +59,7 @@ class ClusterRecord:
     config: dict[str, Any] | None
     """The public values of a configuration that was applied during the run."""
     wanted: Wanted
-    layout: dict[str, list[int]]
+    layout: Layout
 
 
 @dataclass(frozen=True)
@@ -86,36 +89,12 @@ class ShardLog:
 
     # --- The whole cluster ---
 
-    def shards_for(self, asked: int | None, *, resume: bool) -> int:
-        """Return among how many shards the next run is divided. This only reads.
-
-        Raises: StateError if the state to resume from has another number, or was saved on one loop.
-        """
-        alone, divided = self.store._newest_ids(self.graph)
-        before = self.record() if divided and resume else None
-        if resume and alone > divided:
-            raise StateError(
-                f"{self.graph}: its {'newest ' if divided else ''}state was saved on one event loop, and cannot be "
-                f"divided among shards; resume without workers, or start without resume="
-            )
-        if before is None:
-            return asked or DEFAULT_SHARDS
-        if asked not in (None, before.shards):
-            raise StateError(
-                f"{self.graph}: its state is divided among {before.shards} shards, not {asked}; leave the number of "
-                f"shards out, or start without resume="
-            )
-        return before.shards
-
-    def next_run(self, plan: SpreadPlan, resume: bool) -> int:
+    def next_run(self) -> int:
         """Create the tables unless they exist, and return the number that `begin` will give. Raises: StateError."""
         with self.store.transaction(alone=False) as db:
             for statement in _SCHEMA:
                 db.execute(statement)
-            before = self._record(db)
-        self.shards_for(plan.shards, resume=resume)  # a run that was replaced has saved its state since the first look
-        if resume:
-            self.check_layout(plan)
+            before = self.record_in(db)
         return 1 if before is None else before.run + 1
 
     def newest(self) -> Checkpoint | None:
@@ -126,26 +105,18 @@ class ShardLog:
             return row and self.store.read_in(db, row[0], newest)
         return None
 
-    def check_layout(self, plan: SpreadPlan) -> None:
-        """Raise StateError if the stored state has other nodes than the plan, or has them on other shards."""
-        record, now = self.record() if self.store._newest_ids(self.graph)[1] else None, _layout(plan)
-        before = now if record is None else record.layout
-        if changed := [name for name in before | now if before.get(name) != now.get(name)]:
-            raise StateError(
-                f"{self.graph}: the state of its shards does not fit the graph, which differs in {', '.join(changed)}; "
-                f"resume with the graph as it was, or start without resume="
-            )
-
-    def begin(self, plan: SpreadPlan, resume: bool, config_version: int) -> int:
+    def begin(
+        self, plan: SpreadPlan, resume: bool, config_version: int, also: Callable[[Database], None] | None = None
+    ) -> int:
         """Begin a new run of the graph and return its number. No shard of an earlier run can commit afterwards.
 
-        With `resume` the shards continue from their last commits.
+        With `resume` the shards continue from their last commits. `also` is called last in the same transaction.
         """
         graph = self.graph
         with self.store.transaction(alone=False) as db:
             # First, because this waits for commits that are under way.
             db.execute("UPDATE streamweave_shards SET run = 0 WHERE graph = ?", (graph,))
-            before = self._record(db)
+            before = self.record_in(db)
             run = 1 if before is None else before.run + 1
             if not resume:
                 db.execute("DELETE FROM streamweave_blocks WHERE graph = ?", (graph,))
@@ -156,7 +127,7 @@ class ShardLog:
             db.execute("DELETE FROM streamweave_clusters WHERE graph = ?", (graph,))
             db.execute(
                 "INSERT INTO streamweave_clusters VALUES (?, ?, ?, ?, NULL, 'run', ?)",
-                (graph, run, plan.shards, config_version, json.dumps(_layout(plan))),
+                (graph, run, plan.shards, config_version, json.dumps(layout_of(plan))),
             )
             db.executemany(
                 "INSERT INTO streamweave_shards VALUES (?, ?, 0, '', 0, NULL, NULL, NULL, ?, 0) "
@@ -164,6 +135,8 @@ class ShardLog:
                 "starts = 0, last_status = NULL",
                 [(graph, shard, run) for shard in frozenset[int]().union(*plan.places.values())],
             )
+            if also is not None:
+                also(db)
         return run
 
     def want(self, run: int, wanted: Wanted) -> None:
@@ -186,7 +159,23 @@ class ShardLog:
     def record(self) -> ClusterRecord | None:
         """Return what is known of the graph; None if it never ran on several shards."""
         with self.store.reading() as db:
-            return self._record(db)
+            return self.record_in(db)
+
+    def commits(self) -> dict[int, int]:
+        """Return by shard the id of the checkpoint of its last commit."""
+        with self.store.reading() as db:
+            return self.commits_in(db)
+
+    def commits_in(self, db: Database) -> dict[int, int]:
+        """As `commits`, in a transaction that is under way."""
+        query = "SELECT shard, checkpoint FROM streamweave_shards WHERE graph = ? AND checkpoint IS NOT NULL ORDER BY 1"
+        return dict(db.execute(query, (self.graph,)).fetchall())
+
+    def description(self) -> Checkpoint | None:
+        """Return the last commit of the first shard, without the state of its nodes. Raises: StateError."""
+        with self.store.reading() as db:
+            first = next(iter(self.commits_in(db).items()), None)
+            return first and self.store._read_nodes(db, shard_name(self.graph, first[0]), first[1], ())
 
     def shards(self) -> tuple[ShardRecord, ...]:
         """Return what is known of every shard of the newest run."""
@@ -195,17 +184,15 @@ class ShardLog:
     def states(self, run: int, node: str) -> list[EncodedState]:
         """Return the state of a node at the last commit of each of its shards. Raises: StateError."""
         with self.store.reading() as db:
-            record = self._record(db)
+            record = self.record_in(db)
             if record is None or record.run != run:
                 raise StateError(f"{self.graph}: a newer run has replaced the state of this one; ask that run instead")
-            rows = db.execute(
-                "SELECT shard, checkpoint FROM streamweave_shards WHERE graph = ? ORDER BY shard", (self.graph,)
-            ).fetchall()
-            return [
-                self.store.read_in(db, shard_name(self.graph, shard), checkpoint).nodes[node]
-                for shard, checkpoint in rows
-                if checkpoint is not None and shard in record.layout[node]
-            ]
+            parts = (
+                self.store._read_nodes(db, shard_name(self.graph, shard), checkpoint, [node])
+                for shard, checkpoint in self.commits_in(db).items()
+                if shard in record.layout[node]
+            )
+            return [part.nodes[node] for part in parts if node in part.nodes]  # a new node has no state yet
 
     def waiting(self) -> dict[int, int]:
         """Return how many items that other shards have sent wait for each shard."""
@@ -229,8 +216,14 @@ class ShardLog:
 
     def last_commit(self, shard: ShardRecord) -> Checkpoint | None:
         """Return the checkpoint of a shard's last commit. An older one would not fit the blocks. Raises: StateError."""
-        name = shard_name(self.graph, shard.shard)
-        return None if shard.checkpoint is None else self.store.read(name, shard.checkpoint)
+        if shard.checkpoint is None:
+            return None
+        with self.store.reading() as db:
+            try:
+                return self.store.read_in(db, shard_name(self.graph, shard.shard), shard.checkpoint)
+            except StateError as error:  # an error of the database itself is no StateError yet
+                remedy = "start the run again and resume, which takes all shards back to their newest intact state"
+                raise StateError(f"{error}; {remedy}") from error
 
     def take_over(self, before: ShardRecord, worker: str) -> ShardRecord | None:
         """Begin a new epoch, in which older copies of a shard cannot commit. None if another worker was faster."""
@@ -255,7 +248,8 @@ class ShardLog:
         """Save a shard's checkpoint and publish its blocks, both or neither; see `CommitLog`."""
         return commit_in(self.store, self.graph, shard, epoch, commit)
 
-    def _record(self, db: Database) -> ClusterRecord | None:
+    def record_in(self, db: Database) -> ClusterRecord | None:
+        """As `record`, in a transaction that is under way."""
         row = db.execute(
             "SELECT run, shards, config_version, config, wanted, layout FROM streamweave_clusters WHERE graph = ?",
             (self.graph,),
@@ -275,12 +269,6 @@ class ShardLog:
             db.execute(
                 f"UPDATE streamweave_clusters SET {change} WHERE graph = ? AND run = ?", (*values, self.graph, run)
             )
-
-
-def _layout(plan: SpreadPlan) -> dict[str, list[int]]:
-    """Return the shards of each node, and the edges between shards. State fits only the layout that wrote it."""
-    edges: dict[str, list[int]] = {repr(each.edge): [] for each in plan.exchanged}
-    return {name: sorted(places) for name, places in plan.places.items()} | edges
 
 
 __all__ = ["ClusterRecord", "ShardLog", "ShardRecord", "Wanted"]

@@ -14,6 +14,8 @@ from typing import Any
 
 from streamweave_lab.cluster.coordinator import Coordinator
 from streamweave_lab.cluster.messages import Job
+from streamweave_lab.cluster.resuming.beginning import Beginning
+from streamweave_lab.cluster.resuming.finding import Wish, outline
 from streamweave_lab.cluster.run import ClusterRun
 from streamweave_lab.cluster.schedulers import Cluster, Scheduler, scheduler_in
 from streamweave_lab.cluster.shard_log import ShardLog
@@ -34,7 +36,7 @@ from streamweave_lab.state.transactional_store import TransactionalStore
 
 def start_on_workers(
     graph: Graph, config: Config | None, *, workers: int | None, cluster: Cluster | None, shards: int | None,
-    store: Any, checkpoint_every: float | None, resume: bool,
+    store: Any, checkpoint_every: float | None, resume: Wish, allow_changed: bool = False,
 ) -> ClusterRun:  # fmt: skip
     """See `Graph.start`."""
     with needing("running a graph on several workers", "cluster"):
@@ -45,10 +47,11 @@ def start_on_workers(
     if checkpoint_every is not None and not checkpoint_every > 0:
         raise StateError(f"checkpoint_every must be more than 0 seconds, not {checkpoint_every}")
     log = ShardLog(_temporary_store() if store is None else store, graph.name)
-    plan = _planned(graph, log, shards, resume=resume)
-    job = Job(plan, config, log.store, checkpoint_every, resume)
+    beginning = Beginning(log, resume, shards, allow_changed=allow_changed, is_kept=store is not None)
+    plan = _planned(graph, beginning, shards)
+    job = Job(plan, config, log.store, checkpoint_every, resume is True, allow_changed)
     pool = OwnWorkers(workers or 1) if scheduler is None else DaskWorkers(*scheduler)
-    coordinator = Coordinator(job, pool, shards)
+    coordinator = Coordinator(job, pool, beginning)
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
     run = ClusterRun(coordinator, background_loop(), has_store=store is not None)
     run._outlives_process = cluster is not None
@@ -61,18 +64,22 @@ def start_on_workers(
     return run
 
 
-def _planned(graph: Graph, log: ShardLog, shards: int | None, *, resume: bool) -> SpreadPlan:
+def planned_shards(graph: Graph, store: Any, resume: Wish, shards: int | None) -> int:
+    """Return among how many shards a start would divide a graph. Raises: StateError, GraphError."""
+    _check_request(1, None, store)
+    head = outline(store, graph.name, resume) if resume else None
+    return plan_spread(graph, shards or (head and head.shards) or DEFAULT_SHARDS).shards
+
+
+def _planned(graph: Graph, beginning: Beginning, shards: int | None) -> SpreadPlan:
     """Divide the graph, and check that the stored state fits. If the store is busy, the coordinator does it later."""
     try:
         with without_waiting():
-            plan = plan_spread(graph, log.shards_for(shards, resume=resume))
-            if resume:
-                log.check_layout(plan)
+            return plan_spread(graph, beginning.shards_for(graph))
     except StateError as error:
         if not is_locked_or_away(error):
             raise
         return plan_spread(graph, shards or DEFAULT_SHARDS)
-    return plan
 
 
 def _keep_awake(loop: asyncio.AbstractEventLoop, run: ClusterRun) -> None:

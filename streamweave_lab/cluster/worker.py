@@ -9,7 +9,7 @@ import asyncio
 import logging
 import threading
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import cache
@@ -20,7 +20,9 @@ from streamweave_lab.cluster.block_reader import BlockReader
 from streamweave_lab.cluster.hosted_shard import HostedShard
 from streamweave_lab.cluster.messages import Admission, Job, Orders, PackedJob, WorkerAnswer, machine, unpack
 from streamweave_lab.cluster.pacing.pacer import Pacer
+from streamweave_lab.cluster.resuming.finding import is_damaged
 from streamweave_lab.cluster.shard_config import until_acknowledged
+from streamweave_lab.cluster.shard_log import ShardLog
 from streamweave_lab.cluster.user_code.load import SentModules, other_installation
 from streamweave_lab.engine.events import KEPT
 from streamweave_lab.engine.run import LocalRun
@@ -198,6 +200,12 @@ def forget(job_id: str) -> None:
     """Stop what is left of a job, and free its memory and connections."""
     if (job := _JOBS.pop(job_id, None)) is not None:
         asyncio.run_coroutine_threadsafe(job.close(), _loop())
+
+
+async def finds_damage(job_id: str, shards: Sequence[int]) -> bool:
+    """Return whether the last commit of one of these shards is damaged."""
+    job = _JOBS[job_id]
+    return await asyncio.to_thread(is_damaged, ShardLog(job.store, job.job.plan.graph.name), shards)
 
 
 async def release(job_id: str, number: int) -> bool:

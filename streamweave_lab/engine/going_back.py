@@ -48,9 +48,14 @@ class WayBack:
 
 
 def way_back(
-    store: Store, graph: Graph, name: str, savepoint: Checkpoint, *, allow_changed: bool, on_workers: bool = False
-) -> WayBack:
-    """Return what it means to resume from a savepoint. This changes nothing. Raises: StateError."""
+    store: Store, graph: Graph, name: str, savepoint: Checkpoint, *, allow_changed: bool,
+    had: Collection[str] | None = None,
+) -> WayBack:  # fmt: skip
+    """Return what it means to resume from a savepoint. This changes nothing.
+
+    If shards are involved, `had` names the nodes of the savepoint. Raises: StateError.
+    """
+    on_workers = had is not None
     returns, newer = returns_of(store, graph.name), None
     with suppress(StateError):  # a savepoint is also the remedy for damaged checkpoints
         newer = None if on_workers else store.latest(graph.name)
@@ -58,7 +63,7 @@ def way_back(
     if not allow_changed and not is_restored:
         check_not_given_up(store, graph, savepoint, f"savepoint {name!r}")
     gone = [node for node in (newer.nodes if newer else ()) if node not in graph.nodes]
-    had = graph.nodes if on_workers else savepoint.nodes
+    had = savepoint.nodes if had is None else had
     effects = (*effects_on(graph, had, on_workers=on_workers), *map(_of_gone, gone))
     return WayBack(name, savepoint, effects, is_restored, sum(each.name == name for each in returns) - is_restored)
 
@@ -88,13 +93,18 @@ def effects_on(graph: Graph, had: Collection[str], *, on_workers: bool = False) 
     sources = [node for node in graph if isinstance(node, Source)]
     for source in sources:
         yield _of_source(source, is_new=source.name not in had)
-    stuck = {source.name for source in sources if source.name not in had or not source._goes_back()}
     for sink in graph:
         if isinstance(sink, Sink) and sink.name not in had:
             yield Effect(sink.name, "sink.going_back", f"{sink.name} is not in the savepoint, and begins anew")
         elif isinstance(sink, Sink):
-            said, is_harmless = _of_sink(sink, sorted(stuck & _upstream(graph, sink)), on_workers=on_workers)
+            said, is_harmless = _of_sink(sink, stuck_before(graph, sink, had), on_workers=on_workers)
             yield Effect(sink.name, "sink.going_back", f"{sink.name} {said}", is_harmless)
+
+
+def stuck_before(graph: Graph, sink: Node, had: Collection[str]) -> list[str]:
+    """Return the sources before a sink whose items since a savepoint do not come again."""
+    sources = [node for name in _upstream(graph, sink) if isinstance(node := graph[name], Source)]
+    return sorted(source.name for source in sources if source.name not in had or not source._goes_back())
 
 
 def _of_source(source: Source[object], *, is_new: bool) -> Effect:

@@ -11,7 +11,7 @@ from streamweave_lab.engine.reports import Drained
 from streamweave_lab.status.document import ConfigStatus, PauseStatus
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.going_back import WayBack
+    from streamweave_lab.engine.going_back import Effect, WayBack
 
 
 @dataclass(frozen=True)
@@ -33,6 +33,8 @@ class Resume:
     """A sentence saying how the configuration differs from the one at the checkpoint; "" if it does not."""
     way_back: WayBack | None = None
     """Set if the run goes back to a savepoint."""
+    effects: tuple[Effect, ...] = ()
+    """What happens to the rows that shards have written after this state, if it is no savepoint."""
 
 
 class Stored(Protocol):

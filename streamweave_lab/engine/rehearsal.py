@@ -15,7 +15,7 @@ from streamweave_lab.engine.core.interfaces import NO_ITEM, Fact, ItemsRefused, 
 from streamweave_lab.engine.core.made_with import changes as made_otherwise
 from streamweave_lab.engine.core.opening import open_nodes
 from streamweave_lab.engine.going_back import way_back
-from streamweave_lab.engine.resuming import as_savepoint, changed_nodes, kept_in, savepoint_of_one_loop
+from streamweave_lab.engine.resuming import as_savepoint, changed_nodes, involves_shards, kept_in
 from streamweave_lab.engine.start import VirtualHost
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.node import Node, Sink, Step
@@ -23,6 +23,7 @@ from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait
 from streamweave_lab.operators.sinks import Collect, Count, Latest
 from streamweave_lab.showing import how_many, show, show_error, show_text
 from streamweave_lab.state.codec import encode
+from streamweave_lab.state.savepoints import read_savepoint
 from streamweave_lab.state.store import Checkpoint, Store
 
 if TYPE_CHECKING:
@@ -234,8 +235,8 @@ class Rehearsal:
 
 
 def rehearse(
-    graph: Graph, checkpoint: Checkpoint | str, *, items: int = 0, config: Config | None = None,
-    allow_changed: bool = False, store: Store | None = None,
+    graph: Graph, checkpoint: Checkpoint | str | None = None, *, items: int = 0, config: Config | None = None,
+    allow_changed: bool = False, store: Store | None = None, shards: int | None = None,
 ) -> Rehearsal:  # fmt: skip
     """Restore the state of every node into a copy, take a snapshot of the copy, and compare.
 
@@ -249,8 +250,17 @@ def rehearse(
     the graph is not ready.
 
     `config` is the configuration of the nodes. With `allow_changed`, new and removed nodes are reported but do not
-    count as problems, as in `start`. `checkpoint` may be the name of a savepoint in `store`.
+    count as problems, as in `start`. `checkpoint` may be the name of a savepoint in `store`; without it, the
+    newest state in `store` is taken. `shards` is the number to resume on: 0 for one loop, by default that of the state.
     """
+    resume = True if checkpoint is None else checkpoint
+    is_known = isinstance(checkpoint, Checkpoint) or (store is not None and isinstance(checkpoint, str | None))
+    if is_known and (shards or involves_shards(store, graph.name, resume)):
+        from streamweave_lab.cluster.resuming.rehearsal import rehearse_move
+
+        return rehearse_move(graph, store, resume, shards, items, config, allow_changed=allow_changed)
+    if checkpoint is None and store is not None and (checkpoint := store.latest(graph.name)) is None:
+        raise StateError(f"{show(store)} has no checkpoint of graph {graph.name!r}")
     if isinstance(checkpoint, str) and store is not None:
         return _of_savepoint(graph, store, checkpoint, items, config, allow_changed=allow_changed)
     if not isinstance(checkpoint, Checkpoint):
@@ -268,22 +278,28 @@ def rehearse(
     problems += otherwise
     outcomes: dict[str, Outcome] = {}
     for name, each in kept.items():
-        outcomes[name], problem = _tried(graph[name], each, config)
+        outcomes[name], problem = tried(graph[name], each, config)
         if problem:
-            problems.append(problem if problem.startswith(f"{name}: ") else f"{name}: {problem}")
+            problems.append(problem)
     ready = not {"failed", "differs"} & set(outcomes.values()) and (allow_changed or not (changes or otherwise))
-    shadow = shadow_of(graph, kept, items, config) if ready and items > 0 else None
-    if shadow is not None and shadow.failed:
-        ready = False
-        problems.append(f"the shadow run failed in {shadow.failed}")
-    return Rehearsal(ready, outcomes, tuple(problems), shadow)
+    report = Rehearsal(ready, outcomes, tuple(problems))
+    return with_shadow(report, graph, kept, items, config) if ready and items > 0 else report
+
+
+def with_shadow(
+    report: Rehearsal, graph: Graph, kept: Mapping[str, NodeSnapshot], items: int, config: Config | None
+) -> Rehearsal:
+    """Return a report with the result of a shadow run."""
+    shadow = shadow_of(graph, kept, items, config)
+    failures = (f"the shadow run failed in {shadow.failed}",) if shadow.failed else ()
+    return replace(report, ready=not failures, problems=(*report.problems, *failures), shadow=shadow)
 
 
 def _of_savepoint(
     graph: Graph, store: Store, name: str, items: int, config: Config | None, *, allow_changed: bool
 ) -> Rehearsal:
     """Rehearse as `rehearse` does, and say what going back to a savepoint does. Raises: StateError if it is missing."""
-    found = savepoint_of_one_loop(store, graph.name, name)
+    found = read_savepoint(store, graph.name, name)
     report = rehearse(graph, found, items=items, config=config, allow_changed=allow_changed)
     report = replace(report, problems=tuple(as_savepoint(problem, name, found) for problem in report.problems))
     try:
@@ -291,6 +307,12 @@ def _of_savepoint(
     except StateError as error:
         return replace(report, ready=False, problems=(*report.problems, str(error)))
     return replace(report, going_back={each.node: each.sentence for each in effects})
+
+
+def tried(node: Node, kept: NodeSnapshot, config: Config | None) -> tuple[Outcome, str]:
+    """Restore a snapshot into a copy of a node. Return the outcome, and a sentence that names the node or ""."""
+    outcome, problem = _tried(node, kept, config)
+    return outcome, problem and f"{node.name}: {problem.removeprefix(f'{node.name}: ')}"
 
 
 def _tried(drawn: Node, kept: NodeSnapshot, config: Config | None) -> tuple[Outcome, str]:

@@ -61,8 +61,14 @@ class CheckpointOptions:
         every = CHECKPOINT_SECONDS if self.every is None and in_real_time else self.every
         return None if self.store is None else StoreWriter(self.store, None if every == inf else every)
 
-    def resumed(self, graph: Graph, config: Config | None) -> Resume | None:
+    def resumed(self, graph: Graph, config: Config | None, *, has_lease: bool = False) -> Resume | None:
         """Return what `graph` resumes from with `config`; None to start without state. Raises: StateError."""
+        if self.store is not None and involves_shards(self.store, graph.name, self.resume):
+            from streamweave_lab.cluster.resuming.one_loop import resume_on_one_loop
+
+            return resume_on_one_loop(
+                self.store, graph, config, self.resume, allow_changed=self.allow_changed, has_lease=has_lease
+            )
         found = self._found(graph.name)
         if found is None:
             return None
@@ -95,21 +101,23 @@ class CheckpointOptions:
     def _found(self, name: str) -> Checkpoint | None:
         if isinstance(self.resume, str):
             assert self.store is not None  # noqa: S101 - checked when the options were made
-            return savepoint_of_one_loop(self.store, name, self.resume)
+            return read_savepoint(self.store, name, self.resume)
         if not isinstance(self.resume, int):
             return self.resume
         if self.store is None or self.resume is False:
             return None
-        found = self.store.latest(name) if self.resume is True else self.store.read(name, self.resume)
-        if self.resume is True and isinstance(self.store, TransactionalStore):
-            alone, divided = self.store._newest_ids(name)
-            if divided > alone:
-                older = f", give resume={found.id} for the older state of one loop" if found else ""
-                raise StateError(
-                    f"{name}: its {'newest ' if found else ''}state is divided among shards; resume on workers{older}, "
-                    f"or start without resume="
-                )
-        return found
+        return self.store.latest(name) if self.resume is True else self.store.read(name, self.resume)
+
+
+def involves_shards(store: Store | None, graph: str, resume: bool | int | str | Checkpoint) -> bool:
+    """Return whether shards have saved the state that `resume` names, or have run since. Raises: StateError."""
+    if not isinstance(store, TransactionalStore) or not resume or isinstance(resume, Checkpoint):
+        return False
+    alone, divided = store._newest_ids(graph)
+    if divided and isinstance(resume, str):
+        found = read_savepoint(store, graph, resume)
+        return bool(shards_of(found)) or divided > found.id
+    return divided > 0 and divided > (alone if resume is True else int(resume))
 
 
 def check_resume(resume: object) -> None:
@@ -127,14 +135,6 @@ def check_resume(resume: object) -> None:
         )
 
 
-def savepoint_of_one_loop(store: Store, graph: str, name: str) -> Checkpoint:
-    """Return a savepoint as the state of one loop. Raises: StateError."""
-    found = read_savepoint(store, graph, name)
-    if shards := shards_of(found):
-        raise StateError(f"{graph}: savepoint {name!r} is divided among {shards} shards; resume from it on workers")
-    return found
-
-
 def as_savepoint(sentence: str, name: str, found: Checkpoint) -> str:
     """Return a sentence with the name of a savepoint, instead of the id that it has in the store."""
     return sentence.replace(f"checkpoint {found.id}", f"savepoint {name!r}", 1)
@@ -149,16 +149,17 @@ def resume_from(checkpoint: Checkpoint, graph: Graph, *, allow_changed: bool) ->
         changes.append(f"of another kind: {', '.join(others)}")
     more = [*(f"nodes {change}" for change in changes), *checkpoint.passed_over]
     is_final = checkpoint.reason in ("suspend", "drain", "end")
-    return Resume(checkpoint.id, kept, "; ".join([told, *more]), is_final=is_final, closed=_closed(checkpoint, graph))
-
-
-def _closed(checkpoint: Checkpoint, graph: Graph) -> str:
-    names = [node.name for node in graph if _is_cut_short(node)]
-    if checkpoint.reason not in ("end", "drain") or not names:
-        return ""
-    remedy = (
-        'start runs with at_end="suspend"' if checkpoint.reason == "end" else "suspend runs instead of draining them"
+    return Resume(
+        checkpoint.id, kept, "; ".join([told, *more]), is_final=is_final, closed=closed_early(checkpoint.reason, graph)
     )
+
+
+def closed_early(reason: str, graph: Graph) -> str:
+    """Return a sentence if a run that ended for this reason has closed windows; otherwise ""."""
+    names = [node.name for node in graph if _is_cut_short(node)]
+    if reason not in ("end", "drain") or not names:
+        return ""
+    remedy = 'start runs with at_end="suspend"' if reason == "end" else "suspend runs instead of draining them"
     return (
         f"at the end of the earlier run, {', '.join(names)} sent unfinished results, such as those of open windows; "
         f"later items for these make further results; to get a single result, {remedy}"
@@ -189,7 +190,8 @@ def config_differs(checkpoint: Checkpoint, config: Config | None) -> str:
     return told and f"the configuration differs from that of checkpoint {checkpoint.id}: {told}"
 
 
-def _decoded(name: str, stored: EncodedState, pickled: bool) -> NodeSnapshot:
+def decoded_snapshot(name: str, stored: EncodedState, pickled: bool) -> NodeSnapshot:
+    """Return the stored state of the node `name` as values. Raises: StateError."""
     try:
         whole: dict[str, Any] = stored.value(pickled=pickled)
     except StateError as error:
@@ -211,7 +213,7 @@ def kept_in(checkpoint: Checkpoint, graph: Graph, *, allow_changed: bool) -> dic
             f"pass allow_changed=True to start new nodes without state and drop the state of removed ones"
         )
     kept = {
-        name: _decoded(name, stored, graph[name].pickled_state)
+        name: decoded_snapshot(name, stored, graph[name].pickled_state)
         for name, stored in checkpoint.nodes.items()
         if name in graph.nodes
     }

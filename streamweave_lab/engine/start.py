@@ -171,7 +171,7 @@ class _Asked:
         """Take the store's lease, and return what the run resumes from. Raises: StateError."""
         if isinstance(run.checkpoints, StoreWriter):
             run.checkpoints.take(run.name, partial(_goes_on, ref(run)))
-        return self.keeping.resumed(self.graph, self.config)
+        return self.keeping.resumed(self.graph, self.config, has_lease=True)
 
 
 def _goes_on(run: ref[LocalRun]) -> bool:

@@ -68,6 +68,7 @@ def needs_first_checkpoint(core: Core, resume: Resume) -> bool:
 
 def gaps_of(core: Core, resume: Resume) -> Iterator[tuple[str, str, str]]:
     """Yield an event, a node and a sentence for each way in which a resume may lose items."""
+    yield from ((each.event, each.node, each.sentence) for each in resume.effects)
     for state in core.states:
         name = state.node.name
         if name not in resume.kept or state.is_complete:

@@ -133,7 +133,8 @@ class Graph(OwnNames):
         shards: int | None = None,
         store: Store | None = None,
         checkpoint_every: Duration | None = None,
-        resume: bool = False,
+        resume: bool | int | str | Checkpoint = False,
+        allow_changed: bool = False,
     ) -> ClusterRun: ...
 
     @overload
@@ -145,7 +146,8 @@ class Graph(OwnNames):
         shards: int | None = None,
         store: Store | None = None,
         checkpoint_every: Duration | None = None,
-        resume: bool = False,
+        resume: bool | int | str | Checkpoint = False,
+        allow_changed: bool = False,
     ) -> ClusterRun: ...
 
     def start(
@@ -183,7 +185,8 @@ class Graph(OwnNames):
         - `workers=4` starts four processes on this machine, which end with this one.
         - `cluster="tls://scheduler:8786"` uses the workers of a Dask cluster. They need a `store` that all of them can
           reach. A `distributed.Client` or a cluster object works too, with its security settings; it is never closed.
-        - `shards` is the number of parts, which stays the same as long as the state is used; by default 16.
+        - `shards` is the number of parts; by default that of the state to resume from, or 16. State moves between
+          any numbers of shards, and to or from one loop.
 
         Raises: RuntimeError if no event loop is running and `host` is "loop"; GraphError if a node's logic is missing
         or async; TypeError if `config` is not an instance of a Config; StateError if the run cannot resume from the
@@ -198,14 +201,11 @@ class Graph(OwnNames):
             from streamweave_lab.cluster.start import start_on_workers
 
             check_numbers(workers, shards)
-            if not isinstance(resume, bool) or allow_changed or at_end != "close" or replace is not None:
-                raise ValueError(
-                    f"graph {self.name!r}: on workers, resume= is True or False, and allow_changed=, at_end= and "
-                    f"replace= cannot be used"
-                )
+            if at_end != "close" or replace is not None:
+                raise ValueError(f"graph {self.name!r}: at_end= and replace= cannot be used on workers")
             return start_on_workers(
                 self, config, workers=workers, cluster=cluster, shards=shards, store=store,
-                checkpoint_every=checkpoint_every, resume=resume,
+                checkpoint_every=checkpoint_every, resume=resume, allow_changed=allow_changed,
             )  # fmt: skip
         keeping = {
             "store": store, "every": checkpoint_every, "resume": resume, "allow_changed": allow_changed,

@@ -249,7 +249,8 @@ def begins_anew(graph: str, store: Store | None, resume: bool | int | str) -> bo
         return True
     try:
         if isinstance(store, TransactionalStore | FolderStore):
-            return {graph, f"{graph}.shard-0"}.isdisjoint(store.graphs())  # listing checkpoints would verify each one
+            stored = store.graphs()  # listing checkpoints would verify each one
+            return not any(name == graph or name.startswith(f"{graph}.shard-") for name in stored)
         return not store.list(graph)
     except StateError:
         return False  # the run itself reports the damage

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from functools import partial
@@ -222,6 +222,17 @@ class TransactionalStore(OwnNames, ABC):
     def read_in(self, db: Database, graph: str, number: int) -> Checkpoint:
         """Read and verify a checkpoint in a transaction that is under way."""
         return self._read_with(_reader(db), db, graph, number)
+
+    def _read_nodes(self, db: Database, graph: str, number: int, nodes: Collection[str]) -> Checkpoint:
+        """Read and verify only some nodes of a checkpoint, so that others may be large or damaged."""
+        if overrides(self, "read_in"):
+            return self.read_in(db, graph, number)
+        manifest = self._manifest(db, graph, number)
+        manifest["nodes"] = {name: entry for name, entry in manifest["nodes"].items() if name in nodes}
+        query = "SELECT data FROM streamweave_states WHERE checkpoint = ? AND node = ?"
+        rows = {name: db.execute(query, (number, name)).fetchone() for name in manifest["nodes"]}
+        data, problems = _reader(db).whole(manifest, {name: row and as_bytes(row[0]) for name, row in rows.items()})
+        return to_checkpoint(manifest, data, problems, what=self._what(number))
 
     def _read_with(self, reader: PieceReader, db: Database, graph: str, number: int) -> Checkpoint:
         try:

@@ -119,7 +119,7 @@ async def working(
 ) -> AsyncIterator[Worker]:
     plan = plan_spread(graph, shards)
     worker = Worker(Job(plan, None, store, every))
-    worker.log.next_run(plan, False)
+    worker.log.next_run()
     run = worker.log.begin(plan, False, 0)
     worker.host.follow(Orders(1, is_begun=True))
     lives = [asyncio.create_task(worker.host.run(run, number)) for number in range(shards)]

@@ -185,16 +185,6 @@ def test_a_module_that_the_workers_lack_is_named(begin, monkeypatch):
         asyncio.run(begin(endless("lacking", sw.Map("same", module.same))).started())
 
 
-def test_state_of_one_loop_and_state_of_shards_are_not_taken_for_each_other(begin, tmp_path):
-    graph, alone = sw.Graph("either", sw.Replay("n", [1]) >> sw.Count("c")), sw.SqliteStore(tmp_path / "alone.db")
-    graph.run_to_end(store=alone)
-    with pytest.raises(StateError, match="one event loop"):
-        begin(graph, store=alone, resume=True)
-    asyncio.run(begin(graph).done())
-    with pytest.raises(StateError, match="resume on workers"):
-        graph.run_to_end(store=sw.SqliteStore(tmp_path / "state.db"), resume=True)
-
-
 def test_a_new_worker_gets_shards_and_the_configuration_and_a_drain_survives_its_death(begin, postgres):
     def kill(shard):
         os.kill(int(shard.worker.rpartition(":")[2]), signal.SIGKILL)

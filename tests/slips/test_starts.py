@@ -166,13 +166,13 @@ def test_on_real_workers_a_refused_start_keeps_the_state_and_only_the_newest_sta
     async def main():
         await suspended(counting.start(store=store))
         await suspended(graph.start(**where))
-        with pytest.raises(StateError, match="newest state is divided among shards"):
+        with pytest.raises(StateError, match="the state of its shards does not fit the graph: gone: out"):
             counting.start(store=store, resume=True)
         with pytest.raises(RunFailedError, match="already holds"):
             await graph.start(**where).done()
         await suspended(graph.start(**where, resume=True))
         await suspended(counting.start(store=store))
-        with pytest.raises(StateError, match="newest state was saved on one event loop"):
+        with pytest.raises(StateError, match="does not fit the graph: new: out"):
             graph.start(**where, resume=True)
 
     asyncio.run(main())

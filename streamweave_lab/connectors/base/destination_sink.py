@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from copy import copy
 from threading import get_ident
 from typing import Any, ClassVar, Self
@@ -161,6 +162,13 @@ class DestinationSink(Sink[Any], Committing):
     def _adds_rows(self) -> bool:
         """Return whether a run that is not resumed adds its rows to those of an earlier one."""
         return True
+
+    def _lengths(self) -> dict[str, Any] | None:
+        """Return how long the files of a shard are, if `_cut_back` can return to that. The sink need not be open."""
+        return None
+
+    def _cut_back(self, lengths: Mapping[str, Any]) -> None:
+        """Remove what was written since `_lengths` returned these on all shards. This may be repeated."""
 
     def _replaces_by(self) -> tuple[str, ...]:
         """Return the columns by which a row replaces an earlier one."""

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 MOVED = "moved"
 """The key of a `Handover` in the state of a sink."""
+_LENGTHS = "lengths of files"
 
 _Former = dict[str, Any]
 """A former writer: its "state"; its "shard", or None if it was the only one; whether it "appends"; and the sources
@@ -52,6 +53,12 @@ def handed_over(
     }
 
 
+def cut_back_to(lengths: Mapping[str, Any], shards: Sequence[int]) -> dict[int, dict[str, Any]]:
+    """Return for each shard the state of a sink that returns to what its `_lengths` were. See `handed_over`."""
+    former = {"state": {_LENGTHS: dict(lengths)}, "shard": None, "appends": True, "lost": []}
+    return {shard: {MOVED: {"former": [former], "refused": []}} for shard in shards or (0,)}
+
+
 class Handover:
     """What former writers have left to a sink. Making one lets the sink add to their rows."""
 
@@ -73,7 +80,7 @@ class Handover:
         """Raise an exception if a former writer's rows cannot be taken back. This changes nothing."""
         for each in self._former:
             sink, state = self._sink_of(each), each["state"]
-            if "first" in state or sink._was_continued(state.get("writer", "")):
+            if "first" in state or _LENGTHS in state or sink._was_continued(state.get("writer", "")):
                 continue
             if (undoable := sink._undoable(sink.destination())) is not None:
                 with closing(undoable):
@@ -84,7 +91,9 @@ class Handover:
         while self._former:
             each = self._former[0]
             sink, state = self._sink_of(each), each["state"]
-            if sink._was_continued(state.get("writer", "")):
+            if _LENGTHS in state:
+                self._sink._cut_back(state[_LENGTHS])
+            elif sink._was_continued(state.get("writer", "")):
                 pass
             elif "first" in state:
                 self._refused += _write_rest(sink, Pending(**state))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 from dataclasses import is_dataclass
 from itertools import chain
 from json import JSONEncoder
@@ -11,12 +12,15 @@ from typing import Any
 from msgspec import Struct
 
 from streamweave_lab.connectors.base.destination import Destination
+from streamweave_lab.connectors.base.driver.at_once import tell_of_later_rows
 from streamweave_lab.connectors.base.json_values import to_json_line
 from streamweave_lab.connectors.base.output_paths import COMPRESSED, Mode
 from streamweave_lab.connectors.base.undoable import Undoable
+from streamweave_lab.connectors.files.write.file_names import files_by_shard
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.lines.destination import LinesDestination
 from streamweave_lab.connectors.files.write.lines.journal import LinesJournal
+from streamweave_lab.connectors.files.write.lines.lengths import cut_back, lengths_of
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.plain_values import PLAIN_TYPES
@@ -99,6 +103,17 @@ class JSONLinesFile(FileSink):
             return [f"{text}\n".encode() for text in map(encode, items)]
         except ValueError:  # NaN, a lone surrogate, or an integer with too many digits
             return None
+
+    def _lengths(self) -> dict[str, Any] | None:
+        return lengths_of(self._old_files())
+
+    def _cut_back(self, lengths: Mapping[str, Any]) -> None:
+        files = self._old_files() if self._placement else [*files_by_shard(self._full_path())]
+        removed, changed = cut_back(files, lengths)
+        if changed:
+            said = f"{changed} has been changed or replaced since the savepoint, so {self.name} removes no rows there"
+            self.tell("sink.rows_kept", f"{said}; those that come again are there twice", "warning")
+        tell_of_later_rows(self, removed, ())
 
     def _undoable(self, destination: Any) -> Undoable | None:
         return LinesJournal(self, destination)

@@ -1,0 +1,50 @@
+"""Take files of lines back to a savepoint of workers, whose shards keep no journal."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+from streamweave_lab.connectors.files.write.growing_file import sync_folder
+
+_TAIL = 4096
+"""So many bytes before its end show whether a file is still the same."""
+_CHUNK = 1 << 20
+
+
+def lengths_of(files: Iterable[Path]) -> dict[str, Any]:
+    """Return for the name of each file its size, and a checksum of its end."""
+    sizes = {file: file.stat().st_size for file in files}
+    return {file.name: [size, _tail(file, size)] for file, size in sizes.items()}
+
+
+def cut_back(files: Sequence[Path], lengths: Mapping[str, Any]) -> tuple[int, Path | None]:
+    """Shorten files to their `lengths`, and delete those that came later. Return the number of lines removed.
+
+    If a file is not the one that was measured, nothing changes, and it is returned too.
+    """
+    for file in files:
+        if file.name in lengths and _tail(file, lengths[file.name][0]) != lengths[file.name][1]:
+            return 0, file
+    removed = 0
+    for file in files:
+        size = lengths[file.name][0] if file.name in lengths else 0
+        with file.open("r+b") as opened:
+            opened.seek(size)
+            removed += sum(chunk.count(b"\n") for chunk in iter(partial(opened.read, _CHUNK), b""))
+            opened.truncate(size)
+            os.fsync(opened.fileno())
+        if file.name not in lengths:
+            file.unlink()
+            sync_folder(file.parent)
+    return removed, None
+
+
+def _tail(file: Path, size: int) -> str:
+    with file.open("rb") as opened:
+        start = opened.seek(max(0, size - _TAIL))
+        return sha256(opened.read(size - start)).hexdigest()

@@ -1,0 +1,126 @@
+"""Shards go back together: to a savepoint, or to a backup if their newest state is damaged."""
+
+from __future__ import annotations
+
+import csv
+import sqlite3
+from contextlib import closing
+
+import pytest
+
+import streamweave_lab as sw
+from streamweave_lab.cluster.resuming import backups
+from streamweave_lab.connectors import CSVFile, SQLiteTable
+from streamweave_lab.connectors.files.write.lines.lengths import cut_back, lengths_of
+from streamweave_lab.errors import StateError
+from tests.cluster.resuming.words import ask, said, wait_until
+
+LONG = pytest.mark.long
+
+
+def wrong():
+    return sw.Map("wrong", lambda change: (change[0], -1))
+
+
+def backups_of(site):
+    with site.store.reading() as db:
+        return backups.names(site.log, db)
+
+
+@pytest.mark.parametrize("shards", [None, pytest.param(0, marks=LONG), pytest.param(4, marks=LONG)])
+def test_going_back_to_a_savepoint_removes_the_lines_of_a_wrong_version_on_other_shards(site, shards):
+    run = site.work(site.start(shards=2))
+    assert ask(run, "savepoint", "before").shards == 2
+    with pytest.raises(StateError, match="already"):
+        ask(run, "savepoint", "before")
+    site.work(run)
+    site.shift(site.graph(after=[wrong()]), 3, allow_changed=True)
+    assert ("w0", -1) in site.rows()
+    foretold = sw.rehearse(site.graph(), "before", store=site.store, shards=shards).going_back["out"]
+    back = site.shift(shards=shards, resume="before")
+    assert foretold.startswith("out removes the rows")
+    assert foretold in said(back, "sink.going_back")
+    assert site.rows() == site.expected()
+
+
+@LONG
+def test_workers_go_back_to_a_savepoint_of_one_loop(site):
+    run = site.work(site.start(shards=0))
+    ask(run, "savepoint", "before")
+    ask(run, "suspend")
+    site.shift(site.graph(after=[wrong()]), 0, allow_changed=True)
+    assert any("out removes" in each for each in said(site.shift(shards=2, resume="before"), "sink.going_back"))
+    assert site.rows() == site.expected()
+
+
+@LONG
+@pytest.mark.parametrize("shards", [0, 2, 3])
+@pytest.mark.parametrize("kind", ["table", "csv"])
+def test_a_sink_that_cannot_remove_rows_says_so_and_skips_none(site, kind, shards):
+    def graph(*after):
+        table = SQLiteTable("out", site.folder / "out.db", "rows")
+        return site.graph(after=after, sink=table if kind == "table" else CSVFile("out", site.folder / "out.csv"))
+
+    ask(site.work(site.start(graph(), 2)), "savepoint", "before")
+    site.shift(graph(wrong()), allow_changed=True)
+    back = site.work(site.start(graph(), shards, resume="before"))
+    assert ask(back, "drain").complete
+    assert any("out keeps" in each and "twice" in each for each in said(back, "sink.going_back"))
+    if kind == "table":
+        with closing(sqlite3.connect(site.folder / "out.db")) as db:
+            rows = db.execute("SELECT word, count FROM rows").fetchall()
+    else:
+        tables = (csv.DictReader(file.read_text().splitlines()) for file in site.folder.glob("out*.csv"))
+        rows = [(row["word"], int(row["count"])) for table in tables for row in table]
+    assert sorted(row for row in rows if row[1] > 0) == site.expected()
+    assert len(rows) == len(site.words) + 10
+
+
+def test_a_file_that_was_replaced_since_the_savepoint_is_not_cut(tmp_path):
+    old, new = tmp_path / "old", tmp_path / "new"
+    old.write_text("a\n")
+    lengths = lengths_of([old])
+    old.write_text("b\nc\n")
+    new.write_text("d\n")
+    assert cut_back([new, old], lengths) == (0, old)
+    old.write_text("a\nc\n")
+    assert cut_back([new, old], lengths) == (2, None)
+    assert (old.read_text(), new.exists()) == ("a\n", False)
+
+
+@pytest.mark.parametrize("shards", [None, pytest.param(0, marks=LONG)])
+def test_a_damaged_commit_takes_all_shards_back_to_the_newest_intact_state(site, shards):
+    site.shift(shards=2)
+    site.shift()
+    site.damage(site.log.commits()[1])
+    run = site.shift(shards=shards)
+    assert "from the state that the shards had at" in (started := said(run, "run.started")[0])
+    assert "is damaged" in started
+    assert "twice" in said(run, "sink.going_back")[0]
+    assert sorted(set(site.rows())) == site.expected()
+    assert len(site.rows()) == len(site.words) + 10
+
+
+def test_without_any_intact_state_a_resume_is_refused_and_a_restarting_shard_names_the_remedy(site):
+    site.shift(shards=2)
+    for checkpoint, _ in site.stored()[0]:
+        site.damage(checkpoint)
+    with pytest.raises(StateError, match="no state of its shards is intact"):
+        site.start()
+    with pytest.raises(StateError, match="takes all shards back"):
+        site.log.last_commit(site.log.shard(0))
+
+
+def test_a_backup_is_made_only_if_something_was_committed_and_few_are_kept(site):
+    run = site.start(shards=2)
+    wait_until(lambda: backups_of(site))
+    ask(run, "pause")
+    for _ in range(3):
+        ask(run, "step")
+        backups.keep_if_new(site.log, 1)
+    ask(run, "suspend")
+    backups.keep_if_new(site.log, 1)
+    before = site.stored()
+    backups.keep_if_new(site.log, 1)
+    assert site.stored() == before
+    assert len(backups_of(site)) == 2
