@@ -18,7 +18,14 @@ from streamweave_lab.cluster.local import LocalWorkers
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.protocol import VERBS
-from streamweave_lab.errors import ConfigError, GraphError, IllegalMoveError, RunFailedError, StreamweaveError
+from streamweave_lab.errors import (
+    ConfigError,
+    GraphError,
+    IllegalMoveError,
+    RunFailedError,
+    StateError,
+    StreamweaveError,
+)
 from streamweave_lab.jupyter.extension import end_runs
 from tests.verbs.counting import KINDS, PATIENCE, Starter, arrived, history_of, until
 
@@ -165,6 +172,24 @@ async def test_checkpoints_that_are_asked_for_together_are_both_written(run):
     reports = await asyncio.gather(run.checkpoint(), run.checkpoint())
     assert [(each.committed, each.problem) for each in reports] == [(True, None)] * 2
     assert len({each.id for each in reports}) == 2
+
+
+@on_a_loop
+async def test_a_savepoint_leaves_the_run_as_it_was_and_a_later_run_goes_back_to_it(starter):
+    run = await starter.start()
+    assert (await run.savepoint("running")).name == "running"
+    with pytest.raises(StateError, match="running"):
+        await run.savepoint("running")
+    await run.pause()  # which only a running run can do
+    await run.savepoint("paused")
+    assert run.status().state == "paused"
+    await run.resume()
+    await run.stop()
+    with pytest.raises(IllegalMoveError, match="is stopped"):
+        await run.savepoint("late")
+    again = await starter.start(resume="running")
+    assert (await again.drain(PATIENCE)).complete
+    starter.assert_each_once()
 
 
 # --- The configuration ---
