@@ -398,6 +398,7 @@ def build_status(run: Execution) -> Status:
         epoch=core.epoch,
         awaited=seen.awaited,
         shards=(),
+        hot_shards=(),
         cluster=None,
         stale_seconds=seen.stale_seconds,
         progress=seen.progress,
