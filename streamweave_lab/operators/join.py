@@ -43,8 +43,6 @@ class _Join(HoldingNode, Outlet[tuple[L, R]], HasTables, Divisible, Generic[L, R
     error: Out[Failure[Any]]
     late: Out[L | R]
 
-    _is_restored = False
-
     def __init__(self, name: str, left_key: Callable[[L], K] | Names, right_key: Callable[[R], K] | Names) -> None:
         super().__init__(name)
         left_key = picker(self, "left_key", left_key, needed=True)
@@ -54,16 +52,6 @@ class _Join(HoldingNode, Outlet[tuple[L, R]], HasTables, Divisible, Generic[L, R
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
         return {f"{side}_key": key for side, key in self._keys.items()}
-
-    def advanced(self, frontier: float) -> None:
-        """Advance if the frontier has passed another multiple of `every`, and always after a restore.
-
-        A state that was dealt out has the latest frontier of the old shards, by which items of the others may be due.
-        """
-        if self._is_restored and -math.inf < self._reached >= self._floor(frontier):
-            self._advance_to(self._reached)
-        self._is_restored = False
-        super().advanced(frontier)
 
     def _tail(self) -> Out[tuple[L, R]]:
         return self.out
@@ -194,11 +182,10 @@ class IntervalJoin(_Join[L, R]):
         self._reached, self._number = state["reached"], state["number"]
         self._buffers = {port: JoinBuffer.restored(state[port]) for port in ("left", "right")}
         self.holds = sum(map(len, self._buffers.values()))
-        self._is_restored = True
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         numbers = renumbered([*state["left"][0], *state["right"][0]] for state in states)
-        common = {"reached": _latest_reached(states), "number": sum(map(len, numbers))}
+        common = {"reached": _earliest_reached(states), "number": sum(map(len, numbers))}
         dealt: dict[int, Any] = {shard: {**common, "left": ({}, set()), "right": ({}, set())} for shard in deal.shards}
         for state, new in zip(states, numbers, strict=True):
             for port in ("left", "right"):
@@ -211,8 +198,9 @@ class IntervalJoin(_Join[L, R]):
         return dealt
 
 
-def _latest_reached(states: Sequence[Any]) -> float:
-    return max((float(state["reached"]) for state in states), default=-math.inf)
+def _earliest_reached(states: Sequence[Any]) -> float:
+    """Return how far the shard had come that was furthest behind, so that a move makes no item late."""
+    return min((float(state["reached"]) for state in states), default=-math.inf)
 
 
 _WindowItems = list[tuple[bool, Any, Any]]
@@ -348,7 +336,6 @@ class WindowJoin(_Join[L, R]):
         self._reached = state["reached"]
         self._windows = {start: GrowingList(items[:]) for start, items in state["windows"].items()}
         self.holds = sum(map(len, self._windows.values()))
-        self._is_restored = True
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         windows: dict[int, dict[float, _WindowItems]] = {shard: {} for shard in deal.shards}
@@ -357,4 +344,4 @@ class WindowJoin(_Join[L, R]):
                 if items:
                     windows[shard][start] = items
         size = next(({"size": state["size"]} for state in states if "size" in state), {})  # for `restore` to check
-        return {shard: {"reached": _latest_reached(states), "windows": own, **size} for shard, own in windows.items()}
+        return {shard: {"reached": _earliest_reached(states), "windows": own, **size} for shard, own in windows.items()}

@@ -1,7 +1,7 @@
 """Deal the saved windows of some shards out among others.
 
-The old shards may have had different frontiers. All new ones get the latest, so that no result that was sent is begun
-again. What was due by then and not sent is overdue, and the node sends it before anything else.
+The old shards may have had different frontiers, as when a Delay holds items back on one of them. All new ones get the
+earliest, so that no item becomes late. What the others have sent stays marked as sent.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ def fixed_windows(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
     for window in sorted(parts):
         for shard, share in _shares(parts[window], deal).items():
             rows[shard].append((*window, *share))
-    frontier = max((state[0] for state in states), default=-inf)
+    frontier = min((state[0] for state in states), default=-inf)
     return {shard: (frontier, own) for shard, own in rows.items()}
 
 
@@ -39,12 +39,12 @@ def sessions(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         for state, new in zip(states, numbers, strict=True)
     )
     number = max([sum(map(len, numbers)), *(state[0] for state in states)])
-    passed = max((state[1] for state in states), default=-inf)
+    passed = min((state[1] for state in states), default=-inf)
     return {shard: (number, passed, own) for shard, own in deal.dicts(parts).items()}
 
 
 def counted_panes(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-    """Deal out windows by number of items. The frontier closes none of them, so the earliest one is safe."""
+    """Deal out windows by number of items."""
     numbers = renumbered((pane[0] for pane in state[2].values()) for state in states)
     parts = (
         {key: (new[pane[0]], *pane[1:]) for key, pane in state[2].items()}

@@ -59,9 +59,10 @@ class EventTimeState(WindowState):
         """Yield the panes of the windows that are due, and then free the closed ones."""
         for window in due:
             time = last_instant(window.end)
-            if self.options.allowed_lateness:
-                window.touch(window.panes)  # the window stays open, and a fold's `result` may change an accumulator
             yield from self.counting_down(window.panes, window.start, window.end, time, window.held)
+            if self.options.allowed_lateness:
+                self.windows.rejoin(window)
+                window.touch(window.panes)  # the window stays open, and a fold's `result` may change an accumulator
         closed, self.windows.closed = self.windows.closed, []
         for window in closed:
             yield from free(window.panes)
@@ -104,13 +105,6 @@ class EventTimeState(WindowState):
             self.node.holds += window.held
             if isinstance(window.panes, TrackedAccumulators):
                 window.panes.changed = dict.fromkeys(window.panes)
-        self.node.holds += sum(window.held for window in self.windows.overdue)
-        self.is_overdue = bool(self.windows.overdue)
-
-    def send_overdue(self) -> None:
-        """Send the overdue windows."""
-        for window in self.windows.take_overdue():
-            self.send(self.counting_down(window.panes, window.start, window.end, last_instant(window.end), window.held))
 
     def keep_closed(self, promised: float) -> None:
         """Keep the windows closed that ended by `promised`."""
@@ -124,6 +118,22 @@ class _ItemLists(Accumulators):
         check_key(key)
         items = self[key] = []
         return items
+
+
+class _Continued(TrackedAccumulators):
+    """The panes of a window that some shards had sent before a move. A pane of theirs is due again with a new item."""
+
+    def __init__(self, sent: OpenWindow) -> None:
+        super().__init__(None)
+        self._sent = sent
+
+    def __missing__(self, key: object) -> Any:
+        panes = self._sent.panes
+        self._sent.touch((key,))
+        value = panes[key]
+        if isinstance(panes, _ItemLists):
+            self[key] = panes.pop(key)
+        return value
 
 
 class OpenWindow:
@@ -203,8 +213,8 @@ class OpenWindows:
         """When each window becomes due, or closes after that, and its start: a heap."""
         self.closed: list[OpenWindow] = []
         """Closed windows. The caller of `advance` and `close` must free them, piece by piece if they are large."""
-        self.overdue: list[OpenWindow] = []
-        """Restored windows that were due and not sent. An open window may have the panes that other shards sent."""
+        self._ahead: dict[float, OpenWindow] = {}
+        """The parts of windows that are not due, but that a shard with a later frontier had sent before a move."""
         self.on_time = -math.inf
         """The start of the earliest tumbling window that is not due yet. Items from then on are on time."""
         self._on_time_until = -math.inf
@@ -212,7 +222,7 @@ class OpenWindows:
         self._promised = -math.inf
 
     def __len__(self) -> int:
-        return len(self._windows) + len(self.overdue)
+        return len(self._windows)
 
     def is_closed(self, instant: float) -> bool:
         """Return whether the last window of `instant` is closed, so that an item of that time is late."""
@@ -251,13 +261,14 @@ class OpenWindows:
                 due.append(window)
             if self._closes_at(window.end) <= frontier:
                 self.closed.append(self._windows.pop(start))
+                self._ahead.pop(start, None)
             else:
                 self._watch(window)
         return due
 
     def all(self) -> tuple[OpenWindow, ...]:
-        """Return the open and the overdue windows. From any thread."""
-        return (*self.overdue, *self._windows.values())
+        """Return the open windows, and their parts that were sent ahead. From any thread."""
+        return (*self._windows.values(), *self._ahead.values())
 
     def unsent(self) -> list[OpenWindow]:
         """Return the windows that were not sent yet, the earliest first."""
@@ -267,7 +278,7 @@ class OpenWindows:
         """Close all windows, and return those that were not sent yet, the earliest first."""
         due = self.unsent()
         self.closed += self._windows.values()
-        self._windows, self._changes = {}, []
+        self._windows, self._changes, self._ahead = {}, [], {}
         return due
 
     def earliest_end(self, frontier: float) -> float:
@@ -289,23 +300,22 @@ class OpenWindows:
             window = OpenWindow(start, end, sent, self._new_panes())
             window.held = held
             window.panes.update(load_panes(panes))
-            if not sent and end <= frontier:
-                self.overdue.append(window)
+            if sent and end > frontier:
+                self._ahead[start] = window
             else:
                 self._windows[start] = window
                 self._watch(window)
+        for ahead in self._ahead.values():
+            window, continued = self._open(ahead.start, ahead.end), _Continued(ahead)
+            continued.update(window.panes)
+            window.panes = continued
         if frontier > -math.inf:
             self.advance(frontier)
 
-    def take_overdue(self) -> list[OpenWindow]:
-        """Return the overdue windows, to be sent. Their panes stay open for late items that are allowed."""
-        overdue, self.overdue = self.overdue, []
-        for window in overdue:
-            if self._closes_at(window.end) > self._frontier:
-                still_open = self._open(window.start, window.end)
-                still_open.panes.update(window.panes)
-                still_open.touch(window.panes)
-        return overdue
+    def rejoin(self, window: OpenWindow) -> None:
+        """Give a window that has just been sent the panes that were sent ahead of it."""
+        if (ahead := self._ahead.pop(window.start, None)) is not None:
+            window.panes.update({key: value for key, value in ahead.panes.items() if key not in window.panes})
 
     def keep_closed(self, promised: float) -> None:
         """After a resume, keep the windows closed that ended by `promised`, the frontier promised downstream before.

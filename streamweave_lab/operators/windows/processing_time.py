@@ -37,7 +37,7 @@ class ProcessingTimeState(WindowState):
         """The end of the last window that was sent."""
         self._promised = -inf
         self._overdue: list[tuple[float, float, float, int, dict[Any, Any]]] = []
-        """Earlier windows as they were saved: start, end, latest event time, number of items, panes."""
+        """Earlier windows that other shards had not sent yet: start, end, latest event time, items, saved panes."""
         self._open(-inf, -inf)
 
     def _open(self, start: float, end: float) -> None:
@@ -78,8 +78,14 @@ class ProcessingTimeState(WindowState):
         if not self._send_if_over() and self._panes:
             self._set_wakeup()
 
+    def advanced(self, frontier: float) -> None:
+        """Send the overdue windows before the frontier passes their results."""
+        if self._overdue:
+            self._send_overdue()
+
     def finished(self) -> None:
         """Send the window as far as it has come."""
+        self._send_overdue()
         self._send_all()
 
     def open_panes(self) -> int:
@@ -113,7 +119,8 @@ class ProcessingTimeState(WindowState):
         """Continue with this window. If it has ended meanwhile, it is sent soon."""
         start, end, self._sent_until, self._promised, latest, items, panes, *self._overdue = state
         self.node.holds = items + sum(window[3] for window in self._overdue)
-        self.is_overdue = bool(self._overdue)
+        if self._overdue:
+            self.node.wake_at(self.node.clock.now())
         # If the clock was set back since, no window waits until it has caught up, and none is sent twice.
         self._time.continue_from(max(start, self._sent_until))
         self._open(start, end)
@@ -124,8 +131,8 @@ class ProcessingTimeState(WindowState):
         if self._panes:
             self._set_wakeup()
 
-    def send_overdue(self) -> None:
-        """Send the windows before the open one."""
+    def _send_overdue(self) -> None:
+        """Send the windows before the open one, at once."""
         overdue, self._overdue = self._overdue, []
         for start, end, latest, items, saved in overdue:
             panes = load_accumulators(self.fold, saved)
@@ -135,6 +142,8 @@ class ProcessingTimeState(WindowState):
         self._time.wake_at(max(self._time.now(), self._end))
 
     def _send_if_over(self) -> bool:
+        if self._overdue:
+            self._send_overdue()
         over = bool(self._panes) and self._time.now() >= self._end - TICK
         if over:
             self._sent_until = max(self._sent_until, self._end)

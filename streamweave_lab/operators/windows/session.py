@@ -233,7 +233,8 @@ class SessionState(WindowState):
         if not mine:
             del self._sessions[key]
             return
-        unsent = mine.after(passed) if isinstance(mine, SessionList) else (s for s in mine if s[2] > passed)
+        later = mine.after(passed) if isinstance(mine, SessionList) else mine
+        unsent = (session for session in later if not session[3])  # a shard that was ahead may have sent some
         for first in (next(iter(mine)), next(unsent, None)):
             if first is not None:
                 self._watch(key, first)
@@ -300,13 +301,8 @@ class SessionState(WindowState):
             for session in mine:
                 self._watch(key, session)
                 self.node.holds += session[4]
-                self.is_overdue |= session[2] <= self._passed and not session[3]
                 if self.options.early:
                     self._changed[session[0]] = key
-
-    def send_overdue(self) -> None:
-        """Send the overdue sessions."""
-        self.send(filter(None, self._sending_due(self._all_due(-inf))))
 
     def keep_closed(self, promised: float) -> None:
         """Keep the sessions closed that ended by `promised`, even if more lateness is allowed now."""

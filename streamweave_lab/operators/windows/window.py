@@ -259,17 +259,11 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
     def _expect(self, items: Sequence[Any]) -> None:
         if self._resumed:
             self._resumed = False
-            self._send_overdue()
             self._state.keep_closed(getattr(self._outbox, "promised", -math.inf))
         if self._state.rows:
             self._state.rows.learn(items)
         if self._early is not None and self._early_at is None:
             self._set_early_wakeup()
-
-    def _send_overdue(self) -> None:
-        if self._state.is_overdue:
-            self._state.is_overdue = False
-            self._state.send_overdue()
 
     def _fields_ordered(self) -> list[str]:
         return fields_ordered(self._options.how)
@@ -285,12 +279,10 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
 
     def advanced(self, frontier: float) -> None:
         """Send the panes that are due."""
-        self._send_overdue()
         self._state.advanced(frontier)
 
     def finished(self) -> None:
         """Send every pane that was not sent yet."""
-        self._send_overdue()
         self._state.finished()
 
     def frontier_out(self, frontier: float) -> float:
@@ -299,7 +291,6 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
 
     def woken(self, now: float) -> None:
         """Send the panes that are due by the clock, and early results if it is time for them."""
-        self._send_overdue()
         self._state.woken(now)
         if self._early_at is not None and now >= self._early_at:
             self._early_at = None
@@ -348,8 +339,6 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         if self._state.rows:
             self._state.rows.restore(state.get("rows"))
         self._resumed = True
-        if self._state.is_overdue:
-            self.wake_at(self.clock.now())
         if self._early is not None and self.holds:
             self._set_early_wakeup()
 

@@ -70,8 +70,6 @@ class WindowState:
 
     partly_late: int = 0
     """How many items were too late for some of their windows, and are in the others."""
-    is_overdue = False
-    """Whether restored panes were already due. That happens when the states of shards were dealt out anew."""
     dealt: Callable[[Sequence[Any], Deal], dict[int, Any]]
     """Deals snapshots out among other shards."""
 
@@ -133,9 +131,6 @@ class WindowState:
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
         raise NotImplementedError
-
-    def send_overdue(self) -> None:
-        """Send the overdue panes. They go at once and not in turns, because the caller goes on to change panes."""
 
     def keep_closed(self, promised: float) -> None:
         """After a resume, keep the windows closed that ended by `promised`, the frontier promised downstream before."""

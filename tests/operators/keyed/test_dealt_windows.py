@@ -67,6 +67,12 @@ def sent_by_key(drives):
     return found
 
 
+def give(drives, rows, times, port):
+    for shard, drive in enumerate(drives):
+        own = [n for n, row in enumerate(rows) if row["key"] % len(drives) == shard]
+        drive.batch([rows[n] for n in own], [times[n] for n in own], port)
+
+
 @pytest.mark.parametrize("node", NODES, ids=lambda node: node.name)
 def test_each_key_has_the_results_of_one_node_also_if_some_shards_were_behind(node):
     for seed in range(examples(5)):
@@ -76,25 +82,44 @@ def test_each_key_has_the_results_of_one_node_also_if_some_shards_were_behind(no
             times = [3 * step + random.uniform(-9, 9) for _ in rows]
             port = random.choice([*node.inputs])
             whole.batch(rows, times, port).advance(3.0 * step).sleep(2)
-            for shard, drive in enumerate(drives):
-                own = [n for n, row in enumerate(rows) if row["key"] % len(drives) == shard]
-                drive.batch([rows[n] for n in own], [times[n] for n in own], port)
-                drive.behind = whole.behind
+            give(drives, rows, times, port)
             moves = random.random() < 0.3
             for drive in random.sample(drives, random.randint(1, len(drives))) if moves else drives:
                 drive.advance(3.0 * step).sleep(2)
             while moves:
                 ended, drives = ended + drives, moved(node, drives, random.choice([1, 2, 3, 8]))
                 moves = random.random() < 0.3
+            for drive in drives:
+                drive.behind = whole.behind
+                drive.advance(3.0 * step)
         assert [drive.finish().node.holds for drive in drives] == [0] * len(drives)
         assert sent_by_key(ended + drives) == sent_by_key([whole.finish()]), seed
 
 
-@pytest.mark.parametrize("node", [NODES[0], NODES[6], NODES[8]], ids=lambda node: node.name)
-def test_overdue_panes_are_sent_although_nothing_arrives(node):
-    ahead, behind = (Drive(node).batch([{"key": key, "n": 1}] * 20, [n / 4 for n in range(20)]) for key in (0, 1))
-    ahead.advance(10).sleep(6).batch([{"key": 0, "n": 2}], [15.0])
-    (drive,) = moved(node, [ahead, behind], 1)
+@pytest.mark.parametrize("node", [node for node in NODES if node.name != "clock"], ids=lambda node: node.name)
+def test_items_that_were_held_back_on_one_shard_are_not_late_after_a_move(node):
+    port, times = next(iter(node.inputs)), [n / 2 for n in range(60)]
+    early, held = ([{"key": key, "n": n} for n in range(60)] for key in (0, 1))
+    ahead, behind = Drive(node).batch(early, times, port).advance(12), Drive(node).batch(held[:2], times[:2], port)
+    (drive,) = moved(node, [ahead, behind.advance(1)], 1)
+    whole = Drive(node).batch(early, times, port).batch(held, times, port)
+    drive.batch(held[2:], times[2:], port)
+    for frontier in (12, 16, 21, 27, 200):
+        assert sent_by_key([ahead, behind, drive.advance(frontier)]) == sent_by_key([whole.advance(frontier)])
+
+
+def test_a_key_with_many_sessions_continues_while_the_frontier_catches_up():
+    node, times = NODES[6], [n / 2 for n in range(60)]
+    ahead, whole = (Drive(node).batch([{"key": 0}] * 60, times) for _ in range(2))
+    (drive,) = moved(node, [ahead.advance(12), Drive(node).advance(1)], 1)
+    drive.batch([{"key": 0}], [2.2]).advance(3).advance(20).advance(25).advance(200)
+    whole.batch([{"key": 0}], [2.2]).advance(200)
+    assert sorted(ahead.out["out"] + drive.out["out"]) == whole.out["out"]
+
+
+def test_an_earlier_window_by_the_clock_is_sent_although_nothing_arrives():
+    ahead, behind = (Drive(NODES[8]).batch([{"key": key, "n": 1}]) for key in (0, 1))
+    (drive,) = moved(NODES[8], [ahead.sleep(6).batch([{"key": 0, "n": 2}]), behind], 1)
     assert [result[1:] for result in drive.sleep(0).out["out"]] == [result[1:] for result in ahead.out["out"]] != []
 
 

@@ -132,15 +132,19 @@ def test_the_changes_of_a_join_add_up_to_its_snapshot(node):
         check_random_steps(node, seed, ["a", NAN, (1, "a"), []])
 
 
-def test_overdue_panes_that_join_an_open_window_are_noted():
-    node = sw.Window("w", sw.count(), TEN, key=str, allowed_lateness=5)
-    states = [Drive(node).batch([n], [1.0]).advance(9.0 + n).node.snapshot() for n in (0, 1)]
+@pytest.mark.parametrize("how", [lambda pane: len(pane.items), sw.fold(0, lambda n, _: n + 1), sw.count()])
+def test_panes_that_a_shard_had_sent_before_a_move_continue_and_are_noted(how):
+    node = sw.Window("w", how, TEN, key=str, allowed_lateness=5)
+    behind, ahead = Drive(node).batch(["a"], [1.0]).advance(9), Drive(node).batch([*"bbc"], [1.0] * 3).advance(10)
     drive = Drive(node)
-    drive.node.restore(node._dealt(states, deal_among(1))[0])
+    drive.node.restore(node._dealt([behind.node.snapshot(), ahead.node.snapshot()], deal_among(1))[0])
     checkpoints = Checkpoints(drive.node)
     checkpoints.check()
-    assert drive.sleep(0).out["out"] == [("0", 0, 10, 1)]
-    checkpoints.check()
+    for keys, frontier in [("bd", 9.5), ("", 10), ("c", 11)]:
+        drive.batch([*keys], [1.0] * len(keys)).advance(frontier)
+        checkpoints.check()
+    assert [getattr(result, "value", result) for result in drive.finish().out["out"]] == [1, 3, 1, 2]
+    assert drive.node.holds == 0
 
 
 @pytest.mark.parametrize("node", [*JOINS, *(sw.Window("w", sw.count(), size, key=key_of) for size in SIZES)], ids=repr)
