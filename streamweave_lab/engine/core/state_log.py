@@ -14,7 +14,7 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.operators.copies import copy_state, copying_snapshot, copying_state
-from streamweave_lab.operators.keyed.table import Change, HasTables, Table
+from streamweave_lab.operators.keyed.table import SAVED_AT_ONCE, Change, HasTables, Table
 from streamweave_lab.operators.value_shapes import is_lighter
 from streamweave_lab.state.codec import decode, encode
 from streamweave_lab.state.committing import Committing
@@ -179,7 +179,9 @@ def _encoding(table: Table, number: int, changes: Iterable[Change], frames: dequ
             some = [*keys[done : done + most]]
             values = [] if kind == "remove" else table.values_of(some)
             if table.save is not None:
-                values = [*map(table.save, values)]
+                for at in range(0, len(values), SAVED_AT_ONCE):  # a user's `save` may be slow, also for light values
+                    values[at : at + SAVED_AT_ONCE] = map(table.save, values[at : at + SAVED_AT_ONCE])
+                    yield
             if is_lighter((some, values), _FRAME_WEIGHT):
                 frames.append(Frame(kind, number, encode([some, values])))
                 most = max(most, len(some) + 1 + len(some) // 4)

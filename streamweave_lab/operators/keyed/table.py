@@ -15,7 +15,7 @@ Change = tuple[Literal["append", "update", "remove"], Sequence[Any]]
 _Keys = set[Any]
 
 _KEYS_AT_ONCE = 2048
-_SAVED_AT_ONCE = 16
+SAVED_AT_ONCE = 16
 _FEW_KEYS = 10_000
 
 
@@ -163,7 +163,7 @@ class KeyedTable(Table):
         if (save := self.save) is None:
             return in_form(self.form, values if type(values) is dict or self.form != "dict" else dict(values))
         saved, rest = {}, iter(values.items())
-        while few := [*islice(rest, _SAVED_AT_ONCE)]:
+        while few := [*islice(rest, SAVED_AT_ONCE)]:
             saved.update([(key, save(value)) for key, value in few])
             yield
         return in_form(self.form, saved)
