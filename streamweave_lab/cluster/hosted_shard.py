@@ -237,7 +237,8 @@ class HostedShard:
     @property
     def _wanted(self) -> Wanted:
         orders = self._host.orders
-        return orders.wanted if orders.number else self._stored_wanted
+        # The store's "stop" is final. It may come from the next run, while the orders are those of a dead coordinator.
+        return orders.wanted if orders.number and self._stored_wanted != "stop" else self._stored_wanted
 
     async def _follow_orders(self, run: LocalRun) -> None:
         orders, wanted, state = self._host.orders, self._wanted, run.lifecycle.state

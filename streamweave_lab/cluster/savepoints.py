@@ -22,14 +22,14 @@ _MEASURE_SECONDS = 10.0
 async def save(cluster: Coordinator, name: str) -> Savepoint:
     """Keep the state of all shards under a name; see `ClusterRun.savepoint`. Raises: StateError."""
     log = cluster.log
-    await cluster.in_store(check_free, log.store, cluster.name, name)
+    await asyncio.to_thread(check_free, log.store, cluster.name, name)
     async with cluster.resting, sources_paused(cluster):
         is_settled = await settle(cluster, _SETTLE_SECONDS)
-        state: WholeState = await cluster.in_store(_read, log, cluster.run_number, name)
+        state = await asyncio.to_thread(_read, log, cluster.run_number, name)
         output = await _output(cluster) if is_settled else {}
-        if output and await cluster.in_store(log.commits) == state.head.commits:  # else more rows may be written
+        if output and await asyncio.to_thread(log.commits) == state.head.commits:  # else more rows may be written
             state = replace(state, head=replace(state.head, output=output))
-    saved: Savepoint = await cluster.in_store(_write, log, name, state)
+    saved = await asyncio.to_thread(_write, log, name, state)
     said = f"savepoint {name!r} saved; resume={name!r} goes back to it"
     if not is_settled:
         said += "; the shards did not come to rest, so sinks will then keep the rows that they have written since"

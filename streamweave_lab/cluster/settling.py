@@ -1,6 +1,6 @@
 """Bring a run on workers to rest: no item between two shards, and no row that waits for a sink.
 
-Only such a state can be divided anew. Windows stay open, and nodes keep what they hold back.
+A suspend and a savepoint do this first. Windows stay open, and nodes keep what they hold back.
 """
 
 from __future__ import annotations
@@ -13,12 +13,10 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator import Coordinator
 from streamweave_lab.cluster.shard_verbs import pass_on
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.errors import StateError
+from streamweave_lab.errors import RemoteError, StateError
 
 _SHARE = 0.7
 """The share of a suspend's time that the items between shards may take."""
-_CALM_ROUNDS = 2
-"""Rows are written after the commit of the first, and the second records that."""
 _RETRY_SECONDS = 0.1
 
 
@@ -29,8 +27,8 @@ async def suspend(cluster: Coordinator, timeout: float) -> None:
         cluster.want("pause")
         if not await settle(cluster, timeout * _SHARE) and cluster.orders.wanted == "pause":
             said = (
-                f"items were still on their way between shards after {timeout * _SHARE:g} s; they are saved, and the "
-                f"same graph on as many shards continues with them"
+                f"items were still on their way between shards after {timeout * _SHARE:g} s; they are saved, and "
+                f"the next run continues with them"
             )
             cluster.events.add("run.unsettled", said, level="warning")
     if cluster.orders.wanted == "pause":
@@ -51,19 +49,20 @@ async def sources_paused(cluster: Coordinator) -> AsyncIterator[None]:
 
 async def settle(cluster: Coordinator, seconds: float) -> bool:
     """Have paused shards process and commit what they have sent each other. Return whether nothing is left."""
-    deadline, calm = SYSTEM_CLOCK.now() + seconds, 0
+    deadline = SYSTEM_CLOCK.now() + seconds
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
-            while calm < _CALM_ROUNDS and cluster.orders.wanted == "pause" and not cluster.lifecycle.over:
-                calm = calm + 1 if await _round_is_calm(cluster, deadline - SYSTEM_CLOCK.now()) else 0
-    return calm >= _CALM_ROUNDS
+            while cluster.orders.wanted == "pause" and not cluster.lifecycle.over:
+                if await _round_is_calm(cluster, deadline - SYSTEM_CLOCK.now()):
+                    return True
+    return False
 
 
 async def _round_is_calm(cluster: Coordinator, seconds: float) -> bool:
     """Have every shard commit once. Return whether all did, and no items wait in the store afterwards."""
     shards = cluster.roster.working()
-    if all(await asyncio.gather(*(cluster.ask(each, pass_on, seconds, seconds=seconds + 1) for each in shards))):
-        with suppress(StateError):
-            return not any((await cluster.in_store(cluster.log.waiting)).values())
+    with suppress(RemoteError, StateError):
+        if all(await asyncio.gather(*(cluster.ask(each, pass_on, seconds, seconds=seconds + 1) for each in shards))):
+            return not any((await asyncio.to_thread(cluster.log.waiting)).values())
     await asyncio.sleep(_RETRY_SECONDS)
     return False

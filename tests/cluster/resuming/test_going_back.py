@@ -111,6 +111,25 @@ def test_without_any_intact_state_a_resume_is_refused_and_a_restarting_shard_nam
         site.log.last_commit(site.log.shard(0))
 
 
+@LONG
+def test_a_damaged_piece_that_the_newest_backups_share_leaves_an_older_one(site):
+    site.words += (many := [f"a word of some length, number {n}" for n in range(60_000)])
+    (site.folder / "in.txt").write_text("".join(f"{word}\n" for word in many))
+    graph = site.graph(sink=sw.Count("out"))
+    site.shift(graph, 2)
+    run = site.start(graph)
+    for _ in range(3):
+        site.work(run)
+        backups.keep_if_new(site.log, 2)
+    ask(run, "suspend")
+    with site.store.reading() as db:
+        logs = backups._logs_of(site.log, db, backups.names(site.log, db)[0])
+    with site.store.transaction() as db:
+        db.execute("UPDATE streamweave_pieces SET data = x'00' WHERE log = ?", (min(logs),))
+    assert said(site.shift(graph), "run.started")[0].count("is damaged") == 3
+
+
+@LONG
 def test_a_backup_is_made_only_if_something_was_committed_and_few_are_kept(site):
     run = site.start(shards=2)
     wait_until(lambda: backups_of(site))

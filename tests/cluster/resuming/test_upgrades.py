@@ -6,10 +6,14 @@ import asyncio
 import time
 
 import pytest
+from click.testing import CliRunner
 
 import streamweave_lab as sw
+from streamweave_lab.cli.main import main
+from streamweave_lab.cluster import hosted_shard, worker
 from streamweave_lab.cluster.resuming import beginning, staging
 from streamweave_lab.cluster.shard_log import ShardLog
+from streamweave_lab.cluster.shard_writer import StaleShardError
 from streamweave_lab.connectors import JSONLinesFile
 from streamweave_lab.errors import RunFailedError, StateError
 from tests.cluster.resuming.words import Site, ask, said, wait_until
@@ -62,12 +66,14 @@ def test_state_moves_from_one_loop_to_shards_to_more_shards_and_back_while_the_g
     assert site.rows() == site.expected()
 
 
+@pytest.mark.long
 def test_a_plain_resume_keeps_the_number_of_shards_and_leaves_the_state_to_them(site, monkeypatch):
     site.shift(shards=2)
     monkeypatch.setattr(beginning, "find", None)
     assert site.work(site.start()).spread.shards == 2
 
 
+@pytest.mark.long
 def test_a_checkpoint_of_a_folder_resumes_on_workers(site):
     folder = sw.FolderStore(site.folder / "state")
     site.shift(shards=0, store=folder)
@@ -94,6 +100,7 @@ def test_a_start_that_fails_changes_nothing_and_the_old_version_resumes(site):
     assert site.rows() == site.expected()
 
 
+@pytest.mark.long
 def test_a_move_that_is_refused_leaves_the_running_graph_alone(site):
     run = site.work(site.start(site.graph(remembering()), 2))
     with pytest.raises(StateError, match="remembering cannot move"):
@@ -110,7 +117,7 @@ class CrashError(Exception):
     [
         pytest.param(staging, "stage", False, marks=pytest.mark.long),
         (staging, "switch", False),
-        (ShardLog, "begin", True),
+        pytest.param(ShardLog, "begin", True, marks=pytest.mark.long),
     ],
 )
 def test_a_crash_during_an_upgrade_leaves_the_old_state_or_the_new_one(site, monkeypatch, owner, step, has_switched):
@@ -129,6 +136,67 @@ def test_a_crash_during_an_upgrade_leaves_the_old_state_or_the_new_one(site, mon
     run = site.shift(site.graph(after=[everything()]) if has_switched else site.graph())
     assert run.spread.shards == (3 if has_switched else 2)
     assert site.rows() == site.expected()
+
+
+@pytest.mark.long
+def test_a_shard_that_starts_again_before_its_first_commit_has_the_state_of_the_new_graph(site, monkeypatch):
+    site.shift(shards=2)
+    real, failed = ShardLog.commit, set()
+
+    def away_at_first(log, shard, epoch, commit):
+        if shard not in failed:
+            failed.add(shard)
+            raise StaleShardError(log.graph, shard)
+        return real(log, shard, epoch, commit)
+
+    monkeypatch.setattr(ShardLog, "commit", away_at_first)
+    monkeypatch.setattr(hosted_shard, "is_outage", lambda error: "taken over" in str(error))
+    site.shift(site.graph(everything()), 3, allow_changed=True)
+    assert failed == {0, 1, 2}
+    assert site.rows() == site.expected()
+
+
+@pytest.mark.long
+def test_shards_whose_coordinator_has_died_commit_nothing_after_their_state_was_moved(site, monkeypatch):
+    run, is_dead = site.work(site.start(shards=2)), True
+    real = run._cluster._round
+
+    async def dead():
+        await (asyncio.sleep(0.02) if is_dead else real())
+
+    monkeypatch.setattr(run._cluster, "_round", dead)
+    try:
+        upgrade = beginning.moved_at_rest(site.store, site.graph(), None, True, allow_changed=False)
+        site.add(10)
+        wait_until(lambda: any(0 not in job.shards for job in worker._JOBS.values()))
+        assert site.log.commits() == upgrade.before.head.commits
+    finally:
+        run.ask("stop")
+        is_dead = False
+
+
+def test_the_commands_rehearse_validate_and_run_agree_about_the_state_of_workers(site, monkeypatch):
+    monkeypatch.chdir(site.folder)
+    (site.folder / "versions.py").write_text(
+        "import streamweave_lab as sw\n"
+        "count = sw.Reduce('count', lambda n, _: n + 1, initial=0, key=str)\n"
+        "old = sw.Graph('g', sw.Replay('n', range(9)) >> count >> sw.Count('seen'))\n"
+        "new = sw.Graph('g', sw.Replay('n', range(9)) >> count >> sw.Count('seen'), count.error >> sw.Count('bad'))\n"
+    )
+
+    def command(line, code=0):
+        result = CliRunner().invoke(main, line.split())
+        assert result.exit_code == code, result.output
+        return result.output
+
+    command("run versions.py:old --checkpoint g.db --workers 1 --shards 2")
+    assert "--allow-changed" in command("validate versions.py:new --checkpoint g.db --workers 1", 78)
+    assert "new: bad" in command("checkpoints rehearse g.db versions.py:new", 70)
+    assert "can resume on 3 shards" in command("checkpoints rehearse g.db versions.py:new --allow-changed --shards 3")
+    options = "versions.py:new --checkpoint g.db --workers 1 --shards 3 --allow-changed"
+    command(f"validate {options}")
+    assert "moved from 2 shards to 3 shards; nodes new: bad" in command(f"run {options}")
+    assert "FolderStore cannot" in command("validate versions.py:new --checkpoint folder --workers 1", 78)
 
 
 def test_rehearse_says_what_a_start_would_and_changes_nothing(site):
