@@ -68,6 +68,8 @@ class ShardWriter(CheckpointWriter):
         """Why the last commit failed; None if it did not."""
         self.seconds = 0.0
         """The processor time of the last commit."""
+        self.waited = 0.0
+        """How long the last commit was in the store, and in the queue for a connection."""
 
     @property
     def lost(self) -> bool:
@@ -92,6 +94,7 @@ class ShardWriter(CheckpointWriter):
             outgoing.later_edges,
             self._ahead_of_the_loop,
         )
+        asked = SYSTEM_CLOCK.now()
         try:
             info, outgoing.readings = self._log.commit(self.shard, self.epoch, commit)
         except Exception as error:
@@ -100,6 +103,7 @@ class ShardWriter(CheckpointWriter):
         for edge, number in sent.items():
             outgoing.drop(edge, number)
         self.error, self.seconds = None, SYSTEM_CLOCK.used_by_thread() - began
+        self.waited = SYSTEM_CLOCK.now() - asked
         return info
 
     @contextmanager

@@ -21,6 +21,7 @@ from streamweave_lab.showing import show_text
 from streamweave_lab.state.committing import Committing, Link
 from streamweave_lab.state.outages import (
     FIRST_ANSWER_PATIENCE,
+    ON_ANSWER,
     SAY_AFTER,
     SILENT_SECONDS,
     Outage,
@@ -88,11 +89,16 @@ class Commits:
 
     def in_store(self, call: Callable[..., T], *arguments: Any) -> T:
         """Make a call of the store, in a thread. Only this time counts as its silence."""
-        self._in_store_since = SYSTEM_CLOCK.now()
+        self._note_answer()
+        before = ON_ANSWER.set(self._note_answer)
         try:
             return call(*arguments)
         finally:
+            ON_ANSWER.reset(before)
             self._in_store_since = inf
+
+    def _note_answer(self) -> None:
+        self._in_store_since = SYSTEM_CLOCK.now()
 
     async def closed_within(self, seconds: float) -> None:
         """Wait until the threads of the sinks have closed their destinations, for at most `seconds`."""

@@ -30,6 +30,8 @@ IMPATIENT_MS = 1_000
 """Milliseconds to wait for a lock where the caller tries again."""
 
 _LONGEST_WAIT_MS = ContextVar("longest_wait_ms", default=inf)
+ON_ANSWER: ContextVar[Callable[[], None]] = ContextVar("on_answer", default=lambda: None)
+"""A store calls this while a thread waits for its turn and others get answers. Such a wait is no outage."""
 
 
 class NeverAnsweredError(StateError):

@@ -6,10 +6,11 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from copy import copy
 from math import inf
-from threading import Condition, Semaphore
+from threading import Condition, Semaphore, get_ident
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
+from streamweave_lab.state.outages import ON_ANSWER
 from streamweave_lab.state.postgres_session import Session, Statements
 
 _REFUSED_SECONDS = 5.0
@@ -31,6 +32,8 @@ class SessionPool(Session):
         self._free = dict.fromkeys(self._all, -inf)
         """With the time of their last use."""
         self._changed, self._writers = Condition(), Semaphore(size - 1)
+        self._queued: dict[int, Callable[[], None]] = {}
+        """By thread that waits to write: what to call when another has written."""
         self._refused_at = -inf
 
     def reading(self) -> AbstractContextManager[Statements]:  # type: ignore[override]  # the same, without a decorator
@@ -40,13 +43,23 @@ class SessionPool(Session):
     @contextmanager
     def writing(self, done: str = "written", first: str = "NULL") -> Iterator[Statements]:
         """See `Session`."""
-        with self._writers, self._lent(lambda session: session.writing(done, first)) as db:
-            yield db
+        with self._writers_turn():
+            with self._lent(lambda session: session.writing(done, first)) as db:
+                yield db
+            for tell in self._queued.copy().values():
+                tell()
 
     def close(self) -> None:
         """Close all connections, each when its transaction has ended."""
         for session in self._all:
             session.close()
+
+    @contextmanager
+    def _writers_turn(self) -> Iterator[None]:
+        self._queued[get_ident()] = ON_ANSWER.get()
+        with self._writers:
+            del self._queued[get_ident()]
+            yield
 
     @contextmanager
     def _lent(self, begin: Callable[[Session], AbstractContextManager[Statements]]) -> Iterator[Statements]:

@@ -23,6 +23,7 @@ from streamweave_lab.cluster.shard_log import ShardLog
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.cluster.worker import _HostedJob
 from streamweave_lab.connectors import ParquetFile
+from streamweave_lab.state.outages import ON_ANSWER
 from streamweave_lab.state.transactional_store import TransactionalStore
 
 INBOX: deque[int] = deque()
@@ -318,3 +319,23 @@ def test_a_worker_makes_do_with_the_one_connection_that_it_gets(postgres: str) -
             assert not worker.reasons()
 
     asyncio.run(main())
+
+
+def test_waiting_for_a_connection_is_no_outage_while_others_write(postgres: str) -> None:
+    store, answers = sw.PostgresStore(postgres)._pooled(2), []
+
+    def write() -> None:
+        ON_ANSWER.set(lambda: answers.append("heard"))
+        with store.transaction(alone=False):
+            pass
+
+    async def main() -> None:
+        with store.transaction(alone=False):
+            queued = [asyncio.create_task(asyncio.to_thread(write)) for _ in range(3)]
+            await until(lambda: len(store._session._queued) == 3)
+            assert not answers
+        await asyncio.gather(*queued)
+
+    asyncio.run(main())
+    store.close()
+    assert len(answers) >= 3

@@ -79,7 +79,7 @@ class _Pace:
         self._pacer, self._run, self._writer, self._outgoing, self._blocks = pacer, run, writer, outgoing, blocks
         self._news, self._stirred = News(run), asyncio.Event()
         self._sends = [state for state in run.core.states if isinstance(state.node, Send)]
-        self._costs = deque([0.0] * 5, maxlen=5)
+        self._costs, self._waits = deque([0.0] * 5, maxlen=5), deque([0.0], maxlen=3)
         self._committed_at = self._looked_at = SYSTEM_CLOCK.now()
         self._full_at, self._took = -inf, 0.0
         self._rest: Rest | None = None
@@ -163,7 +163,10 @@ class _Pace:
         self._costs.append(self._writer.seconds)
         affordable = median(self._costs) * len(pacer.runs) / _COMMIT_SHARE
         self._every = max(pacer.every, round(min(affordable, _LONGEST_INTERVAL), 1))
-        self._writer.every = self._outgoing.commit_seconds = self._every
+        self._writer.every = self._every
+        # With a slow store more items must be on their way, or the receivers would run out of work between commits.
+        self._waits.append(self._writer.waited)
+        self._outgoing.commit_seconds = max(self._every, min(median(self._waits), _LONGEST_INTERVAL))
 
     def _begin_rest(self) -> None:
         if self._rest is None:
