@@ -16,7 +16,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.cluster import block_reader
 from streamweave_lab.cluster.heartbeats import Member
-from streamweave_lab.cluster.messages import Job, Orders
+from streamweave_lab.cluster.messages import Job, Orders, pack_job
 from streamweave_lab.cluster.pacing import news, pacer, resting
 from streamweave_lab.cluster.roster import KnownShard, Roster
 from streamweave_lab.cluster.shard_log import ShardLog
@@ -28,6 +28,7 @@ from streamweave_lab.state.transactional_store import TransactionalStore
 
 INBOX: deque[int] = deque()
 CURSOR = [0]
+TOLD: list[object] = []
 
 
 class Inbox(sw.Source[int]):
@@ -41,6 +42,14 @@ class Inbox(sw.Source[int]):
         pass
 
 
+class Told(sw.Sink[int], sw.Committing):
+    def on_item(self, item: int) -> None:
+        pass
+
+    def committed(self, state: object) -> None:
+        TOLD.append(state)
+
+
 def counting(*after: sw.Node) -> sw.Graph:
     path = Inbox("inbox") >> sw.Reduce("count", lambda n, _: n + 1, initial=0, key=int)
     for node in after or (sw.Count("end"),):
@@ -51,6 +60,7 @@ def counting(*after: sw.Node) -> sw.Graph:
 @pytest.fixture(autouse=True)
 def quickly(monkeypatch: pytest.MonkeyPatch) -> None:
     INBOX.clear()
+    TOLD.clear()
     CURSOR[0] = 0
     monkeypatch.setattr(resting, "CONFIRM_SECONDS", 0.02)
     monkeypatch.setattr(resting, "SAY_AFTER", 60.0)
@@ -78,7 +88,7 @@ async def until(condition: Callable[[], object]) -> None:
 
 class Worker:
     def __init__(self, job: Job) -> None:
-        self.host, self.log = _HostedJob(job), ShardLog(job.store, job.plan.graph.name)
+        self.host, self.log = _HostedJob(pack_job(job)), ShardLog(job.store, job.plan.graph.name)
 
     def commits(self) -> list[int | None]:
         return [each.checkpoint for each in self.log.shards()]
@@ -201,18 +211,10 @@ def test_a_users_sink_that_acts_at_commits_keeps_getting_some(
     sqlite: sw.SqliteStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(news, "CHECKPOINT_SECONDS", 0.05)
-    calls: list[object] = []
-
-    class Told(sw.Sink[int], sw.Committing):
-        def on_item(self, item: int) -> None:
-            pass
-
-        def committed(self, state: object) -> None:
-            calls.append(state)
 
     async def main() -> None:
         async with working(counting(Told("end")), sqlite):
-            await until(lambda: len(calls) > 6)
+            await until(lambda: len(TOLD) > 6)
 
     asyncio.run(main())
 
