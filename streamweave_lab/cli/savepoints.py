@@ -28,11 +28,16 @@ def save(path: str, name: str, graph: str | None) -> None:
 
     For a run that still works, use `streamweave-lab savepoint NAME`.
     """
+    from streamweave_lab.cluster.resuming.finding import present_log
+    from streamweave_lab.cluster.savepoints import save_stored
     from streamweave_lab.state.savepoint_upkeep import save_newest
 
     with _opened(path, graph) as (store, graph):
-        saved = save_newest(store, graph, name)
+        log = present_log(store, graph)
+        saved = save_newest(store, graph, name) if log is None else save_stored(log, name)
     say(f"{graph}: savepoint {name!r} holds the state of {when(saved.taken_at)} ({size(saved.bytes)})")
+    if saved.shards:
+        say("going back to it will remove no rows from files; a savepoint that is made while the workers run can")
 
 
 @click.command()

@@ -13,6 +13,7 @@ from streamweave_lab.cluster.shard_log import ShardLog
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import RemoteError, StateError
+from streamweave_lab.state.savepoint_upkeep import held_to_save
 from streamweave_lab.state.savepoints import Savepoint, check_free, write_of_workers
 
 _SETTLE_SECONDS = 30.0
@@ -35,6 +36,14 @@ async def save(cluster: Coordinator, name: str) -> Savepoint:
         said += "; the shards did not come to rest, so sinks will then keep the rows that they have written since"
     cluster.events.add("savepoint.saved", said, level="info" if is_settled else "warning")
     return saved
+
+
+def save_stored(log: ShardLog, name: str) -> Savepoint:
+    """Keep the last commits of a run that has ended. It does not know how much sinks wrote. Raises: StateError."""
+    with held_to_save(log.store, log.graph, name):
+        with log.store.reading() as db:
+            state = read_present(log, db)
+        return _write(log, name, state)
 
 
 def _read(log: ShardLog, run: int, name: str) -> WholeState:

@@ -70,11 +70,19 @@ class ClusterDrill(FireDrill):
 
         await self.do(self.start_command(*self._ready_lines))
         await wait_until("the drill's cluster is up", is_up)
-        own = "--cluster", self._scheduler, "--shards", str(_SHARDS), "--checkpoint-every", "0.5"
-        await super().start(graph, *own, *options)
+        await super().start(graph, *self._on_cluster(), *options)
         await wait_until("the drill's service has written rows", self._largest_rows)
         await self.incident.until("all shards commit", Committing())
         await self.incident.until("each worker has a shard", lambda now: len(busy_workers(now)) == len(self.workers))
+
+    def deploy_command(self, version: str, graph: str, *options: str) -> str:
+        """Return the shell command that replaces the service with another `version` of it."""
+        self.define_service(graph, *self._on_cluster(), *options, name=version)
+        install = shlex.join(["cp", str(self.folder / f"{version}.sh"), str(self.folder / "service.sh")])
+        return f"{install} && {self.command('restart')}"
+
+    def _on_cluster(self) -> tuple[str, ...]:
+        return "--cluster", self._scheduler, "--shards", str(_SHARDS), "--checkpoint-every", "0.5"
 
     def define_worker(self, name: str) -> None:
         """Define a worker of one process, which nobody replaces."""

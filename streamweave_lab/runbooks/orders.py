@@ -11,7 +11,7 @@ from streamweave_lab.config.model import Config, live
 from streamweave_lab.connectors.files.write.lines.sink import JSONLinesFile
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import END, Poll, Source, Wait
-from streamweave_lab.operators import Reduce
+from streamweave_lab.operators import Filter, Reduce
 
 CUSTOMERS = 20
 TOTAL = "total"
@@ -71,6 +71,22 @@ def numbered_rows(orders: Any) -> Any:
 def graph() -> Graph:
     """Return the graph without any fault."""
     return Graph("shop", numbered_rows(Orders("orders")))
+
+
+def _is_valid(order: int) -> bool:
+    return bool(order % 7)  # wrong: every seventh order is valid too
+
+
+def wrong_version() -> Graph:
+    """Return a new version of the graph, whose new filter drops every seventh order."""
+    return Graph("shop", numbered_rows(Orders("orders") >> Filter("valid", _is_valid)))
+
+
+def missing_orders(folder: Path) -> list[int]:
+    """Return the orders that are not in `rows*.jsonl`, although a later one of their customer is."""
+    lines = [line for path in folder.glob("rows*.jsonl") for line in path.read_text().splitlines(keepends=True)]
+    found = {json.loads(line)["order"] for line in lines if line.endswith("\n")}
+    return sorted({order - CUSTOMERS for order in found if order >= CUSTOMERS} - found)
 
 
 def check_rows(folder: Path, total: int) -> None:

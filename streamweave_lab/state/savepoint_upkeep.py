@@ -13,23 +13,26 @@ from streamweave_lab.state.transactional_store import TransactionalStore
 
 
 def save_newest(store: Store, graph: str, name: str) -> Savepoint:
-    """Keep the newest state of a graph as a savepoint. Raises: StateError, also while a run has the store."""
-    check_name(name)
-    with _held(store, graph, f"ask that run with `streamweave-lab savepoint {name}`"):
-        if _is_divided(store, graph):
-            raise StateError(f"{graph}: its newest state is divided among shards; make the savepoint while it runs")
+    """Keep the newest checkpoint of one loop as a savepoint. Raises: StateError, also while a run has the store."""
+    with held_to_save(store, graph, name):
         newest = store.latest(graph)
         if newest is None:
             raise StateError(f"the store has no checkpoint of graph {graph!r} to make a savepoint of")
         return write_savepoint(store, name, replace(newest, reason="demand") if newest.reason == RESTORED else newest)
 
 
+def held_to_save(store: Store, graph: str, name: str) -> GraphLease:
+    """Take the lease on a graph, to save its state under `name`. Raises: StateError."""
+    return _held(store, graph, f"ask that run with `streamweave-lab savepoint {check_name(name)}`")
+
+
 def restore_savepoint(store: Store, graph: str, name: str, *, allow_changed: bool = False) -> Info:
     """Write a savepoint of one loop as the newest checkpoint. Raises: StateError, also while a run has the store."""
     with _held(store, graph, "end that run first") as lease:
         savepoint = read_savepoint(store, graph, name)
-        if shards_of(savepoint):
-            raise StateError(f"{graph}: savepoint {name!r} is divided among shards; start once with --resume {name}")
+        of_shards = store._newest_ids(graph)[1] if isinstance(store, TransactionalStore) else 0
+        if shards_of(savepoint) or of_shards > savepoint.id:
+            raise StateError(f"{graph} has run on workers, so only a start can go back; give it --resume {name} once")
         if not allow_changed and (undone := given_up_by(returns_of(store, graph), savepoint)):
             raise StateError(
                 f"savepoint {name!r} of {graph!r} belongs to work that was given up by going back to savepoint "
@@ -45,8 +48,3 @@ def _held(store: Store, graph: str, remedy: str) -> GraphLease:
         return store.hold(graph)
     except StoreHeldError as error:
         raise StateError(f"a run of {graph!r} is using the store; {remedy}") from error
-
-
-def _is_divided(store: Store, graph: str) -> bool:
-    alone, divided = store._newest_ids(graph) if isinstance(store, TransactionalStore) else (0, 0)
-    return divided > alone

@@ -20,6 +20,7 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.showing import show
 from streamweave_lab.state import deltas
 from streamweave_lab.state.folder_store import FolderStore
+from streamweave_lab.state.piece_logs.in_tables import LARGE_BYTES
 from streamweave_lab.state.store import Checkpoint, EncodedState, Info, Reason, Store
 from streamweave_lab.state.transactional_store import Database, TransactionalStore
 
@@ -31,8 +32,6 @@ _DELETED = cast("Reason", "deleted")
 """The reason of an empty checkpoint that replaces a savepoint, because a Store cannot delete its newest one."""
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
-_LARGEST_PLAIN = 200_000_000
-"""Bytes of a node's state up to which a savepoint has it in the encoding that every release can read."""
 
 _changing = RLock()
 """Stands in for a transaction in stores that have none."""
@@ -129,7 +128,8 @@ def _copy(checkpoint: Checkpoint, stored_as: str) -> Checkpoint:
 
 
 def _plain(state: EncodedState) -> EncodedState:
-    if state.encoding == deltas.ENCODING and len(state.data) <= _LARGEST_PLAIN:
+    """Return a state in the encoding that every release reads, unless a database would cut it up anyway."""
+    if state.encoding == deltas.ENCODING and len(state.data) <= LARGE_BYTES:
         with suppress(StateError):  # the command may lack the classes in the state, and a copy needs none
             return EncodedState.of(state.value(), state.version)
     return state
