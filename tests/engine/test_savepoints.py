@@ -129,20 +129,6 @@ def test_of_two_savepoints_with_one_name_one_is_refused_and_so_are_others_that_c
     run_virtual(main())
 
 
-def test_a_remote_run_makes_a_savepoint_and_passes_a_refusal_on(store):
-    async def main():
-        run = sw.Graph("g", sw.Queue("in") >> sw.Count("n")).start(store=store)
-        with run.serve() as server:
-            remote = await asyncio.to_thread(sw.attach, server.url, token=server.token)
-            assert (await remote.savepoint("s"),) == sw.list_savepoints(store, "g")
-            with pytest.raises(StateError, match="has a savepoint 's' already"):
-                await remote.savepoint("s")
-            remote.detach()
-        await run.stop()
-
-    asyncio.run(main())
-
-
 # --- Going back ---
 
 

@@ -7,8 +7,10 @@ import sqlite3
 from contextlib import closing
 
 import pytest
+from click.testing import CliRunner
 
 import streamweave_lab as sw
+from streamweave_lab.cli.main import main
 from streamweave_lab.cluster.resuming import backups
 from streamweave_lab.connectors import CSVFile, SQLiteTable
 from streamweave_lab.connectors.files.write.lines.lengths import cut_back, lengths_of
@@ -143,3 +145,18 @@ def test_a_backup_is_made_only_if_something_was_committed_and_few_are_kept(site)
     backups.keep_if_new(site.log, 1)
     assert site.stored() == before
     assert len(backups_of(site)) == 2
+
+
+@LONG
+def test_the_command_saves_the_state_of_workers_that_have_ended_and_going_back_to_it_loses_no_row(site):
+    def command(verb):
+        return CliRunner().invoke(main, ["checkpoints", verb, str(site.store.path), "before"]).output
+
+    run = site.work(site.start(shards=2))
+    assert "ask that run with `streamweave-lab savepoint before`" in command("save")
+    ask(run, "suspend")
+    assert "will remove no rows" in command("save")
+    site.shift(site.graph(after=[wrong()]), allow_changed=True)
+    assert "--resume before" in command("restore")
+    assert any("there twice" in each for each in said(site.shift(resume="before"), "sink.going_back"))
+    assert [row for row in site.rows() if row[1] > 0] == site.expected()
