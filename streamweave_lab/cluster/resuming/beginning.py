@@ -69,7 +69,7 @@ class Beginning:
         """Read the state to resume from, if there is one, and have the shards open what `plan` makes of it."""
         upgrade = moved_at_rest(self.log.store, plan.graph, plan, self.resume, allow_changed=self._allow_changed)
         self._is_staged = upgrade is not None
-        staging.stage(self.log, upgrade and upgrade.encoded())
+        staging.stage(self.log, None if upgrade is None else upgrade.encoded())
         if upgrade is not None:
             self.told, self._way_back, self._effects = upgrade.told, upgrade.way_back, upgrade.effects
 
@@ -111,7 +111,7 @@ def upgrade_for(
 ) -> Upgrade | None:
     """Return what a run would continue from; None if it would begin anew. This changes nothing. Raises: StateError."""
     state = find(store, graph.name, resume)
-    return state and upgraded(store, state, graph, plan, allow_changed=allow_changed)
+    return None if state is None else upgraded(store, state, graph, plan, allow_changed=allow_changed)
 
 
 def moved_at_rest(

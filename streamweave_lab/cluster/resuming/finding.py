@@ -37,7 +37,7 @@ def outline(store: Store, graph: str, resume: Wish) -> Head | None:
         found = read_savepoint(store, graph, resume)
         return Head.of(found) if shards_of(found) else WholeState.of_one_loop(found).head
     state = find(store, graph, resume)
-    return state and state.head
+    return None if state is None else state.head
 
 
 def find(store: Store | None, graph: str, resume: Wish) -> WholeState | None:
@@ -56,7 +56,7 @@ def find(store: Store | None, graph: str, resume: Wish) -> WholeState | None:
         with log.store.reading() as db:
             return _newest_intact(log, db) if log.commits_in(db) else None
     latest = store.latest(graph)
-    return latest and WholeState.of_one_loop(latest)
+    return None if latest is None else WholeState.of_one_loop(latest)
 
 
 def _savepoint(store: Store, graph: str, name: str) -> WholeState:
@@ -108,7 +108,7 @@ def newest_of(store: Store | None, graph: str, nodes: Collection[str]) -> WholeS
             for shard, id_ in commits.items():
                 with suppress(StateError):
                     parts[shard] = log.store._read_nodes(db, shard_name(graph, shard), id_, nodes)
-        return record and WholeState(Head(record.shards, record.layout, commits), parts)
+        return None if record is None else WholeState(Head(record.shards, record.layout, commits), parts)
     with suppress(StateError):
         return find(store, graph, True)
     return None

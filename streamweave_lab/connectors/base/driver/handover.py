@@ -55,7 +55,7 @@ def handed_over(
 
 def cut_back_to(lengths: Mapping[str, Any], shards: Sequence[int]) -> dict[int, dict[str, Any]]:
     """Return for each shard the state of a sink that returns to what its `_lengths` were. See `handed_over`."""
-    former = {"state": {_LENGTHS: dict(lengths)}, "shard": None, "appends": True, "lost": []}
+    former: _Former = {"state": {_LENGTHS: dict(lengths)}, "shard": None, "appends": True, "lost": []}
     return {shard: {MOVED: {"former": [former], "refused": []}} for shard in shards or (0,)}
 
 
