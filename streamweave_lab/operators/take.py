@@ -231,8 +231,7 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
         return {"reached": self._reached, "last": self._table_with_ages()}
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        # The later of two frontiers, because that shard has forgotten the keys of earlier items.
-        reached, last = max(state["reached"] for state in states), super()._dealt([s["last"] for s in states], deal)
+        reached, last = min(state["reached"] for state in states), super()._dealt([s["last"] for s in states], deal)
         return {shard: {"reached": reached, "last": last[shard]} for shard in deal.shards}
 
     def restore(self, state: Any) -> None:

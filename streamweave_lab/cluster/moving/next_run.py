@@ -47,9 +47,8 @@ class NextRun:
     def deal(self, node: Node) -> Deal:
         """Return how to divide the state of a node: by its keys, or for a node without keys by the items it holds."""
         places = self.places(node.name)
-        key = _itself if node.inputs and all(map(node.key_for, node.inputs)) else None
-        if key is None and self.plan is not None:
-            key = self.plan.divided.get(node.name)
+        has_keys = bool(node.inputs) and all(map(node.key_for, node.inputs))
+        key = _itself if has_keys else None if self.plan is None else self.plan.divided.get(node.name)
         if key is None or len(places) == 1:
             return Deal(places, lambda _: places[0])
         shards_of = shard_finder(key, self.shards)

@@ -6,7 +6,7 @@ was sent, so the move does not change which items are late.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from itertools import groupby, repeat
 from math import inf
 from operator import attrgetter
@@ -15,14 +15,16 @@ from typing import Any, NamedTuple
 from streamweave_lab.cluster.blocks import Block, End
 from streamweave_lab.cluster.keys import shard_finder
 from streamweave_lab.cluster.moving.marks import edge_in
+from streamweave_lab.cluster.moving.next_edges import next_edges
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.saved import SavedRun
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.node_snapshot import UNREAD
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.showing import how_many
-from streamweave_lab.status.combined import RECEIVE
+from streamweave_lab.status.combined import RECEIVE, SEND
 
 _BATCH = 4096
 """Items. An edge copies the rest of a batch each time it has room for a part."""
@@ -50,19 +52,37 @@ def is_settled(saved: SavedRun) -> bool:
 
 def unread_of(saved: SavedRun, to: NextRun, kept: Collection[str]) -> Unread:
     """Return where the unread items of all edges but the `kept` ones go. Raises: UnsettledError."""
-    unread: Unread = {}
     old_edges = _edges_of(saved)
-    for old in old_edges:
+    found: dict[tuple[str, int, str], list[_Item]] = {}
+    most: dict[str, float] = {}
+    """By input: its later items may be as early as this, so its watermarks must not go further."""
+    for old in reversed(old_edges):  # if edges become one, the items that had come further are first
         if old in kept or not (items := list(_items_on(saved, old))):
             continue
-        source = old.partition(" -> ")[0]
-        # The sender's next shards promise no more than the slowest of its former ones had.
-        most = min((part.marks["promised"] for part in saved.parts(source.rpartition(".")[0]).values()), default=-inf)
-        for edge in _next_edges(old, old_edges, to):
+        source, _, target = old.partition(" -> ")
+        senders = saved.parts(source.rpartition(".")[0]) or saved.parts(f"{source}.to.{target}{SEND}")
+        for edge in next_edges(old, old_edges, to.graph):
+            channel = to.channel(edge)
+            promised = _promised_by(edge.source.node.name, saved, to)
+            most[channel] = min(most.get(channel, inf), _least_promised(senders), promised)
             for shard, some in _by_shard(items, edge, saved, to).items():
-                entries = _entries(some, most if repr(edge.source) == source else -inf)
-                unread.setdefault((edge.target.node.name, shard), {}).setdefault(to.channel(edge), []).extend(entries)
+                found.setdefault((edge.target.node.name, shard, channel), []).extend(some)
+    unread: Unread = {}
+    for (node, shard, channel), some in found.items():
+        unread.setdefault((node, shard), {})[channel] = list(_entries(some, most[channel]))
     return unread
+
+
+def _promised_by(node: str, saved: SavedRun, to: NextRun) -> float:
+    """Return the watermark with which a node of the next run begins. A new one has that of the nodes before it."""
+    if parts := saved.parts(node):
+        return _least_promised(parts)
+    before = {edge.source.node.name for edge in to.graph.edges if edge.target.node.name == node}
+    return min((_promised_by(name, saved, to) for name in before), default=-inf)
+
+
+def _least_promised(parts: Mapping[int, NodeSnapshot]) -> float:
+    return min((float(part.marks["promised"]) for part in parts.values()), default=-inf)
 
 
 def _edges_of(saved: SavedRun) -> dict[str, None]:
@@ -105,28 +125,6 @@ def _items_of_blocks(blocks: list[Block], position: Any, reached: float, sender:
 
 def _items_in(batch: Batch, after: float, sender: int) -> Iterator[_Item]:
     return map(_Item, batch.items, batch.times or repeat(None), repeat(after), repeat(sender))
-
-
-def _next_edges(old: str, old_edges: Collection[str], to: NextRun) -> list[Edge]:
-    """Return the edges of the next graph on which the items of an old one continue.
-
-    They pass the nodes that were put into their edge, as on one loop. If their branch was removed, so are they.
-    """
-    source, _, target = old.partition(" -> ")
-    edges = to.graph.edges
-    if same := [edge for edge in edges if repr(edge) == old]:
-        return same[:1]
-    new = [edge for edge in edges if repr(edge) not in old_edges]
-    instead = [edge for edge in new if repr(edge.source) == source]
-    into = [edge for edge in edges if repr(edge.target) == target]
-    if not into:
-        return instead
-    return [edge for edge in instead if _leads_to(edge, target, new)] or [min(into, key=lambda edge: edge not in new)]
-
-
-def _leads_to(edge: Edge, target: str, edges: list[Edge]) -> bool:
-    following = (each for each in edges if each.source.node.name == edge.target.node.name)
-    return repr(edge.target) == target or any(_leads_to(each, target, edges) for each in following)
 
 
 def _by_shard(items: list[_Item], edge: Edge, saved: SavedRun, to: NextRun) -> dict[int, list[_Item]]:

@@ -32,6 +32,8 @@ class Stage:
     end: Literal["suspend", "settle", "crash"] = "suspend"
     crashes: Mapping[float, int] = field(default_factory=dict)
     """After how many seconds which shard crashes, and starts again."""
+    gone: tuple[float, int] | None = None
+    """After how many seconds which shard stops committing for good. Only for a stage that ends with a crash."""
 
 
 class _OneLoop(CheckpointWriter):
@@ -60,7 +62,8 @@ class Journey:
                 work = self._on_one_loop if stage.shards is None else self._on_shards
                 run = runner.run(asyncio.wait_for(work(graph, stage), _PATIENCE))
             for each in () if may_fail else [run] if stage.shards is None else run.shards.values():
-                each.raise_failure()
+                if not each.checkpoints.lost:
+                    each.raise_failure()
         return run
 
     def _moved(self, graph: sw.Graph, plan: Any) -> SavedRun:
@@ -100,6 +103,8 @@ class Journey:
             shards.interrupt(loop) if stage.end == "crash" else await shards.suspend(settle=stage.end == "settle")
 
         timers = [loop.call_later(seconds, crash, number) for seconds, number in stage.crashes.items()]
+        if stage.gone is not None:
+            timers.append(loop.call_later(stage.gone[0], log.take_over, stage.gone[1] % plan.shards))
         ending = None if stage.seconds is None else asyncio.create_task(end(stage.seconds))
         run = await shards.run()
         for each in (*timers, *([ending] if ending else ())):

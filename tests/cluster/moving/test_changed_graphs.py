@@ -12,6 +12,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import connectors, operators
 from streamweave_lab.cluster.moving import UnsettledError, is_settled, moved
+from streamweave_lab.cluster.moving.next_edges import next_edges
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.errors import StateError
 from tests.cluster.moving.stages import Journey, Stage
@@ -83,6 +84,40 @@ def test_unread_items_go_to_a_new_file(tmp_path: Path) -> None:
     sink = connectors.JSONLinesFile("rest", tmp_path / "rest.jsonl")
     poisoned(sums()).go(sw.Graph("sums", numbers() >> sink), Stage(3))
     assert sink.path.read_text().split().count(str(POISON)) == 1
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ("uv", "uf fv", "uf"),
+        ("uv", "uf fv ug gv uw", "uf ug"),
+        ("uv vx", "ux", "ux"),
+        ("uv", "uw", "uw"),
+        ("uv uw", "uw", ""),
+        ("uv uw", "ug gw", ""),
+        ("uv vx uw", "ux ug gw", "ux"),
+        ("uv um mv", "uf fv ug gm mh hv", "uf"),
+        ("uv su", "sv", "sv"),
+    ],
+)
+def test_the_items_of_a_changed_edge_go_on_once_in_each_branch(before: str, after: str, expected: str) -> None:
+    def names(edges: str) -> list[str]:
+        return [f"{source}.out -> {target}.in" for source, target in edges.split()]
+
+    nodes: dict[str, Any] = {name: sw.Map(name, int) for name in after.replace(" ", "")}
+    nodes |= {after[0]: sw.Replay(after[0], [1])} | {name: sw.Count(name) for name in "vwx"}
+    graph = sw.Graph("changed", *(nodes[source] >> nodes[target] for source, target in after.split()))
+    assert sorted(map(repr, next_edges("u.out -> v.in", names(before), graph))) == names(expected)
+
+
+@pytest.mark.parametrize("shards", [2, None])
+def test_the_unread_items_of_a_shard_that_has_fallen_behind_are_not_late(shards: int | None) -> None:
+    window = sw.Window("count", sw.count(), sw.Tumbling(seconds=4), key=by_rest, allowed_lateness=2)
+    graph, journey = sw.Graph("g", numbers() >> window >> sw.Collect("all")), Journey()
+    journey.go(graph, Stage(3, 0.3, "crash", gone=(0.1, 1)))
+    frontiers = [part.marks["frontier"] for part in journey.saved.parts("count").values()]
+    assert max(frontiers) - min(frontiers) > 8
+    assert items(journey.go(graph, Stage(shards))) == items(graph.run_to_end())
 
 
 def test_unread_items_survive_moves_without_a_run_between_them_and_a_crash_at_the_start() -> None:

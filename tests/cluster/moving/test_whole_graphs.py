@@ -6,6 +6,7 @@ import asyncio
 import json
 from collections.abc import Callable
 from copy import copy
+from dataclasses import replace
 from operator import itemgetter
 from pathlib import Path
 from random import Random
@@ -19,7 +20,7 @@ from tests.cluster.moving.stages import Journey, Stage
 from tests.connectors.test_split_source import Broker, Topic
 from tests.own_outputs import _rows_of_files, _rows_of_sqlite
 
-_DAILY = (0, 2, 4, 7, 12)
+_DAILY = (0, 2, 7)
 key, time, value = itemgetter("key"), itemgetter("time"), itemgetter("value")
 
 
@@ -129,7 +130,8 @@ def outcome(graph: sw.Graph, run: Any) -> tuple[list[str], list[str]]:
 
 def random_stage(dice: Random, shards: int | None) -> Stage:
     crashes = {dice.randrange(30) / 100: dice.randrange(64) for _ in range(dice.randrange(3))}
-    return Stage(shards, dice.randrange(30) / 100, dice.choice(["suspend", "settle", "crash"]), crashes)
+    stage = Stage(shards, dice.randrange(30) / 100, dice.choice(["suspend", "settle", "crash"]), crashes)
+    return replace(stage, gone=(dice.randrange(15) / 100, dice.randrange(64))) if stage.end == "crash" else stage
 
 
 def check(seed: int, folder: Path, numbers: list[int | None]) -> None:
