@@ -28,7 +28,7 @@ class SessionPool(Session):
 
     def __init__(self, session: Session, size: int) -> None:
         super().__init__(session._url, session.greetings, patient=False)
-        self._all = [copy(self) for _ in range(size)]
+        self._all: list[Session] = [copy(self) for _ in range(size)]
         self._free = dict.fromkeys(self._all, -inf)
         """With the time of their last use."""
         self._changed, self._writers = Condition(), Semaphore(size - 1)
@@ -36,9 +36,11 @@ class SessionPool(Session):
         """By thread that waits to write: what to call when another has written."""
         self._refused_at = -inf
 
-    def reading(self) -> AbstractContextManager[Statements]:  # type: ignore[override]  # the same, without a decorator
+    @contextmanager
+    def reading(self) -> Iterator[Statements]:
         """See `Session`."""
-        return self._lent(Session.reading)
+        with self._lent(Session.reading) as db:
+            yield db
 
     @contextmanager
     def writing(self, done: str = "written", first: str = "NULL") -> Iterator[Statements]:
