@@ -344,6 +344,8 @@ def _reason(error: psycopg.Error) -> str:
 def _roll_back(connection: psycopg.Connection[Any]) -> None:
     with suppress(psycopg.Error):  # the server rolls back when a connection ends
         connection.execute("ROLLBACK")
+    if connection.info.transaction_status != TransactionStatus.IDLE:  # it broke in the middle of many statements
+        connection.close()
 
 
 @lru_cache

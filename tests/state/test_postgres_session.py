@@ -94,3 +94,17 @@ def test_a_commit_has_no_known_outcome_if_the_server_goes_away_in_it(postgres: s
         postgres_server.start()
     assert isinstance(raised.value.__cause__, psycopg.Error)
     assert is_locked_or_away(raised.value)
+
+
+def test_a_connection_that_is_left_in_the_middle_of_a_statement_is_replaced(postgres: str) -> None:
+    def break_off() -> None:
+        with session.writing() as db:
+            db.raw.pgconn.send_query(b"SELECT 1")  # as if the server had ended during an `executemany`
+            raise psycopg.OperationalError("cannot exit pipeline mode while busy")
+
+    session = Session(postgres)
+    with pytest.raises(StateError, match="pipeline"):
+        break_off()
+    with session.reading() as db:
+        assert db.execute("SELECT 2").fetchone() == (2,)
+    session.close()
