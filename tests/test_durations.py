@@ -59,7 +59,7 @@ def test_what_is_no_duration_is_refused_with_its_place_and_the_remedy(duration, 
         as_seconds("node", "lag", duration)
 
 
-INSTANTS = {"time", "times", "frontier", "now", "when", "instant", "until"}
+INSTANTS = {"time", "times", "frontier", "now", "when", "instant", "until", "taken_at"}
 OTHER_NUMBERS = {"speed", "share", "shares", "ge", "gt", "le", "lt"}
 NO_DURATIONS = {
     "Retry.__init__ backoff",  # a factor

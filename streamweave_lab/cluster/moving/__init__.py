@@ -2,6 +2,6 @@
 
 from streamweave_lab.cluster.moving.move import moved
 from streamweave_lab.cluster.moving.saved import SavedRun, layout_of
-from streamweave_lab.cluster.moving.unread import UnsettledError, is_settled
+from streamweave_lab.cluster.moving.unread import UnsettledError, is_settled, without_a_way
 
-__all__ = ["SavedRun", "UnsettledError", "is_settled", "layout_of", "moved"]
+__all__ = ["SavedRun", "UnsettledError", "is_settled", "layout_of", "moved", "without_a_way"]

@@ -22,6 +22,7 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.node_snapshot import UNREAD
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.combined import RECEIVE, SEND
@@ -48,6 +49,13 @@ class _Item(NamedTuple):
 def is_settled(saved: SavedRun) -> bool:
     """Return whether no item is on its way between two shards. Then `moved` raises no UnsettledError."""
     return not any(next(_items_on(saved, edge), None) for edge in _edges_of(saved))
+
+
+def without_a_way(saved: SavedRun, graph: Graph) -> dict[str, int]:
+    """Return by edge how many unread items are dropped, because `graph` lacks their branch."""
+    edges = _edges_of(saved)
+    counts = {old: sum(1 for _ in _items_on(saved, old)) for old in edges if not next_edges(old, edges, graph)}
+    return {old: count for old, count in counts.items() if count}
 
 
 def unread_of(saved: SavedRun, to: NextRun, kept: Collection[str]) -> Unread:

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from streamweave_lab.cluster.blocks import Block, decode_entries
-from streamweave_lab.cluster.moving import SavedRun, moved
+from streamweave_lab.cluster.moving import SavedRun, moved, without_a_way
 from streamweave_lab.cluster.resuming import output
 from streamweave_lab.cluster.resuming.whole_state import Head, WholeState, snapshots_in
 from streamweave_lab.cluster.shard_log import Layout
@@ -68,6 +68,8 @@ def upgraded(
     """
     changes = check_nodes(state.head.layout, graph, state.told, allow_changed=allow_changed)
     saved = decoded(state, graph)
+    for edge, count in without_a_way(saved, graph).items():
+        changes += (f"no longer on {edge}, which drops {how_many(count, 'item')} that waited there",)
     for snapshots in saved.snapshots.values():
         known = {name: each for name, each in snapshots.items() if name in graph.nodes}
         check_made_with(graph, known, allow_changed=allow_changed)

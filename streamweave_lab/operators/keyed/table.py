@@ -162,7 +162,8 @@ class KeyedTable(Table):
         values = self.values
         if (save := self.save) is None:
             return in_form(self.form, values if type(values) is dict or self.form != "dict" else dict(values))
-        saved, rest = {}, iter(values.items())
+        saved: dict[Any, Any] = {}
+        rest = iter(values.items())
         while few := [*islice(rest, SAVED_AT_ONCE)]:
             saved.update([(key, save(value)) for key, value in few])
             yield

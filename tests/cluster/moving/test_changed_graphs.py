@@ -11,7 +11,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors, operators
-from streamweave_lab.cluster.moving import UnsettledError, is_settled, moved
+from streamweave_lab.cluster.moving import UnsettledError, is_settled, moved, without_a_way
 from streamweave_lab.cluster.moving.next_edges import next_edges
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.errors import StateError
@@ -78,6 +78,23 @@ def test_unread_items_go_to_the_node_that_replaces_their_target() -> None:
     run = journey.go(sw.Graph("sums", numbers() >> sw.Collect("rest")), Stage(3))
     assert POISON in run["rest"].items
     assert len(set(run["rest"].items)) == len(run["rest"].items) == 40 - done
+
+
+def test_the_unread_items_of_a_removed_branch_are_counted() -> None:
+    source = numbers()
+    saved = poisoned(
+        sw.Graph(
+            "sums",
+            source >> sw.Reduce("sum", add, initial=0, key=by_rest) >> sw.Collect("all"),
+            source >> sw.Count("n"),
+        )
+    ).saved
+    sent, done = (
+        sum(part.marks["counts"]["edges"].get(edge, 0) for part in saved.parts(node).values())
+        for node, edge in [("n", "numbers.out -> n.in"), ("all", "sum.out -> all.in")]
+    )
+    assert without_a_way(saved, sw.Graph("sums", numbers() >> sw.Count("n"))) == {"numbers.out -> sum.in": sent - done}
+    assert without_a_way(saved, sums()) == {}
 
 
 def test_unread_items_go_to_a_new_file(tmp_path: Path) -> None:
