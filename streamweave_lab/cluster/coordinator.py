@@ -12,6 +12,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import Context, copy_context
 from dataclasses import replace
+from functools import partial
 from math import inf
 from typing import Any
 
@@ -36,7 +37,7 @@ from streamweave_lab.engine.snapshot import config_status
 from streamweave_lab.engine.start_steps import left_behind
 from streamweave_lab.errors import RemoteError, StateError, StreamweaveError, UnreachableError
 from streamweave_lab.showing import how_many, show_error
-from streamweave_lab.state.file_errors import InUseError, is_outage
+from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.lease import Lease
 from streamweave_lab.state.outages import SAY_AFTER, Outage, impatiently, is_locked_or_away
 from streamweave_lab.status.combined import combine
@@ -222,15 +223,6 @@ class Coordinator:
             self.events.add("config.differs", differs, level="warning")
         self.order(is_begun=True)
 
-    async def _keep_backups(self) -> None:
-        while self._beginning.is_kept:
-            try:
-                await self.in_store(backups.keep_if_new, self.log, self.run_number)
-            except StateError as error:
-                if not is_outage(error):  # the shards report an outage
-                    self.events.add("checkpoint.failed", f"no backup of the shards: {error}", level="warning")
-            await asyncio.sleep(backups.EVERY_SECONDS)
-
     async def _when_free(self, work: Callable[..., Any], *arguments: Any, is_slow: bool = False) -> Any:
         """Call `work` in the store's thread, and again while the store is locked or away and nobody ends the run."""
         with impatiently():
@@ -299,13 +291,16 @@ class Coordinator:
     def _advance(self) -> None:
         states = {shard.state for shard in self.roster.shards.values()}
         if "failed" in states:
+            if misfit := next(filter(None, (shard.answer.misfit for shard in self.roster.shards.values())), None):
+                self.error = StateError(misfit)  # as on one loop, so that a supervisor does not try again
             if self.orders.wanted != "stop":
                 self.want("stop", 0.0)  # the others would wait for its items
         elif self.lifecycle.state is State.STARTING and self.orders.is_begun and "starting" not in states:
             self.lifecycle.move(State.RUNNING, "start")
             size = f"{how_many(len(self.roster.shards), 'shard')} on {how_many(len(self._available()), 'worker')}"
             self.events.add("run.started", ", ".join(filter(None, (f"started with {size}", self._beginning.told))))
-            self.begin_chore("backups", self._keep_backups)
+            if self._beginning.is_kept:
+                self.begin_chore("backups", partial(backups.keep_regularly, self.log, self.run_number, self.events))
 
     def _warn_of_late_drain(self) -> None:
         if not self._has_warned and (waiting := waiting_in(self.status)) is not None and waiting.will_drop:

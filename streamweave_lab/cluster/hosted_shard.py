@@ -86,6 +86,7 @@ class HostedShard:
         self._epoch = 0
         self._problem: str | None = None
         self._store_problem: str | None = None
+        self._misfit: str | None = None
         self._stored_wanted: Wanted = "run"
         self.settings = ShardConfig(host.job.config)
         self._ending: asyncio.Future[Any] | None = None
@@ -111,7 +112,7 @@ class HostedShard:
             settings.acknowledged, settings.refusal, drain.phases if drain else {},
             run.execution.last_checkpoint if run else None, bool(scheduler and scheduler.is_prepared), reaches_of(run),
             store_problem=self._store_problem or self._host.reader.problem,
-            is_resting=self._host.pacer.resting.has(self.number), keys=summaries_of(run),
+            is_resting=self._host.pacer.resting.has(self.number), keys=summaries_of(run), misfit=self._misfit,
         )  # fmt: skip
 
     async def live(self) -> None:
@@ -163,6 +164,9 @@ class HostedShard:
         epoch = 1 if before is None else before.epoch + 2  # one for the new run, and one for the takeover
         self._gate = gate = asyncio.Event()
         opened = self._open(epoch, last, gate)
+        failure, checkpointer = opened.run.failure, opened.run.checkpointer
+        if last is not None and failure is not None and checkpointer and isinstance(failure.error, StateError):
+            self._misfit = checkpointer.commits.shown(failure.error)
         await self._until_begun(opened.run)
         if opened.run.settled:
             self.last_status = opened.run.status()

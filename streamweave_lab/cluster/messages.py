@@ -134,6 +134,8 @@ class ShardAnswer:
     """Whether it has nothing to commit."""
     keys: Mapping[str, Summary] = field(default_factory=dict)
     """Where the items went that it has lately sent by key."""
+    misfit: str | None = None
+    """Why its nodes have refused the state to resume from."""
 
 
 @dataclass(frozen=True)

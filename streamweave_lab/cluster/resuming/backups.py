@@ -6,6 +6,7 @@ large state with the checkpoints.
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -20,12 +21,14 @@ from streamweave_lab.cluster.resuming.whole_state import (
     stored_under,
 )
 from streamweave_lab.cluster.shard_log import ShardLog
+from streamweave_lab.engine.events import Events
 from streamweave_lab.errors import StateError
+from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.manifest import logs_in
 from streamweave_lab.state.savepoints import stored_name
 from streamweave_lab.state.transactional_store import Database
 
-EVERY_SECONDS = 300.0
+_EVERY_SECONDS = 300.0
 _PREFIX = "+backup-"
 """No savepoint has such a name."""
 _NEWEST = 2
@@ -42,6 +45,17 @@ def read(log: ShardLog, db: Database, name: str) -> WholeState:
     found = read_copy(log, db, name, "")
     when = datetime.fromtimestamp(found.head.taken_at, UTC)
     return replace(found, told=f"the state that the shards had at {when:%Y-%m-%d %H:%M:%S} UTC")
+
+
+async def keep_regularly(log: ShardLog, run: int, events: Events) -> None:
+    """Make backups until the task is cancelled."""
+    while True:
+        try:
+            await asyncio.to_thread(keep_if_new, log, run)
+        except StateError as error:
+            if not is_outage(error):  # the shards report an outage
+                events.add("checkpoint.failed", f"no backup of the shards: {error}", level="warning")
+        await asyncio.sleep(_EVERY_SECONDS)
 
 
 def keep_if_new(log: ShardLog, run: int) -> None:

@@ -16,7 +16,7 @@ from streamweave_lab.engine.core.made_with import check_made_with
 from streamweave_lab.engine.going_back import Effect, WayBack, way_back
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.showing import how_many
+from streamweave_lab.showing import how_many, show_error
 from streamweave_lab.state.store import Store
 
 
@@ -73,13 +73,23 @@ def upgraded(
     for snapshots in saved.snapshots.values():
         known = {name: each for name, each in snapshots.items() if name in graph.nodes}
         check_made_with(graph, known, allow_changed=allow_changed)
-    after, effects = output.with_later_output(store, state, graph, plan, moved(saved, graph, plan))
+    after, effects = output.with_later_output(store, state, graph, plan, _moved(saved, graph, plan))
     if store is None or state.savepoint is None:
         return Upgrade(state, saved, after, changes, None, effects)
     had = nodes_in(state.head.layout)
     way = way_back(store, graph, state.name, state.savepoint, allow_changed=allow_changed, had=had)
     ours = {effect.node: effect for effect in effects}
     return Upgrade(state, saved, after, changes, replace(way, effects=tuple(ours.get(e.node, e) for e in way.effects)))
+
+
+def _moved(saved: SavedRun, graph: Graph, plan: SpreadPlan | None) -> SavedRun:
+    """Move a state. The error of a user's code may quote an item, so the graph's `redact` applies to it."""
+    try:
+        return moved(saved, graph, plan)
+    except StateError as error:
+        if (cause := error.__cause__) is None:
+            raise
+        raise StateError(str(error).replace(show_error(cause), graph.error_shown(cause))) from cause
 
 
 def decoded(state: WholeState, graph: Graph) -> SavedRun:

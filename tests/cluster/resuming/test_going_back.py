@@ -90,7 +90,8 @@ def test_a_file_that_was_replaced_since_the_savepoint_is_not_cut(tmp_path):
     assert (old.read_text(), new.exists()) == ("a\n", False)
 
 
-@pytest.mark.parametrize("shards", [None, pytest.param(0, marks=LONG)])
+@LONG
+@pytest.mark.parametrize("shards", [None, 0])
 def test_a_damaged_commit_takes_all_shards_back_to_the_newest_intact_state(site, shards):
     site.shift(shards=2)
     site.shift()
@@ -103,6 +104,7 @@ def test_a_damaged_commit_takes_all_shards_back_to_the_newest_intact_state(site,
     assert len(site.rows()) == len(site.words) + 10
 
 
+@LONG
 def test_without_any_intact_state_a_resume_is_refused_and_a_restarting_shard_names_the_remedy(site):
     site.shift(shards=2)
     for checkpoint, _ in site.stored()[0]:

@@ -86,14 +86,14 @@ def test_a_start_that_fails_changes_nothing_and_the_old_version_resumes(site):
     before = site.stored()
     (site.folder / "other.shard-1.jsonl").write_text("precious\n")
     in_the_way = site.graph(remembering(), sink=JSONLinesFile("other", site.folder / "other.jsonl"))
-    for graph, shards, why in [
-        (site.graph(remembering(2, "migrate")), 2, "not w3"),
-        (site.graph(remembering(1, "restore"), after=[everything()]), 2, "not w3"),
-        (in_the_way, 2, "already holds"),
-        (site.graph(remembering()), 3, "remembering cannot move from 2 shards to 3"),
-        (site.graph(remembering()), 0, "remembering cannot move from 2 shards to one loop"),
+    for graph, shards, error, why in [
+        (site.graph(remembering(2, "migrate")), 2, RunFailedError, "not w3"),
+        (site.graph(remembering(1, "restore"), after=[everything()]), 2, StateError, "not w3"),
+        (in_the_way, 2, RunFailedError, "already holds"),
+        (site.graph(remembering()), 3, StateError, "remembering cannot move from 2 shards to 3"),
+        (site.graph(remembering()), 0, StateError, "remembering cannot move from 2 shards to one loop"),
     ]:
-        with pytest.raises((RunFailedError, StateError), match=why):
+        with pytest.raises(error, match=why):
             site.start(graph, shards, allow_changed=True)
         assert site.stored() == before
     site.shift(site.graph(remembering()))
@@ -112,13 +112,10 @@ class CrashError(Exception):
     pass
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("owner", "step", "has_switched"),
-    [
-        pytest.param(staging, "stage", False, marks=pytest.mark.long),
-        (staging, "switch", False),
-        pytest.param(ShardLog, "begin", True, marks=pytest.mark.long),
-    ],
+    [(staging, "stage", False), (staging, "switch", False), (ShardLog, "begin", True)],
 )
 def test_a_crash_during_an_upgrade_leaves_the_old_state_or_the_new_one(site, monkeypatch, owner, step, has_switched):
     site.shift(shards=2)
@@ -199,6 +196,7 @@ def test_the_commands_rehearse_validate_and_run_agree_about_the_state_of_workers
     assert "FolderStore cannot" in command("validate versions.py:new --checkpoint folder --workers 1", 78)
 
 
+@pytest.mark.long
 def test_rehearse_says_what_a_start_would_and_changes_nothing(site):
     site.shift(site.graph(remembering()), 2)
     site.add(5)
