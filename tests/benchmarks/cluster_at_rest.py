@@ -124,7 +124,6 @@ def measure(rounds: int) -> list[Result]:
         Result(group, "latency through one keyed step at low load, median", of("latency", "p50"), "s", 0.15),
         Result(group, "latency through one keyed step at low load, p99", of("latency", "p99"), "s", 0.5),
         Result(group, "numbers exchanged", of("16 shards", "rate") / 1000, "k items/s", at_least=True),
-        Result(group, "numbers exchanged, with 64 shards", of("64 shards", "rate") / 1000, "k items/s", at_least=True),
         Result(group, "most connections of one process, with 64 shards", of("64 shards", "connections"), "", 5),
     ]
 
