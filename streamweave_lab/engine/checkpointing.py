@@ -133,6 +133,7 @@ class CheckpointScheduler:
             if self.gate is not None:
                 run.on_end(self.gate.set)
                 await self.gate.wait()
+            await self._save_before_handovers()
             await self._take_all(steps.beginnings)
             if run.lifecycle.over:
                 return
@@ -153,6 +154,15 @@ class CheckpointScheduler:
             if not is_disk_full(error):  # the first checkpoint reports that, and later ones may succeed
                 raise NodeError(STORE, error) from error
 
+    async def _save_before_handovers(self) -> None:
+        """Make a savepoint's state the newest before a sink removes what other writers have added since."""
+        run, sinks = self._run, [sink.node for sink in self._steps.sinks]
+        way = run.resume_from and run.resume_from.way_back
+        if way and self._beginning is not None and any(sink._handover for sink in sinks):
+            kept = {sink.name: run.core.kept[sink.name] for sink in sinks if sink.name in run.core.kept}
+            async with self._writing:
+                _check_gone_back(way, await self._save(Cut(run.name, 0, "start", self._beginning | kept, run.config)))
+
     async def _commit_beginning(self, snapshots: dict[str, NodeSnapshot]) -> None:
         run, self._beginning = self._run, None
         for sink in self._steps.sinks:
@@ -171,10 +181,7 @@ class CheckpointScheduler:
                 await self._note_return(run.resume_from.way_back, report)
 
     async def _note_return(self, way: WayBack, first: Checkpointed) -> None:
-        """Remove no rows unless the savepoint's state is the newest: after a crash the later state would lack them."""
-        if not first.committed:
-            said = f"the run cannot go back to savepoint {way.name!r}, and has changed nothing: {first.problem}"
-            raise NodeError(STORE, StateError(said))
+        _check_gone_back(way, first)
         if isinstance(self._writer, StoreWriter) and not way.is_noted:
             note = partial(note_return, self._writer.store, way.name, way.savepoint, self._writer.taken_at)
             try:
@@ -393,3 +400,10 @@ class CheckpointScheduler:
             self._run.failed(failed.node, NO_ITEM, failed.error)
         except Exception as error:  # nobody awaits this task, and the run would wait for ever
             self._run.failed("", NO_ITEM, error)
+
+
+def _check_gone_back(way: WayBack, first: Checkpointed) -> None:
+    """Remove no rows unless the savepoint's state is the newest: after a crash the later state would lack them."""
+    if not first.committed:
+        said = f"the run cannot go back to savepoint {way.name!r}, and has changed nothing: {first.problem}"
+        raise NodeError(STORE, StateError(said))

@@ -14,6 +14,7 @@ from streamweave_lab.cli.main import main
 from streamweave_lab.cluster.resuming import backups
 from streamweave_lab.connectors import CSVFile, SQLiteTable
 from streamweave_lab.connectors.files.write.lines.lengths import cut_back, lengths_of
+from streamweave_lab.engine.checkpointing import CheckpointScheduler
 from streamweave_lab.errors import StateError
 from tests.cluster.resuming.words import ask, said, wait_until
 
@@ -42,6 +43,20 @@ def test_going_back_to_a_savepoint_removes_the_lines_of_a_wrong_version_on_other
     back = site.shift(shards=shards, resume="before")
     assert foretold.startswith("out removes the rows")
     assert foretold in said(back, "sink.going_back")
+    assert site.rows() == site.expected()
+
+
+def test_a_crash_on_one_loop_right_after_the_lines_were_removed_loses_none(site, monkeypatch):
+    run = site.work(site.start(shards=2))
+    ask(run, "savepoint", "before")
+    site.work(run)
+    ask(run, "suspend")
+    with monkeypatch.context() as patch:
+        patch.setattr(CheckpointScheduler, "_commit_beginning", None)
+        crashed = site.start(shards=0, resume="before")
+        wait_until(lambda: crashed.settled)
+    assert len(site.rows()) == 10
+    site.shift(shards=0)
     assert site.rows() == site.expected()
 
 
