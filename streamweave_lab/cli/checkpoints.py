@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from streamweave_lab.cli.errors import as_cli_options
 from streamweave_lab.cli.main import LazyGroup
 from streamweave_lab.cli.options import IdOrName, config_options, json_option
 from streamweave_lab.cli.outcome import Exit
@@ -166,14 +167,16 @@ def rehearse(
         put_json({"id": found.id, **asdict(report)})
     else:
         rows = [(node, outcome, _or_dash(found.positions.get(node))) for node, outcome in report.outcomes.items()]
-        put_table(("node", "outcome", "position"), rows, right=("position",))
+        if rows:
+            put_table(("node", "outcome", "position"), rows, right=("position",))
         if report.shadow is not None:
             _put_shadow(report.shadow)
         for sentence in (*report.going_back.values(), *report.problems):
-            say(sentence)
+            say(as_cli_options(sentence))
         can = "can" if report.ready else "cannot"
         where = "" if shards is None else f" on {how_many(shards, 'shard') if shards else 'one loop'}"
-        say(f"{graph.name} {can} resume{where} from {what} of {when(found.taken_at)}")
+        taken = "" if what.endswith(" UTC") else f" of {when(found.taken_at)}"  # a backup is named by its time
+        say(f"{graph.name} {can} resume{where} from {what}{taken}")
     sys.exit(Exit.DRAINED if report.ready else Exit.FAILED)
 
 

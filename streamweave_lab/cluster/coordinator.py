@@ -334,6 +334,8 @@ class Coordinator:
             with self._lease, suppress(StateError):
                 self.log.end(self.run_number)
                 self._beginning.clean_up()
+                if self._beginning.is_kept and self.orders.is_begun:
+                    backups.keep_if_new(self.log, self.run_number)
 
     def _wake_waiters(self) -> None:
         self.round_at = SYSTEM_CLOCK.now()

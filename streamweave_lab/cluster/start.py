@@ -98,7 +98,10 @@ def _temporary_store() -> SqliteStore:
 def _check_request(workers: int | None, cluster: Scheduler | None, store: Any) -> None:
     """Raise an error with the remedy if a graph cannot be started as asked."""
     if (workers is None) == (cluster is None):
-        raise ValueError("give either workers=, a number of processes on this machine, or cluster=, a Dask scheduler")
+        raise ValueError(
+            "a graph on shards needs either workers=, a number of processes on this machine, or cluster=, a Dask "
+            "scheduler"
+        )
     if workers is not None and workers < 1:
         raise ValueError(f"workers={workers}: at least 1 is needed")
     if cluster is not None and store is None:

@@ -9,16 +9,18 @@ from dataclasses import dataclass, field, replace
 from math import inf
 from typing import TYPE_CHECKING, Any, Literal
 
-from streamweave_lab.clock import VirtualClock
+from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.interfaces import NO_ITEM, Fact, ItemsRefused, NodeSnapshot, RunFailed
 from streamweave_lab.engine.core.made_with import changes as made_otherwise
+from streamweave_lab.engine.core.node_snapshot import migrated
 from streamweave_lab.engine.core.opening import open_nodes
 from streamweave_lab.engine.going_back import way_back
 from streamweave_lab.engine.resuming import as_savepoint, changed_nodes, involves_shards, kept_in
 from streamweave_lab.engine.start import VirtualHost
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.node import Node, Sink, Step
+from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait
 from streamweave_lab.operators.sinks import Collect, Count, Latest
 from streamweave_lab.showing import how_many, show, show_error, show_text
@@ -323,23 +325,37 @@ def _tried(drawn: Node, kept: NodeSnapshot, config: Config | None) -> tuple[Outc
     if state is None:
         return "stateless", ""
     try:
-        state = drawn.brought_up(state, kept.version)
+        state = migrated(drawn, kept)
         if isinstance(drawn, Source) or drawn.awaits or (isinstance(drawn, Sink) and type(drawn) not in _KEEPERS):
             return "readable", ""
-        again = _restored(drawn, state, config)
+        again = _restored(drawn, state, config, SYSTEM_CLOCK.wall())
+        # Our own hooks refuse what does not fit, and may rightly add or drop a part, as for a new PerKey.
+        if users_hook(drawn, ("snapshot", "restore")) is None or encode(again) == encode(state):
+            return "restored", ""
+        where = difference(state, _timeless(again, _restored(drawn, state, config, 0.0), state))
     except StateError as error:
         return "failed", str(error)
     except user_failure() as error:
         return "failed", show_error(error)
-    if encode(again) != encode(state):
-        where = difference(state, again)
-        return "differs", f"its restored state differs from the checkpoint: {where}"
-    return "restored", ""
+    return ("differs", f"its restored state differs from the checkpoint: {where}") if where else ("restored", "")
 
 
-def _restored(drawn: Node, state: Any, config: Config | None) -> Any:
-    node = copy.copy(drawn)
-    node._outbox, node._emitted, node.clock = _Nowhere(), {}, VirtualClock()
+def _timeless(now: Any, earlier: Any, saved: Any) -> Any:
+    """Return a state that was restored `now`, with the `saved` values where one that was restored `earlier` differs."""
+    if type(now) is type(earlier) is type(saved):
+        if type(now) is dict and now.keys() == earlier.keys() == saved.keys():
+            return {key: _timeless(value, earlier[key], saved[key]) for key, value in now.items()}
+        if type(now) in (list, tuple) and len(now) == len(earlier) == len(saved):
+            return type(now)(map(_timeless, now, earlier, saved))
+        if type(now) is float and now != earlier:
+            return saved
+    return now
+
+
+def _restored(drawn: Node, state: Any, config: Config | None, at: float) -> Any:
+    node, clock = copy.copy(drawn), VirtualClock()
+    clock.move_to(at)
+    node._outbox, node._emitted, node.clock = _Nowhere(), {}, clock
     node.opened()
     try:
         node.restore(copy.deepcopy(state))  # a node may change the state that it was given

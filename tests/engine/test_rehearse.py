@@ -12,17 +12,21 @@ from streamweave_lab import (
     Filter,
     ForEach,
     Graph,
+    KeyedStep,
     Map,
     MapAsync,
+    PerKey,
     Reduce,
     Replay,
     SqliteStore,
+    Throttle,
     Tumbling,
     Wait,
     Window,
     count,
 )
 from streamweave_lab.engine.rehearsal import difference, rehearse
+from streamweave_lab.errors import StateError
 from streamweave_lab.graph.port import ClosedPath
 from streamweave_lab.state.store import Checkpoint
 from tests.engine.summing import Summing
@@ -50,6 +54,54 @@ def checkpoint(folder: Path) -> Checkpoint:
     found = store.latest("g")
     assert found is not None
     return found
+
+
+class Visits(KeyedStep):
+    visits = PerKey(0)
+
+    def on_item(self, item: int) -> None:
+        self.visits += 1
+        self.after(3600)
+        self.emit(self.out, item)
+
+
+class MoreValues(Visits):
+    more = PerKey(0)
+
+
+class OwnSnapshot(Visits):
+    def snapshot(self) -> Any:
+        return super().snapshot()
+
+
+@pytest.mark.parametrize("kind", [Visits, MoreValues, OwnSnapshot])
+def test_the_times_of_day_in_a_state_are_no_difference(tmp_path: Path, kind: type[Visits]) -> None:
+    def visits(kind: type[Visits]) -> Graph:
+        path = Replay("n", range(3)) >> kind("visits", key=int, expire_after=3600) >> Throttle("few", 5, 3600)
+        return Graph("g", path >> Count("all"))
+
+    async def in_real_time() -> None:
+        await visits(Visits).start(store=store, at_end="suspend").done()
+
+    store = SqliteStore(tmp_path / "state.db")
+    asyncio.run(in_real_time())
+    found = rehearse(visits(kind), store=store)
+    assert (found.ready, found.problems) == (True, ())
+
+
+def test_a_migration_that_fails_is_named_by_a_rehearsal_and_by_a_start(tmp_path: Path) -> None:
+    class Next(Summing):
+        state_version = 2
+
+        def migrate(self, state: Any, version: int) -> Any:
+            raise KeyError("n")
+
+    saved = checkpoint(tmp_path)
+    (problem,) = rehearse(drawn(Next), saved).problems
+    assert "migrate failed" in problem
+    with pytest.raises(StateError) as refused:
+        drawn(Next).run_to_end(resume=saved)
+    assert str(refused.value) == problem
 
 
 def test_a_graph_that_can_go_on_says_so_for_each_node(tmp_path: Path) -> None:

@@ -15,6 +15,7 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.kept_counts import summed_counts
 from streamweave_lab.engine.core.node_snapshot import UNREAD
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.status.combined import RECEIVE, SEND
 
@@ -72,26 +73,49 @@ def _connect_anew(snapshots: _Snapshots, to: NextRun, kept: list[Edge], unread: 
             coming = unread.get((node.name, shard), {})
             if (part := snapshots[shard].get(node.name)) is None and not coming:
                 continue
-            part = part or NodeSnapshot(node.state_version, None, merged_marks([], 1), None, node.pickled_state)
+            part = part or _without_state(node)
             marks = without_inputs(part.marks, staying, coming.keys())
             marks = with_counts_renamed(marks, {repr(edge): to.channel(edge) for edge in edges})
             for channel, entries in coming.items():
                 waiting = marks.get(UNREAD, {})
                 marks = marks | {UNREAD: waiting | {channel: [*waiting.get(channel, ()), *entries]}}
             snapshots[shard][node.name] = part if marks == part.marks else replace(part, marks=marks)
-    for edge in to.graph.edges:
-        if to.is_exchanged(edge) and not any(edge is each for each in kept):
-            _begin_send(snapshots, to, edge)
+    for edge in to.graph.edges if to.plan else ():
+        if not any(edge is each for each in kept):
+            _count_on(snapshots, to, edge)
+            if to.is_exchanged(edge):
+                _begin_send(snapshots, to, edge)
 
 
-def _begin_send(snapshots: _Snapshots, to: NextRun, edge: Edge) -> None:
-    """Have the sending end of an edge count the items that its target has or will get, so that none seems lost."""
+def _count_on(snapshots: _Snapshots, to: NextRun, edge: Edge) -> None:
+    """Have a new edge begin at the count of its sender, or all earlier items would seem to be still on their way."""
+    sender, node = edge.source.node.name, edge.target.node
+    counts = [each[sender].marks.get("counts", {}) for each in snapshots.values() if sender in each]
+    sent = sum(each.get("out", {}).get(edge.source.name, 0) for each in counts)
+    if (missing := sent - _items_for(snapshots, to, edge)) > 0:
+        first = snapshots[to.places(node.name)[0]]
+        part = first.get(node.name) or _without_state(node)
+        counted = summed_counts([part.marks.get("counts", {}), {"edges": {to.channel(edge): missing}}])
+        first[node.name] = replace(part, marks=part.marks | {"counts": counted})
+
+
+def _items_for(snapshots: _Snapshots, to: NextRun, edge: Edge) -> int:
+    """Return how many items the target of an edge has got on it, or will get from its snapshot."""
     channel, items = to.channel(edge), 0
     for each in snapshots.values():
         if (target := each.get(edge.target.node.name)) is not None:
             items += target.marks.get("counts", {}).get("edges", {}).get(channel, 0)
             items += sum(len(entry[0]) for entry in target.marks.get(UNREAD, {}).get(channel, ()) if entry[1:])
-    if items:
+    return items
+
+
+def _without_state(node: Node) -> NodeSnapshot:
+    return NodeSnapshot(node.state_version, None, merged_marks([], 1), None, node.pickled_state)
+
+
+def _begin_send(snapshots: _Snapshots, to: NextRun, edge: Edge) -> None:
+    """Have the sending end of an edge count the items that its target has or will get, so that none seems lost."""
+    if items := _items_for(snapshots, to, edge):
         name = exchange_name(edge) + SEND
         counts = {"in": {"in": items}, "edges": {f"{edge.source!r} -> {name}.in": items}}
         marks = merged_marks([], 1) | {"counts": summed_counts([counts])}

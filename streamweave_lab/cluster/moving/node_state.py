@@ -13,6 +13,7 @@ from streamweave_lab.connectors.base.driver.handover import handed_over
 from streamweave_lab.connectors.base.splits.in_splits import InSplits
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.kept_counts import summed_counts
+from streamweave_lab.engine.core.node_snapshot import migrated
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
@@ -56,7 +57,7 @@ def refuse_indivisible(nodes: Sequence[Node], saved: SavedRun, to: NextRun) -> N
 def dealt_snapshots(node: Node, saved: SavedRun, to: NextRun) -> dict[int, NodeSnapshot]:
     """Return a snapshot for each of the node's next shards. The first gets the counts. Raises: StateError."""
     parts, places = saved.parts(node.name), to.places(node.name)
-    states = {shard: _migrated(node, part) for shard, part in parts.items() if part.state is not None}
+    states = {shard: migrated(node, part) for shard, part in parts.items() if part.state is not None}
     dealt = _dealt(node, states, saved, to) if states else {}
     marks = merged_marks([part.marks for part in parts.values()], len(saved.places(node.name)))
     counts = [part.marks["counts"] for part in parts.values() if "counts" in part.marks]
@@ -72,18 +73,6 @@ def dealt_snapshots(node: Node, saved: SavedRun, to: NextRun) -> dict[int, NodeS
         )
         for shard in places
     }
-
-
-def _migrated(node: Node, part: NodeSnapshot) -> Any:
-    try:
-        return node.brought_up(part.state, part.version)
-    except StateError:
-        raise
-    except user_failure() as error:
-        raise StateError(
-            f"{node.name}: migrate failed on its saved state of version {part.version} ({show_error(error)}); "
-            f"correct {node.kind}.migrate, or resume with the former code"
-        ) from error
 
 
 def _dealt(node: Node, states: dict[int, Any], saved: SavedRun, to: NextRun) -> Mapping[int, Any]:

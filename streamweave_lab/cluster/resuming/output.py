@@ -31,7 +31,7 @@ def with_later_output(
     store: Store | None, state: WholeState, graph: Graph, plan: SpreadPlan | None, moved: SavedRun
 ) -> tuple[SavedRun, tuple[Effect, ...]]:
     """Return `moved`, which was made of `state`, with sinks that deal with later rows, and what each of them does."""
-    sinks = [node for node in graph if isinstance(node, DestinationSink) and moved.parts(node.name)]
+    sinks = [node for node in graph if isinstance(node, DestinationSink) and node.name in state.head.layout]
     newest = newest_of(store, graph.name, [sink.name for sink in sinks]) if sinks else None
     if newest is None or not _is_later(newest, state):
         return moved, ()

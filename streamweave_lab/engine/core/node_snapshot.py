@@ -75,7 +75,7 @@ def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
     """Restore a node that has just been opened. Raises: StateError."""
     node, known = state.node, kept.state
     if known is not None:
-        known = node.brought_up(known, kept.version)
+        known = migrated(node, kept)
         _restore(node, copy_state(known) if _may_restart(state) else known, kept.marks.get("kind", node.kind))
     # If the node fails before the next checkpoint, it restarts from here.
     core.kept[node.name] = replace(kept, version=node.state_version, state=known)
@@ -101,6 +101,19 @@ def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
             core.progress.promise(state.index, state.frontier)
         if state.idle:
             core.progress.idle(state.index)
+
+
+def migrated(node: Node, kept: NodeSnapshot) -> Any:
+    """Return a saved state in the shape that the node has today. Raises: StateError."""
+    try:
+        return node.brought_up(kept.state, kept.version)
+    except StateError:
+        raise
+    except user_failure() as error:
+        raise StateError(
+            f"{node.name}: migrate failed on its saved state of version {kept.version} ({show_error(error)}); "
+            f"correct {node.kind}.migrate, or resume with the former code"
+        ) from error
 
 
 def _restore(node: Node, state: Any, kind: str) -> None:

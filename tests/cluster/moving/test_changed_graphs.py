@@ -15,6 +15,7 @@ from streamweave_lab.cluster.moving import UnsettledError, is_settled, moved, wi
 from streamweave_lab.cluster.moving.next_edges import next_edges
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.errors import StateError
+from streamweave_lab.status.progress import progress_of
 from tests.cluster.moving.stages import Journey, Stage
 
 POISON = 13
@@ -149,6 +150,16 @@ def test_the_counts_of_nodes_and_edges_go_on_after_a_move() -> None:
     status = poisoned(sums()).go(sums(step=mended), Stage(5, 0.1), Stage(2)).status()
     assert [(edge.sent, edge.received, edge.queued) for edge in status.edges] == [(40, 40, 0)] * 2
     assert [node.items_in for node in status.nodes] == [{}, {"in": 40}, {"in": 40}]
+
+
+@pytest.mark.parametrize("shards", [3, 2])
+def test_the_progress_of_a_run_goes_on_when_nodes_are_added(shards: int) -> None:
+    journey, before = Journey(), sums(step=mended)
+    journey.go(before, Stage(3, 0.2))
+    path = numbers() >> sw.Filter("clean", bool) >> sw.Reduce("sum", mended, initial=0, key=by_rest)
+    status = journey.go(sw.Graph("sums", path >> sw.Map("same", int) >> sw.Collect("all")), Stage(shards)).status()
+    assert progress_of(status).done == 40
+    assert all((edge.sent, edge.queued) == (edge.received, 0) for edge in status.edges)
 
 
 def test_what_need_not_move_stays_the_same_and_nothing_is_changed_in_place() -> None:

@@ -12,6 +12,7 @@ from click.testing import CliRunner
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main
 from streamweave_lab.cluster.resuming import backups
+from streamweave_lab.cluster.resuming.whole_state import delete_copy
 from streamweave_lab.connectors import CSVFile, SQLiteTable
 from streamweave_lab.connectors.files.write.lines.lengths import cut_back, lengths_of
 from streamweave_lab.engine.checkpointing import CheckpointScheduler
@@ -111,12 +112,21 @@ def test_a_damaged_commit_takes_all_shards_back_to_the_newest_intact_state(site,
     site.shift(shards=2)
     site.shift()
     site.damage(site.log.commits()[1])
+    with site.store.transaction() as db:  # as if the run had been killed, and had made no backup at its end
+        delete_copy(site.log, db, backups.names(site.log, db)[0])
     run = site.shift(shards=shards)
     assert "from the state that the shards had at" in (started := said(run, "run.started")[0])
     assert "is damaged" in started
     assert "twice" in said(run, "sink.going_back")[0]
     assert sorted(set(site.rows())) == site.expected()
     assert len(site.rows()) == len(site.words) + 10
+
+
+def test_a_commit_that_is_damaged_after_a_suspend_costs_no_work(site):
+    site.shift(shards=2)
+    site.damage(site.log.commits()[1])
+    assert "is damaged" in said(site.shift(shards=0), "run.started")[0]
+    assert site.rows() == site.expected()
 
 
 @LONG
