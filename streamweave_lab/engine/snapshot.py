@@ -398,7 +398,6 @@ def build_status(run: Execution) -> Status:
         epoch=core.epoch,
         awaited=seen.awaited,
         shards=(),
-        hot_shards=(),
         cluster=None,
         stale_seconds=seen.stale_seconds,
         progress=seen.progress,
@@ -406,6 +405,7 @@ def build_status(run: Execution) -> Status:
         standstill=seen.standstill,
         to_drain=seen.to_drain,
         frontier_split=seen.frontier_split,
+        hot_shards=(),
     )
 
 

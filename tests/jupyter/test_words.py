@@ -57,8 +57,8 @@ def test_what_cannot_be_done_is_refused_with_what_could(line: str, said: str) ->
 @pytest.mark.parametrize(
     ("code", "begun", "words"),
     [
-        ("%weave ", "", ["runs", "status", "explain", "drain", "suspend", "checkpoint", "reload", "stop"]),
-        ("%weave s", "s", ["status", "suspend", "stop"]),
+        ("%weave ", "", ["runs", "status", "explain", "drain", "suspend", "checkpoint", "savepoint", "reload", "stop"]),
+        ("%weave s", "s", ["status", "suspend", "savepoint", "stop"]),
         ("weave dr", "dr", ["drain"]),
         ("report = %weave re", "re", ["reload"]),
         ("%weave runs ", "", []),
