@@ -151,7 +151,7 @@ def _is_installed(file: str, name: str) -> bool:
     root = path.parents[min(name.count(".") + (path.stem == "__init__"), len(path.parents) - 1)]
     if {"site-packages", "dist-packages"} & {*path.parts}:
         return True
-    # With `--target`, pip installs into any folder, and lists the files there.
+    # An installer with `--target` writes into any folder, and lists the files there.
     return any(f"\n{path.relative_to(root).as_posix()}," in listed for listed in _installed_files(root))
 
 
