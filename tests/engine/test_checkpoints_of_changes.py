@@ -107,6 +107,17 @@ def test_a_new_base_is_written_once_the_changes_outweigh_the_old_one(store):
     with_large_state(test, store)
 
 
+def test_after_all_keys_have_changed_the_next_few_changes_are_written_alone(tmp_path):
+    async def test(watched):
+        await watched.after(range(3 * KEYS))
+        whole = watched.written
+        await watched.after([3])
+        assert watched.written < whole / 10
+        watched.check()
+
+    with_large_state(test, sw.FolderStore(tmp_path))
+
+
 @pytest.mark.parametrize("error", [StateError("the disk says no"), LostPiecesError("a piece is gone")])
 def test_the_changes_of_a_checkpoint_that_failed_are_in_the_next(store, error):
     async def test(watched):

@@ -47,10 +47,11 @@ class _Log:
         self.is_broken = False
         self._base_keys, self._base_bytes = keys, 0
 
-    def is_worn(self, keys: int) -> bool:
-        """Return whether to begin a new log: the changes outweigh the base, or most keys are gone."""
+    def is_worn(self, tables: Sequence[Table]) -> bool:
+        """Return whether to begin a new log: the changes outweigh the base, or most keys are gone or new."""
+        keys, noted = sum(map(len, tables)), sum(len(table) for table in tables if table.notes_changes)
         has_grown = self.pieces.size + _PIECE_COST * self.pieces.count > 2 * self._base_bytes > 0
-        return self.is_broken or has_grown or 2 * keys < self._base_keys
+        return self.is_broken or has_grown or 2 * keys < self._base_keys or 2 * noted < keys
 
     def pack_next(self) -> None:
         state = self.unpacked[0]
@@ -122,10 +123,9 @@ class StateLog:
         assert isinstance(self._node, HasTables)  # noqa: S101 - see `suits`
         tables = self._node._state_tables()
         log, self._log = self._log, None  # if this work is dropped halfway, some changes are in no log
-        keys = sum(map(len, tables))
         if self._is_taken() and not is_lighter((part for table in tables for part in table.parts()), SMALL_STATE):
-            if log is None or log.is_worn(keys):
-                log = _Log(keys, remembers=self._may_restart)
+            if log is None or log.is_worn(tables):
+                log = _Log(sum(map(len, tables)), remembers=self._may_restart)
             try:
                 return (yield from self._logging(log, tables))
             except (StateError, RuntimeError, LookupError):

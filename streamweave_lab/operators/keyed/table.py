@@ -16,7 +16,7 @@ _Keys = set[Any]
 
 _KEYS_AT_ONCE = 2048
 SAVED_AT_ONCE = 16
-_FEW_KEYS = 10_000
+_FEW_KEYS = 1000
 
 
 class Table(ABC):
@@ -32,6 +32,11 @@ class Table(ABC):
 
     @abstractmethod
     def __len__(self) -> int: ...
+
+    @property
+    @abstractmethod
+    def notes_changes(self) -> bool:
+        """Whether it has noted its changes since the last checkpoint."""
 
     @abstractmethod
     def parts(self) -> Sequence[Collection[Any]]:
@@ -76,6 +81,11 @@ class KeyedTable(Table):
     def __len__(self) -> int:
         return len(self.values)
 
+    @property
+    def notes_changes(self) -> bool:
+        """See `Table`."""
+        return self._still_touched() is not None
+
     def touch(self, keys: Iterable[Any]) -> None:
         """Note that some keys were used."""
         if (touched := self._still_touched()) is not None:
@@ -115,8 +125,8 @@ class KeyedTable(Table):
         return None if touched is None else touched.add
 
     def _still_touched(self) -> _Keys | None:
-        # Keys that come and go must not fill the memory of a run that seldom takes a checkpoint.
-        if self.touched is not None and len(self.touched) > 2 * len(self.values) + _FEW_KEYS:
+        # Once most keys have changed, noting more saves nothing. It would cost time, and memory for keys that are gone.
+        if self.touched is not None and len(self.touched) > len(self.values) // 2 + _FEW_KEYS:
             self.touched = None
         return self.touched
 
@@ -183,6 +193,11 @@ class GrowingList(Table):
 
     def __len__(self) -> int:
         return len(self.values)
+
+    @property
+    def notes_changes(self) -> bool:
+        """See `Table`."""
+        return self._known is not None
 
     def parts(self) -> Sequence[Collection[Any]]:
         """See `Table`."""

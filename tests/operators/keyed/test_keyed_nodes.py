@@ -189,6 +189,6 @@ def test_values_that_are_changed_through_kept_are_saved():
 def test_keys_that_come_and_go_are_not_remembered_for_a_checkpoint_that_never_comes():
     drive = Drive(sw.Latest("latest", key=int, expire_after=1)).batch([-1])
     Checkpoints(drive.node).take()
-    for start in range(0, 15_000, 1000):
+    for start in range(0, 5000, 1000):
         drive.batch([*range(start, start + 1000)]).sleep(2)
-    assert len(drive.node._key_table.touched or ()) < 13_000
+    assert len(drive.node._key_table.touched or ()) < 3000
