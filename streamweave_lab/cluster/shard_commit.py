@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from typing import NamedTuple
 
 from streamweave_lab.cluster.exchange import Reading
 from streamweave_lab.cluster.shard_writer import Commit, StaleShardError
+from streamweave_lab.errors import StateError
 from streamweave_lab.state.sqlite_store import SqliteStore
 from streamweave_lab.state.store import Info
 from streamweave_lab.state.transactional_store import Database, TransactionalStore, execute_for_rows
@@ -23,6 +24,13 @@ _CONFIRM = """{} WHERE graph = ? AND shard IN (
     SELECT shard FROM streamweave_shards WHERE graph = ? AND run > 0 AND (shard, epoch) IN (VALUES {}) {})
     RETURNING shard"""
 
+_END_STUCK = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+    WHERE backend_xid::text IN (SELECT xmax::text FROM streamweave_shards WHERE graph = ?)
+    AND usename = current_user AND application_name = current_setting('application_name')
+    AND wait_event = 'ClientRead' AND state_change < clock_timestamp() - ? * interval '1 second'"""
+
+_SILENT_SECONDS = 10
+"""For so long a worker that is stopped or cut off in a transaction may delay its successor."""
 _SURVIVED_SECONDS = 1.5
 """A shard that commits this long after its start has survived the start."""
 
@@ -85,6 +93,16 @@ def confirm_in(store: TransactionalStore, graph: str, epochs: Mapping[int, int],
         return {shard for (shard,) in db.execute(query, (at, at - _SURVIVED_SECONDS, graph, graph, *pairs)).fetchall()}
 
 
+def end_stuck_commits(store: TransactionalStore, graph: str) -> None:
+    """End the transactions of silent workers that have locked the row of a shard.
+
+    The server does that itself only if it is idle, and not while it waits for the rest of a statement or of several.
+    """
+    if not isinstance(store, SqliteStore):
+        with suppress(StateError), store.reading() as db:  # the caller's own statement reports an outage
+            db.execute(_END_STUCK, (graph, _SILENT_SECONDS))
+
+
 def readings_from(unread: Iterable[Unread], stopped: Iterable[tuple[str, int]], shard: int) -> dict[str, Reading]:
     """Return by edge how far the receivers have come. `stopped` has the edges and receivers that need no more."""
     counts: dict[str, int] = {}
@@ -111,4 +129,4 @@ def _readings(db: Database, graph: str, shard: int, watched: Collection[str]) ->
 def _limit_silence(store: TransactionalStore, db: Database) -> None:
     """Keep a worker that is cut off in this transaction from delaying its successor for long."""
     if not isinstance(store, SqliteStore):
-        db.execute("SET LOCAL idle_in_transaction_session_timeout = '10s'")
+        db.execute(f"SET LOCAL idle_in_transaction_session_timeout = '{_SILENT_SECONDS}s'")

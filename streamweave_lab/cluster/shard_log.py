@@ -12,7 +12,7 @@ from typing import Any, Literal
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import Reading
 from streamweave_lab.cluster.moving import layout_of
-from streamweave_lab.cluster.shard_commit import commit_in
+from streamweave_lab.cluster.shard_commit import commit_in, end_stuck_commits
 from streamweave_lab.cluster.shard_writer import Commit
 from streamweave_lab.cluster.shards import shard_name
 from streamweave_lab.cluster.spread import SpreadPlan
@@ -113,6 +113,7 @@ class ShardLog:
         With `resume` the shards continue from their last commits. `also` is called last in the same transaction.
         """
         graph = self.graph
+        end_stuck_commits(self.store, graph)
         with self.store.transaction(alone=False) as db:
             # First, because this waits for commits that are under way.
             db.execute("UPDATE streamweave_shards SET run = 0 WHERE graph = ?", (graph,))
@@ -227,6 +228,7 @@ class ShardLog:
 
     def take_over(self, before: ShardRecord, worker: str) -> ShardRecord | None:
         """Begin a new epoch, in which older copies of a shard cannot commit. None if another worker was faster."""
+        end_stuck_commits(self.store, self.graph)
         with self.store.transaction(alone=False) as db:
             row = db.execute(
                 "UPDATE streamweave_shards SET epoch = epoch + 1, starts = starts + 1, worker = ?, taken_at = ? "

@@ -25,6 +25,7 @@ from streamweave_lab.engine.events import Events
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.manifest import logs_in
+from streamweave_lab.state.outages import impatiently
 from streamweave_lab.state.savepoints import stored_name
 from streamweave_lab.state.transactional_store import Database
 
@@ -63,7 +64,8 @@ def keep_if_new(log: ShardLog, run: int) -> None:
     with log.store.reading() as db:
         if not _is_new(log, db):
             return
-    with log.store.transaction() as db:  # alone, so that no shard commits meanwhile
+    # Alone, so that no shard commits meanwhile. They also wait while this waits, so it gives up soon.
+    with impatiently(), log.store.transaction() as db:
         if (record := log.record_in(db)) is not None and record.run == run:
             keep(log, db)
 
