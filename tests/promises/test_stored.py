@@ -21,7 +21,7 @@ from tests.promises.stored_graphs import GRAPHS, write_inputs
 from tests.promises.stored_history import Settings, configured
 from tests.promises.stored_results import results
 
-VERSIONS = sorted(STORED.iterdir())
+VERSIONS = sorted(results.parent for results in STORED.glob("*/results.json"))
 RIGHT = {version: json.loads((version / "results.json").read_text()) for version in VERSIONS}
 """What uninterrupted runs of each version brought out, by graph and node."""
 

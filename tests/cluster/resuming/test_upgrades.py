@@ -87,7 +87,7 @@ def test_a_start_that_fails_changes_nothing_and_the_old_version_resumes(site):
     (site.folder / "other.shard-1.jsonl").write_text("precious\n")
     in_the_way = site.graph(remembering(), sink=JSONLinesFile("other", site.folder / "other.jsonl"))
     for graph, shards, error, why in [
-        (site.graph(remembering(2, "migrate")), 2, RunFailedError, "not w3"),
+        (site.graph(remembering(2, "migrate")), 2, StateError, "migrate failed.*not w3"),
         (site.graph(remembering(1, "restore"), after=[everything()]), 2, StateError, "not w3"),
         (in_the_way, 2, RunFailedError, "already holds"),
         (site.graph(remembering()), 3, StateError, "remembering cannot move from 2 shards to 3"),
