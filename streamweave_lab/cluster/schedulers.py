@@ -26,7 +26,7 @@ class DaskClient(Protocol):
 
 
 Cluster: TypeAlias = str | DaskClient | DaskCluster
-"""What `cluster=` takes."""
+"""The values that `cluster=` accepts."""
 
 
 class Scheduler(NamedTuple):

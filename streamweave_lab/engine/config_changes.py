@@ -127,6 +127,7 @@ class Changes:
                 "values": config.public(), "sources": config.provenance(),
             } | facts  # fmt: skip
         known = {"version": None, "who": asks.who, "why": asks.why, "request_id": asks.request_id} | facts
+        # mypy gives all values of `known` one type, and so cannot match them with the fields.
         return Version(id=self.history.next_id(), outcome=outcome, at=self._clock.wall(), **known)  # type: ignore[arg-type]
 
     # Inside

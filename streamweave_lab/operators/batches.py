@@ -17,7 +17,7 @@ from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
-from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
+from streamweave_lab.operators.keyed.table import HasTables, KeyedTable
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.waiting import WaitingStep, with_times
 
@@ -119,9 +119,6 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible):
     def snapshot(self) -> Any:
         """Return the lists that are not complete."""
         return self._key_table
-
-    def _state_tables(self) -> Sequence[Table]:
-        return (self._key_table,)
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         return {shard: sorted(rows, key=itemgetter(1)) for shard, rows in deal.lists(states, itemgetter(0)).items()}

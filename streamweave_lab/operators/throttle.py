@@ -18,7 +18,7 @@ from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
-from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
+from streamweave_lab.operators.keyed.table import HasTables, KeyedTable
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.timers import TICK, WallTime
 
@@ -48,9 +48,6 @@ class _ClockStep(Step[T, T], HasTables, Divisible):
     def snapshot(self) -> Any:
         """Return what is kept for each key."""
         return self._key_table
-
-    def _state_tables(self) -> Sequence[Table]:
-        return (self._key_table,)
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         return deal.dicts(states)

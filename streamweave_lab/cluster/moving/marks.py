@@ -1,4 +1,4 @@
-"""What the engine knows of a node that moves: its event time and its counts."""
+"""Merge the event time and the counts that the engine has saved for a node that moves."""
 
 from __future__ import annotations
 

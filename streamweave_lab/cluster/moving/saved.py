@@ -15,7 +15,7 @@ class SavedRun:
     """A consistent state of a whole run. A run on one loop has the single shard 0."""
 
     layout: dict[str, list[int]] | None
-    """What `layout_of` returns; None for one loop."""
+    """The result of `layout_of`; None for one loop."""
     shards: int
     snapshots: Mapping[int, Mapping[str, NodeSnapshot]]
     """By shard and node, with the ends of the edges between shards. Nodes that begin without state are left out."""

@@ -1,4 +1,4 @@
-"""What a run on workers begins from: the last commits of its shards as they are, or a state that is moved first."""
+"""A run on workers begins from the last commits of its shards, or from a state that is moved first."""
 
 from __future__ import annotations
 

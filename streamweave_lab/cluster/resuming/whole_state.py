@@ -69,7 +69,7 @@ class WholeState:
     parts: Mapping[int, Checkpoint]
     """By shard. One loop counts as shard 0. A shard that has never committed is missing."""
     told: str = ""
-    """What it is, such as "savepoint 'before-1.5'"."""
+    """Its name in messages, such as "savepoint 'before-1.5'"."""
     passed_over: tuple[str, ...] = ()
     """A sentence for each newer state that is damaged."""
     savepoint: Checkpoint | None = None

@@ -62,7 +62,7 @@ def pack_with_code(value: object, graph: Graph) -> tuple[bytes, UserCode]:
 
     named: set[str] = set()
 
-    class Noting(cloudpickle.Pickler):  # type: ignore[misc]
+    class Noting(cloudpickle.Pickler):  # type: ignore[misc] # cloudpickle has no types
         def reducer_override(self, part: Any) -> Any:
             reduced = super().reducer_override(part)
             if isinstance(part, ModuleType):

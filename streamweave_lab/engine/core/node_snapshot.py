@@ -60,7 +60,7 @@ def capture(state: NodeRunner) -> NodeSnapshot:
     return NodeSnapshot(node.state_version, copied, marks, position, node.pickled_state)
 
 
-def log_changes(state: NodeRunner, is_taken: Callable[[], bool] = lambda: True) -> None:
+def log_changes(state: NodeRunner, is_taken: Callable[[], bool]) -> None:
     """Have the node's snapshots hold only what has changed, if that can be known."""
     if StateLog.suits(state.node):
         is_asked = type(state.node).restart_from is not Sink.restart_from  # most sinks restart from their present state

@@ -25,7 +25,7 @@ from streamweave_lab.state.store import EncodedState
 SMALL_STATE = 64_000
 """Tables up to this weight are saved whole, in the format that earlier versions read."""
 _FRAME_WEIGHT = 32_000
-"""What is encoded within about a millisecond."""
+"""A frame of this weight is encoded in about a millisecond."""
 _PIECE_COST = 1000
 """A piece counts as so many bytes more, because it is a file or a row of its own."""
 _PLAIN_KEYS = frozenset((int, str, bytes, bool, type(None)))
@@ -69,7 +69,7 @@ class LoggedState:
     snapshot: Any
     """A copy, with a mark in the place of each table."""
     frames: deque[Frame]
-    """What this state adds to the log, until it is packed."""
+    """The frames that this state adds to the log. Packing takes them away."""
     pieces: Pieces | None = None
 
     def encoded(self, whole: dict[str, Any], version: int) -> EncodedState:

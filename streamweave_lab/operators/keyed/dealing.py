@@ -68,4 +68,4 @@ class Divisible:
 
         `states` are snapshots of this node's version, one from each shard that has one. The node has not been opened.
         """
-        raise NotImplementedError
+        raise NotImplementedError  # each subclass defines it

@@ -239,6 +239,9 @@ class HasTables:
     Callers of `snapshot`, `restore` and `migrate` see plain data in their places.
     """
 
+    _key_table: KeyedTable
+    """The table of a node that has only one. Other nodes override `_state_tables`."""
+
     _hooks_that_touch: tuple[str, ...] = (
         "opened", "restore", "configure", "on_item", "on_batch", "advanced", "woken", "ended", "finished",
     )  # fmt: skip
@@ -246,4 +249,4 @@ class HasTables:
 
     def _state_tables(self) -> Sequence[Table]:
         """Return every Table that a snapshot would have now."""
-        return ()
+        return (self._key_table,)

@@ -217,7 +217,7 @@ def test_rehearse_says_what_a_start_would_and_changes_nothing(site):
 
 
 def slowly(change):
-    time.sleep(0.02)
+    time.sleep(0.02)  # workers run in real time
     return change
 
 
