@@ -61,6 +61,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     items.sort(key=lambda item: item.get_closest_marker("browser") is None)
     for item in items:
         group = "browser" if item.get_closest_marker("browser") else item.nodeid.partition("::")[0]
+        group = "kafka" if "kafka" in getattr(item, "fixturenames", ()) else group  # They share one broker.
         item.add_marker(pytest.mark.xdist_group(group))
 
 
