@@ -1,0 +1,141 @@
+"""Mosquitto: a real MQTT broker on loopback, and a bare client that writes and reads its messages."""
+
+import json
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+import time
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from paho.mqtt.client import CallbackAPIVersion, Client, MQTTv5
+from paho.mqtt.packettypes import PacketTypes
+from paho.mqtt.properties import Properties
+
+PATIENCE = 30
+
+
+def wait_until(condition, what):
+    deadline = time.monotonic() + PATIENCE
+    while not condition():
+        assert time.monotonic() < deadline, f"{what} has not happened within {PATIENCE} s"
+        time.sleep(0.01)
+
+
+class Mosquitto:
+    """A broker with Mosquitto's own limits, which keeps its sessions over `restart`.
+
+    `settings` are more lines of its configuration. With `users`, a dict of passwords, the helpers log in as the first.
+    """
+
+    def __init__(self, *settings, users=None, acl=None):
+        self.folder = Path(tempfile.mkdtemp(prefix="mosquitto-"))
+        self.users, self._process = users or {}, None
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            self.port = free.getsockname()[1]
+        self.address = f"mqtt://127.0.0.1:{self.port}"
+        lines = [f"listener {self.port} 127.0.0.1", f"allow_anonymous {str(not users).lower()}", "set_tcp_nodelay true"]
+        lines += ["persistence true", f"persistence_location {self.folder}/", f"log_dest file {self.folder}/log"]
+        lines += [f"log_type {kind}" for kind in ("error", "warning", "notice", "information", "subscribe")]
+        if os.geteuid() == 0:
+            lines.append("user root")
+        if users:
+            (passwords := self.folder / "passwords").write_text("".join(f"{u}:{p}\n" for u, p in users.items()))
+            subprocess.run(["mosquitto_passwd", "-U", passwords], check=True)
+            lines.append(f"password_file {passwords}")
+        if acl:
+            (self.folder / "acl").write_text(acl)
+            lines.append(f"acl_file {self.folder}/acl")
+        (self.folder / "conf").write_text("\n".join([*lines, *settings, ""]))
+        (self.folder / "log").touch()
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
+        shutil.rmtree(self.folder)
+
+    def start(self):
+        program = shutil.which("mosquitto", path=f"{os.environ['PATH']}:/usr/sbin")
+        assert program, "mosquitto is not installed; run apt-get install mosquitto"
+        starts = self.log.count(" running")
+        self._process = subprocess.Popen([program, "-c", self.folder / "conf"], stderr=subprocess.DEVNULL)
+        wait_until(lambda: self.log.count(" running") > starts or self._process.poll() is not None, "the start")
+        assert self._process.poll() is None, self.log
+
+    def stop(self):
+        """End the broker by SIGTERM, so that it saves its sessions."""
+        if self._process is not None:
+            self._process.terminate()
+            self._process.wait()
+
+    def restart(self, *, forget=False):
+        """Stop and start. With `forget`, the broker loses its sessions and retained messages."""
+        self.stop()
+        if forget:
+            (self.folder / "mosquitto.db").unlink()
+        self.start()
+
+    @property
+    def log(self):
+        return (self.folder / "log").read_text()
+
+    def subscribers(self, topic):
+        """Return the client id of each subscription to exactly this filter so far."""
+        lines = (line.split() for line in self.log.splitlines())
+        return [words[1] for words in lines if words[2:] == ["1", topic]]
+
+    def wait_for_subscriber(self, topic, count=1):
+        """Wait until there have been so many subscriptions. Messages from before the first reach nobody."""
+        wait_until(lambda: len(self.subscribers(topic)) >= count, f"a subscription to {topic}")
+
+    @contextmanager
+    def client(self, client_id="", *, clean_start=True, **properties):
+        """Yield a bare client that is connected, and whose thread runs."""
+        client = Client(CallbackAPIVersion.VERSION2, client_id, protocol=MQTTv5)
+        for user, password in list(self.users.items())[:1]:
+            client.username_pw_set(user, password)
+        client.on_connect = lambda _, __, flags, *___: client.user_data_set(flags)
+        wishes = Properties(PacketTypes.CONNECT)
+        for name, value in properties.items():
+            setattr(wishes, name, value)
+        client.connect("127.0.0.1", self.port, clean_start=clean_start, properties=wishes)
+        client.loop_start()
+        try:
+            wait_until(client.user_data_get, "the connection")
+            yield client
+        finally:
+            client.disconnect()
+            client.loop_stop()
+
+    def publish(self, topic, values, *, qos=1, **options):
+        """Publish bytes as they are and other values as JSON, and wait until the broker has them."""
+        payloads = [each if isinstance(each, bytes) else json.dumps(each).encode() for each in values]
+        with self.client() as client:
+            for start in range(0, len(payloads), 1000):  # the client has only 65,535 ids
+                sent = [client.publish(topic, each, qos, **options) for each in payloads[start : start + 1000]]
+                sent[-1].wait_for_publish(PATIENCE)
+                assert sent[-1].is_published()
+
+    @contextmanager
+    def listening(self, topic):
+        """Yield a list that gets each message of a filter, with `.topic` and `.payload`, also over restarts."""
+        heard, granted, name = [], [], f"listener-{os.urandom(4).hex()}"
+        with self.client(name, clean_start=False, ReceiveMaximum=65_535, SessionExpiryInterval=600) as client:
+            client.reconnect_delay_set(0.05, 0.05)
+            client.on_message = lambda _, __, message: heard.append(message)
+            client.on_subscribe = lambda *_: granted.append(True)
+            client.subscribe(topic, qos=1)
+            wait_until(lambda: granted, "the subscription")
+            yield heard
+            with suppress(OSError):
+                client.unsubscribe(topic)
+
+    def has_session(self, client_id):
+        """Return whether the broker keeps a session for a client id. Asking takes the session over, and ends it."""
+        with self.client(client_id, clean_start=False) as client:
+            return client.user_data_get().session_present
