@@ -167,6 +167,25 @@ class StoreHeldError(StateError):
     """Another run already saves the state of this graph in this store; only one may do so at a time."""
 
 
+class AwayError(StreamweaveError, ConnectionError):
+    """A server cannot be reached, or cannot serve now. The run waits, shows this sentence, and tries again.
+
+    It waits at least `retry_after` seconds. With `backoff`, the pauses grow to 30 s instead of a quarter of a second.
+    """
+
+    def __init__(self, message: str, *, retry_after: float = 0.0, backoff: bool = False) -> None:
+        super().__init__(message)
+        self.retry_after, self.backoff = retry_after, backoff
+
+
+class ServerError(StreamweaveError):
+    """A server refuses what waiting does not cure, such as a wrong password, topic or certificate."""
+
+
+class GapError(StreamweaveError):
+    """A source has found that some of its input is gone, for example because it was too old for its server."""
+
+
 class WorkerLostError(StreamweaveError):
     """The worker process that had an item died, and so did the second one that tried it."""
 

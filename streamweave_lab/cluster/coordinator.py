@@ -66,7 +66,7 @@ class Coordinator:
         self.name, self.workers, self._beginning = job.plan.graph.name, workers, beginning
         self.log = beginning.log
         self.config, self.reloads, self.secrets = job.config, Reloads(), Secrets()
-        self.secrets.learn(job.config)
+        self.secrets.learn(job.config, job.plan.graph)
         self.lifecycle = Lifecycle(self.name)
         self.lifecycle.move(State.STARTING, "start")
         self.events = Events(self.name, SYSTEM_CLOCK, job.plan.graph.redact, self.secrets, self.lifecycle.lock)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from pydantic import BaseModel, SecretBytes, SecretStr
@@ -42,10 +42,11 @@ class Secrets:
         self._spellings: dict[str | bytes, Spellings] = {}
         """The longest first, because one may be part of another. Any thread may read it: it is replaced as a whole."""
 
-    def learn(self, config: BaseModel | None) -> None:
-        """Hide the secrets of `config` too, from now on."""
+    def learn(self, config: BaseModel | None, nodes: Iterable[object] = ()) -> None:
+        """Hide the secrets of `config` too, from now on, and those with which `nodes` were drawn."""
+        holders = [config, *(getattr(node, "_drawn_secrets", None) for node in nodes)]
         known = self._spellings
-        found = {*known, *(secret for secret in _secrets_in(config) if len(secret) >= SHORTEST)}
+        found = {*known, *(secret for secret in _secrets_in(holders) if len(secret) >= SHORTEST)}
         ordered = sorted(found, key=lambda secret: (-len(secret), repr(secret)))
         self._spellings = {secret: known.get(secret) or Spellings(secret) for secret in ordered}
         self.any = bool(ordered)

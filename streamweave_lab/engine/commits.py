@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.engine.core.destination_node import DestinationRunner
-from streamweave_lab.errors import StateError, user_failure
+from streamweave_lab.errors import AwayError, StateError, user_failure
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.redaction import show_item
 from streamweave_lab.showing import show_text
@@ -214,7 +214,7 @@ class Commits:
 
     def shown(self, error: BaseException) -> str:
         """Return what may be seen of an error. Our own are sentences, and need no class name around them."""
-        is_whole = isinstance(error, StateError) and self._run.graph.redact is show_item
+        is_whole = isinstance(error, StateError | AwayError) and self._run.graph.redact is show_item
         return self._run.secrets.hide(show_text(error)) if is_whole else self._run.error_shown(error)
 
     def _tell(self, node: str | None, event: str, message: str, level: str) -> None:

@@ -72,7 +72,7 @@ class Execution:
         self.core = Core(graph, [copy.copy(node) for node in graph], clock, host, batch_size)
         self.queues: list[QueueRunner] = []
         self.secrets = Secrets()
-        self.secrets.learn(config)
+        self.secrets.learn(config, graph)
         self.events = Events(graph.name, clock, graph.redact, self.secrets, self.lifecycle.lock)
         self.core.clean_ups.report = self.events.add
         self.peeks = Peeks(self.core, self.events)

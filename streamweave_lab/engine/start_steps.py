@@ -76,7 +76,7 @@ def gaps_of(core: Core, resume: Resume) -> Iterator[tuple[str, str, str]]:
         if isinstance(state, SourceRunner) and not resume.is_final and not _comes_again(state, resume):
             said = f"{name} cannot send again the items that came after checkpoint {resume.id}"
             yield "source.not_replayed", name, f"{said}; unless a sink had written them, they are lost"
-        elif isinstance(state, DestinationRunner) and resume.is_older and not state.node._can_undo:
+        elif isinstance(state, DestinationRunner) and resume.is_older and _skips_rows(state.node):
             said = f"{name} keeps the rows from after checkpoint {resume.id}, and skips as many of the next ones"
             yield "sink.rows_skipped", name, f"{said}; that is right only if the same rows come in the same order"
 
@@ -94,6 +94,10 @@ def left_behind(graph: Graph, earlier: Checkpoint | None) -> str:
         return f"the store has the state of an earlier run on workers, {anew}"
     staying = "; the rows of both runs then stay" if appending else ""
     return f"the store has checkpoint {earlier.id}, {anew}; to go back, start again with resume={earlier.id}{staying}"
+
+
+def _skips_rows(sink: DestinationSink) -> bool:
+    return sink._counts_rows() and not sink._can_undo
 
 
 def _comes_again(source: SourceRunner, resume: Resume) -> bool:

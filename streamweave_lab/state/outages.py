@@ -9,7 +9,7 @@ from math import inf
 from threading import Event
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.errors import StateError
+from streamweave_lab.errors import AwayError, ServerError, StateError
 from streamweave_lab.state.file_errors import causes_of, is_disk_full, is_outage
 
 SAY_AFTER = 2.0
@@ -21,6 +21,7 @@ VIRTUAL_PATIENCE = 30.0
 FIRST_ANSWER_PATIENCE = 10.0
 """Seconds for which a starting run waits for a server that has never answered, and whose address may be wrong."""
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.005, 0.25
+_FIRST_BACKOFF, _LONGEST_BACKOFF = 0.25, 30.0
 _VIRTUAL_PAUSE = 0.01
 _DEEPEST = 10
 
@@ -69,7 +70,7 @@ def lock_wait_ms(usual: int) -> int:
 
 def may_pass(error: BaseException) -> bool:
     """Return whether trying again may help: a database is away or locked, a connection broke, or a disk is full."""
-    return is_outage(error) or _is_of_connection(error, _DEEPEST)
+    return not isinstance(error, ServerError) and (is_outage(error) or _is_of_connection(error, _DEEPEST))
 
 
 def _is_of_connection(error: BaseException | None, depth: int) -> bool:
@@ -118,17 +119,23 @@ class Outage:
 
         Raises: `error`, if time is virtual and the patience is used up.
         """
+        is_first = self._since is None
         if self._since is None:
-            self._since, self._real_since, self._pause = now, SYSTEM_CLOCK.now(), _FIRST_PAUSE
-            return self._pause
-        if is_virtual:
-            if self.real_seconds >= VIRTUAL_PATIENCE:
+            self._since, self._real_since = now, SYSTEM_CLOCK.now()
+        self._pause = _FIRST_PAUSE if is_first else 2 * self._pause
+        asked = error.retry_after if isinstance(error, AwayError) else 0.0
+        if isinstance(error, AwayError) and error.backoff:
+            self._pause = min(_LONGEST_BACKOFF, max(_FIRST_BACKOFF, self._pause))
+            asked = max(asked, self._pause)
+        else:
+            self._pause = min(_LONGEST_PAUSE, self._pause)
+        if is_virtual and (asked or not is_first):
+            if self.real_seconds + asked >= VIRTUAL_PATIENCE:
                 raise error
-            Event().wait(_VIRTUAL_PAUSE)  # the database lives in real time
-        if now - self._since >= SAY_AFTER:
+            Event().wait(max(asked, _VIRTUAL_PAUSE))  # the server lives in real time
+        if now + asked - self._since >= SAY_AFTER:
             self._say(self._show(error))
-        self._pause = min(_LONGEST_PAUSE, 2 * self._pause)
-        return self._pause
+        return max(asked, self._pause)
 
     def silent(self, what: str, seconds: float, now: float) -> None:
         """Note that an attempt has neither failed nor succeeded for so many `seconds`."""

@@ -35,6 +35,8 @@ class DestinationSink(Sink[Any], Committing):
 
     _can_undo: ClassVar[bool] = False
     """Whether `_undoable` returns one."""
+    _checks_each_start: ClassVar[bool] = False
+    """Whether the destination's `check` is called in a resumed run too."""
     _driver: Driver
     _handover: Handover | None = None
     _is_restarting = False
@@ -161,6 +163,10 @@ class DestinationSink(Sink[Any], Committing):
 
     def _adds_rows(self) -> bool:
         """Return whether a run that is not resumed adds its rows to those of an earlier one."""
+        return True
+
+    def _counts_rows(self) -> bool:
+        """Return whether the destination skips a row whose number it has had."""
         return True
 
     def _lengths(self) -> dict[str, Any] | None:

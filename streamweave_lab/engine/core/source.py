@@ -25,6 +25,7 @@ _ITEMS = cast("tuple[type[list[Any]], ...]", (list, InColumns))
 """The classes in which a source returns items."""
 _SHORTEST_WAIT = 1e-6
 """Seconds. If a shorter wait were rounded away, virtual time would not move."""
+_OF_LOST_INPUT = ("source.lines_lost", "source.file_removed", "source.gap")
 _PLENTY = 8
 """With fewer items before a node, each one that it takes is worth a review."""
 
@@ -283,7 +284,7 @@ class SourceRunner(NodeRunner):
 
     def tell(self, event: str, message: str, level: str) -> None:
         """Report an event. Input that is gone cannot be counted, but belongs in the account of losses."""
-        if event in ("source.lines_lost", "source.file_removed") and self._is_needed and "pipe" not in self.dropped_by:
+        if event in _OF_LOST_INPUT and self._is_needed and "pipe" not in self.dropped_by:
             self.dropped_by = self.dropped_by | {"input": 0}
         super().tell(event, message, level)
 

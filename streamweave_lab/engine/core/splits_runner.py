@@ -7,6 +7,7 @@ from itertools import chain
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connectors.base.splits.facts import seen
 from streamweave_lab.connectors.base.splits.reach import Reach
 from streamweave_lab.engine.core.source import SourceRunner
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
 
 _QUIET_AFTER = 2.0
 """For how many seconds after its last item a split is shown as being read."""
+_WATCH_EVERY = 0.25
 _ALWAYS_FRESH, _SECONDS_FOR_EACH = 200, 0.0001
 """Describing many splits takes long, so it is done less often: 10,000 once a second."""
 
@@ -44,6 +46,17 @@ class SplitsRunner(SourceRunner):
         """The splits, if they have event times of their own."""
         splits = self.source._splits
         return splits if splits is not None and splits.timing is not None else None
+
+    def opened(self) -> None:
+        """Begin, and watch the source's server also while nobody polls."""
+        super().opened()
+        if self.source._is_watched and not isinstance(self.core.clock, VirtualClock):
+            self._watch()
+
+    def _watch(self) -> None:
+        if not self.finished and not self.core.halted:
+            self._call_at("watch", self.core.clock.now() + _WATCH_EVERY, self._watch)
+            self.source._watch()
 
     def reach(self) -> Reach:
         """Return what the other shards need to know. From any thread."""

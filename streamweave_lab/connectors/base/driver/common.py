@@ -84,7 +84,9 @@ class Driver(ABC):
     def check(self) -> None:
         """Raise an exception if the sink cannot start. This changes nothing. From any thread, unless `is_quick`."""
         is_new = not (self.is_resumed or self._waiting.is_begun)
-        if is_new and (check := optional_method(self._destination, "check")) is not None:
+        if (is_new or self._sink._checks_each_start) and (
+            check := optional_method(self._destination, "check")
+        ) is not None:
             self._call(check)
 
     def begin(self) -> None:

@@ -48,6 +48,8 @@ class InSplits(Source[T]):
     _has_several = True
     _is_away = False
     """Whether the system that it reads cannot be reached."""
+    _is_watched = False
+    """Whether the run calls `_watch`."""
 
     def parts(self, number: int) -> Sequence[Source[T]]:
         """Divide the splits by their names."""
@@ -82,6 +84,9 @@ class InSplits(Source[T]):
             if splits.merge.left or seconds != 0:
                 return seconds
         return 0
+
+    def _watch(self) -> None:
+        """Look after the system that it reads. Called several times a second, whether or not it is polled."""
 
     def _report(self) -> None:
         """Pass on what the last steps have found."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 
@@ -17,6 +17,13 @@ class Chunk(NamedTuple):
     """Whether the split will never have more."""
     backlog: int | None = None
     """How many items wait behind these, if that is known. A split with a backlog is never idle."""
+    written_at: tuple[float, float] | None = None
+    """When the first and the last of these items reached their system, in seconds since 1970. This gives the lag."""
+    position_after: Callable[[int], Any] | None = None
+    """Returns the position after so many of these items, for a checkpoint that falls between them. It is called on the
+    event loop. Without it, a resumed run reads the chunk again and skips by counting."""
+    gap: str | None = None
+    """A sentence that says which items are missing before these. The source then fails with a GapError."""
 
 
 class SplitReader:
@@ -29,7 +36,7 @@ class SplitReader:
     def add(self, split: str, position: Any) -> None:
         """Begin to read a split at the `position` of an earlier chunk; at its beginning if that is None.
 
-        From one position, a split must always give the same items. If they are gone, raise an error that says so.
+        From one position, a split must always give the same items. If they are gone, say so in a chunk's `gap`.
         """
         raise NotImplementedError(f"{type(self).__name__} must define add")
 
@@ -39,6 +46,14 @@ class SplitReader:
         If none has an item, return nothing: at once, or after waiting for `timeout` seconds at most.
         """
         raise NotImplementedError(f"{type(self).__name__} must define read")
+
+    def backlogs(self) -> Mapping[str, int]:
+        """Return for each split how many items wait behind those that `read` has returned.
+
+        If this is defined, it is called every second, also in a pause and under backpressure. So the run still knows
+        its lag then, and whether the system is away.
+        """
+        return {}
 
     def remove(self, split: str) -> None:
         """Release a split that has ended, or that the source no longer lists."""

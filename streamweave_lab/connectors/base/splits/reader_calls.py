@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.own_thread import OwnThread
 from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
 from streamweave_lab.errors import user_failure
@@ -33,6 +36,13 @@ class ReaderCalls:
         self._added: set[str] = set()
         self.acknowledges = False
         """Whether a reader was made, and defines `acknowledge`."""
+        self.knows_backlogs = False
+        """Whether a reader was made, and defines `backlogs`."""
+        self.busy_since = inf
+        """When the call that is under way began."""
+        self._positions: dict[str, Any] = {}
+        """Where each split continues after the chunks that were returned."""
+        self._returned = Counter[str]()
 
     def names(self) -> Future[list[str]]:
         """Ask for the names of all splits."""
@@ -40,7 +50,12 @@ class ReaderCalls:
 
     def read(self, positions: Mapping[str, Any], wanted: list[str], limit: int, timeout: float) -> Future[list[Chunk]]:
         """Read the `wanted` splits. `positions` has all that the reader should know."""
-        return self._call(partial(self._read, positions, wanted, limit, 0.0 if self._thread is None else timeout))
+        may_wait = self._thread is not None or self._source._lives_in_real_time
+        return self._call(partial(self._read, positions, wanted, limit, timeout if may_wait else 0.0))
+
+    def totals(self) -> Future[dict[str, int]]:
+        """Ask how many items each split has: those that were read through these calls, and its backlog."""
+        return self._call(self._totals)
 
     def acknowledge(self, positions: Mapping[str, Any]) -> Future[None]:
         """Pass the positions of a durable checkpoint on."""
@@ -56,12 +71,15 @@ class ReaderCalls:
 
     def _call(self, call: Callable[[], T]) -> Future[T]:
         def guarded() -> T:
+            self.busy_since = SYSTEM_CLOCK.now()
             try:
                 return call()
             except BaseException:  # nobody knows how far the reader has come
                 with suppress(*user_failure()):
                     self._close()
                 raise
+            finally:
+                self.busy_since = inf
 
         return outcome_of(guarded) if self._thread is None else self._thread.submit(guarded)
 
@@ -87,10 +105,12 @@ class ReaderCalls:
                 raise TypeError(f"{self._source.kind}.reader must return a sw.SplitReader, not {show(reader)}")
             self._reader, self._added = reader, set()
             self.acknowledges = type(reader).acknowledge is not SplitReader.acknowledge
+            self.knows_backlogs = type(reader).backlogs is not SplitReader.backlogs
         return self._reader
 
-    def _read(self, positions: Mapping[str, Any], wanted: list[str], limit: int, timeout: float) -> list[Chunk]:
-        reader = self._connected()
+    def _reading(self) -> SplitReader:
+        """Return the reader, once it knows the splits."""
+        reader, positions = self._connected(), self._positions
         for name in sorted(self._added - positions.keys()):
             self._added.remove(name)
             reader.remove(name)
@@ -98,10 +118,25 @@ class ReaderCalls:
             if name not in self._added:
                 self._added.add(name)
                 reader.add(name, position)
+        return reader
+
+    def _totals(self) -> dict[str, int]:
+        return {name: self._returned[name] + backlog for name, backlog in self._reading().backlogs().items()}
+
+    def _read(self, positions: Mapping[str, Any], wanted: list[str], limit: int, timeout: float) -> list[Chunk]:
+        for name in self._positions.keys() - positions.keys():
+            del self._returned[name]
+        self._positions = dict(positions)
+        reader = self._reading()
         answer = reader.read(wanted, limit, timeout) if wanted else ()
         if isinstance(answer, Chunk) or not isinstance(answer, Iterable):
             raise TypeError(f"{type(reader).__name__}.read must yield chunks or return a list, not {show(answer)}")
-        return [self._checked(chunk, type(reader).__name__) for chunk in answer]
+        chunks = [self._checked(chunk, type(reader).__name__) for chunk in answer]
+        for chunk in chunks:
+            self._returned[chunk.split] += len(chunk.items)
+            if chunk.position is not None:
+                self._positions[chunk.split] = chunk.position
+        return chunks
 
     def _checked(self, chunk: Chunk, kind: str) -> Chunk:
         if not isinstance(chunk, Chunk) or not isinstance(chunk.items, list):

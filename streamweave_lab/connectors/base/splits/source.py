@@ -4,19 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, wait
-from dataclasses import dataclass
 from datetime import datetime
 from math import inf
 from typing import Any, TypeVar
 
-from streamweave_lab.clock import VirtualClock
+from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.connectors.base.splits.in_splits import InSplits, part_of
+from streamweave_lab.connectors.base.splits.place import Place
 from streamweave_lab.connectors.base.splits.reach import Reach
 from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.base.splits.reader_calls import MOST_SPLITS, ReaderCalls
 from streamweave_lab.connectors.base.splits.split import Split, Steps
 from streamweave_lab.connectors.base.splits.splits import LEAD, Splits
 from streamweave_lab.durations import Duration, Seconds, seconds_if_duration
+from streamweave_lab.errors import GapError
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, time_function
 from streamweave_lab.graph.source import lag_and_idle_after
@@ -30,27 +31,10 @@ _TIMEOUT = 0.05
 """Seconds for which a read may wait for items."""
 _LONGEST_LISTENING = 1.0
 """At most so many seconds between two reads count towards `idle_after`. A longer gap was a pause or backpressure."""
+_COUNT_EVERY = 1.0
+"""Seconds between two questions for the backlogs."""
 _READ_AT_ONCE, _FEWEST, _MOST = 8192, 16, 1024
 """How many items are asked for: of all splits together, and of each at least and at most."""
-
-
-@dataclass(eq=False)
-class _Place:
-    """Where one split continues after the items that it has got."""
-
-    split: Split
-    position: Any = None
-    skip: int = 0
-    """How many items after `position` were sent before."""
-    is_over: bool = False
-    is_listed: bool = False
-
-    def saved(self) -> list[Any]:
-        position, skip = self.position, self.skip
-        if (unsent := self.split.unsent()) is not None:
-            (position, skip), sent = unsent
-            skip += sent
-        return [position, skip, self.is_over and unsent is None, self.split.marks()]
 
 
 class SplitSource(InSplits[T], Committing, Divisible):
@@ -70,7 +54,14 @@ class SplitSource(InSplits[T], Committing, Divisible):
     """A split waits once it is more than this many seconds of event time, and 10,000 items, ahead of the slowest."""
 
     _calls: ReaderCalls | None = None
-    _is_done = False
+    _is_done = _has_answered = False
+    _is_watched = True
+    _lives_in_real_time = False
+    """Whether a read may wait for its server in a run in virtual time too."""
+    _may_refuse = False
+    """Whether chunks may have a `Refused` in the place of an item."""
+    _longest_silence = inf
+    """After how many seconds a call of the reader that has not returned counts as an outage."""
 
     def __init__(
         self,
@@ -119,8 +110,11 @@ class SplitSource(InSplits[T], Committing, Divisible):
         if self._calls is not None:
             self._calls.close()
         splits = self._new_splits(seconds_if_duration(self, "max_lead", self.max_lead))
-        self._places: dict[str, _Place] = {}
+        self._places: dict[str, Place] = {}
         self._listened, self._is_away, self._is_done, self.position = 0.0, False, False, 0
+        self._counting: Future[dict[str, int]] | None = None
+        self._count_at = self._retry_at = -inf
+        self._failure: BaseException | None = None
         self._calls = ReaderCalls(self, is_direct=isinstance(self.clock, VirtualClock))
         self._steps = self._read(splits, self._calls)
 
@@ -172,6 +166,58 @@ class SplitSource(InSplits[T], Committing, Divisible):
         is_known = all(split.backlog is not None or split.has_ended for split in splits)
         self.backlog = sum((split.backlog or 0) + len(split.items) for split in splits) if is_known else None
 
+    # --- Its system ---
+
+    def _watch(self) -> None:
+        if (calls := self._calls) is None or self._link is None or self._steps is None:
+            return
+        now = self.clock.now()
+        if SYSTEM_CLOCK.now() - calls.busy_since >= self._longest_silence:
+            self._is_away = True
+            self._link.outage.silent("its server", self._longest_silence, now)
+        if self._counting is None:
+            if calls.knows_backlogs and now >= max(self._count_at, self._retry_at):
+                self._counting, self._count_at = calls.totals(), now + _COUNT_EVERY
+        elif self._counting.done():
+            counted, self._counting = self._counting, None
+            if (error := counted.exception()) is None:
+                self._take_totals(counted.result())
+            elif self._may_pass(error):
+                self._note_away(error)
+            else:
+                self._failure = error
+
+    def _take_totals(self, totals: dict[str, int]) -> None:
+        self._note_back()
+        for name, total in totals.items():
+            if (place := self._places.get(name)) is not None:
+                place.note_backlog(max(0, total - place.taken))
+                if place.split.backlog or place.split.idle_at == inf:
+                    self._renew(place.split)
+        self._report()
+
+    def _note_away(self, error: BaseException) -> None:
+        """Raises: `error` outside a run, or when a run in virtual time has waited long enough."""
+        if self._link is None:
+            raise error
+        self._is_away, now = True, self.clock.now()
+        self._retry_at = now + self._link.outage.failed(error, now, is_virtual=isinstance(self.clock, VirtualClock))
+
+    def _note_back(self) -> None:
+        self._has_answered = True
+        if self._is_away and self._link is not None:
+            self._is_away = False
+            self._link.outage.passed(self.clock.now())
+            for place in self._places.values():
+                self._renew(place.split)
+
+    def _note_beginning(self) -> None:
+        """Note that a reader has said where a split begins, before its first item."""
+
+    def _note_gap(self, sentence: str) -> None:
+        """Raises: GapError."""
+        raise GapError(f"{self!r}: {sentence}")
+
     # --- Reading ---
 
     def _read(self, splits: Splits, calls: ReaderCalls) -> Steps[None]:
@@ -180,10 +226,11 @@ class SplitSource(InSplits[T], Committing, Divisible):
             try:
                 yield from self._rounds(splits, calls)
             except Exception as error:
-                if self._link is None or not self._may_pass(error):
+                if not self._may_pass(error):
                     raise
-                self._is_away, is_virtual = True, isinstance(self.clock, VirtualClock)
-                yield self._link.outage.failed(error, self.clock.now(), is_virtual=is_virtual)
+                self._note_away(error)
+                while (seconds := self._retry_at - self.clock.now()) > 0:
+                    yield seconds
             else:
                 return
 
@@ -191,6 +238,8 @@ class SplitSource(InSplits[T], Committing, Divisible):
         listed_at, read_at, heard = -inf, self.clock.now(), splits.others
         coming: Future[list[Chunk]] | None = None
         while True:
+            if self._failure is not None:
+                raise self._failure
             has_arrivals, began = False, self.clock.now()
             if coming is None and began >= listed_at + self._list_seconds:
                 heard, listed_at = splits.hear(), began
@@ -213,6 +262,8 @@ class SplitSource(InSplits[T], Committing, Divisible):
 
     def _ask(self, calls: ReaderCalls) -> Future[list[Chunk]]:
         places = {name: each for name, each in self._places.items() if not each.split.has_ended}
+        for name in self._places.keys() - places.keys():
+            self._places[name].taken = 0
         limit = min(_MOST, max(_FEWEST, _READ_AT_ONCE // max(1, len(places))))
         wanted = [name for name, each in places.items() if len(each.split.items) < 2 * limit]
         return calls.read({name: each.position for name, each in places.items()}, wanted, limit, _TIMEOUT)
@@ -226,7 +277,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
 
     def _add(self, name: str, marks: list[Any] | None = None) -> None:
         assert self._splits is not None  # noqa: S101 - the source is open
-        self._places[name] = _Place(self._splits.add(name, len(self._places), marks))
+        self._places[name] = Place(self._splits.add(name, len(self._places), marks))
 
     def _take_names(self, names: list[str]) -> bool:
         """Begin the splits that are new, and end those that are gone. Return whether some are new."""
@@ -256,20 +307,19 @@ class SplitSource(InSplits[T], Committing, Divisible):
 
     def _take_chunks(self, splits: Splits, chunks: list[Chunk]) -> bool:
         """Give the items to their splits. Return whether there were some."""
-        if self._is_away and self._link is not None:
-            self._is_away = False
-            self._link.outage.passed(self.clock.now())
-            for place in self._places.values():
-                self._renew(place.split)
+        self._note_back()
         for chunk in chunks:
-            place = self._places[chunk.split]
-            split, skipped = place.split, min(place.skip, len(chunk.items))
-            split.put(chunk.items[skipped:], (place.position, skipped))
-            if chunk.position is not None:
-                place.position, place.skip = chunk.position, place.skip - skipped
-            place.is_over = split.has_ended = place.is_over or chunk.ended
-            split.backlog = 0 if split.has_ended else chunk.backlog
-            if chunk.items or chunk.backlog or split.idle_at == inf:
+            if chunk.gap is not None:
+                self._note_gap(chunk.gap)
+            place, backlog = self._places[chunk.split], chunk.backlog
+            if place.position is None and chunk.position is not None and not chunk.items:
+                self._note_beginning()
+            place.take(chunk, may_refuse=self._may_refuse)
+            split = place.split
+            if backlog is None and split.backlog is not None and self._calls and self._calls.knows_backlogs:
+                backlog = max(0, split.backlog - len(chunk.items))
+            place.note_backlog(backlog)
+            if chunk.items or backlog or split.idle_at == inf:
                 self._renew(split)
             if split.items:
                 splits.wake(split)

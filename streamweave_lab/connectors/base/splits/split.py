@@ -59,6 +59,8 @@ class Split:
         self.idle_at = inf
         """From when on it does not hold event time back while it has nothing."""
         self.backlog: int | None = None
+        self.caught_up_at: float | None = None
+        """The wall time up to which all that its system had was read."""
         self.sent = 0
         self.item_bytes = 500
         self.first: float | None = None
@@ -71,7 +73,7 @@ class Split:
         self.is_clean = True
         """Whether all `items` are items, and have event times if the source needs them."""
         self._timing, self._columns = timing, columns
-        self._chunks: deque[tuple[Any, int]] = deque()
+        self._chunks: deque[tuple[Any, int, tuple[float, float] | None]] = deque()
         self._sent_of_first = 0
         self._forgotten = -inf
 
@@ -86,7 +88,27 @@ class Split:
         """How many items the next step should read, so that those of all splits fit in memory."""
         return max(_FEWEST, int(self.portion * _IN_TURNS_BYTES / self.item_bytes))
 
-    def put(self, items: Sequence[Any], start: Any, *, has_refused: bool = False) -> None:
+    def behind(self, now: float, taken: int = 0) -> float | None:
+        """Return for how many seconds the oldest item that is not sent has waited; None if unknown. From any thread.
+
+        `now` is wall time, and `taken` more of its items count as sent.
+        """
+        place = self._sent_of_first + taken
+        for _, count, written_at in tuple(self._chunks):
+            if place < count:
+                if written_at is None:
+                    return None
+                first, last = written_at
+                return max(0.0, now - first - (last - first) * place / max(1, count - 1))
+            place -= count
+        if self.backlog == 0:
+            return 0.0
+        return None if self.backlog is None or self.caught_up_at is None else max(0.0, now - self.caught_up_at)
+
+    def put(
+        self, items: Sequence[Any], start: Any, *, has_refused: bool = False,
+        written_at: tuple[float, float] | None = None,
+    ) -> None:  # fmt: skip
         """Add the next items, as a list or a Columns. `start` is the reader's position before them.
 
         If splits are merged by time, columns whose event times only rows can tell become rows at once.
@@ -101,7 +123,7 @@ class Split:
             if self._timing is not None:
                 self.item_bytes = _bytes_of(items[-1]) if self.first is None or not self.keys else self.item_bytes
                 self._add_times(self._timing, items, has_refused=has_refused)
-        self._chunks.append((start, len(items)))
+        self._chunks.append((start, len(items), written_at))
         self.items.extend(items)
 
     def _admit_columns(self, columns: Sequence[Any]) -> bool:

@@ -1,0 +1,1 @@
+"""What the connectors of live systems share: their servers, and messages as items."""

@@ -1,0 +1,31 @@
+"""The argument `format=` of live sources and sinks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from inspect import signature
+from typing import Any, Literal
+
+from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.functions import check_function
+from streamweave_lab.showing import show
+
+Format = Literal["json", "text", "bytes"] | Callable[..., Any]
+
+
+def check_format(node: object, given: Format) -> None:
+    """Raise GraphError unless this is a format."""
+    if callable(given):
+        check_function(node, "format", given)
+    elif given not in ("json", "text", "bytes"):
+        raise GraphError(f'{node!r}: format must be "json", "text", "bytes" or a function, not {show(given)}')
+
+
+def takes_context(function: Callable[..., Any]) -> bool:
+    """Return whether a function wants a second argument, as those of a schema registry do."""
+    try:
+        parameters = signature(function).parameters.values()
+    except (TypeError, ValueError):  # many that are written in C do not tell
+        return False
+    positional = [each for each in parameters if each.kind in (each.POSITIONAL_ONLY, each.POSITIONAL_OR_KEYWORD)]
+    return any(each.default is each.empty or each.name in ("ctx", "context") for each in positional[1:2])

@@ -1,0 +1,142 @@
+"""Server: where a live system is, and how to log in. Served: a node that talks to one."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from urllib.parse import unquote
+
+from pydantic import SecretStr, ValidationError, model_validator
+
+from streamweave_lab.config.model import Config, live
+from streamweave_lab.errors import AwayError, ConfigError, GraphError, ServerError
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
+
+_LOGIN = re.compile(r"(?<=://)(?:([^/?#:@\[]*):(?!:|\d+(?:[/?#]|$))([^@]*(?:@[^/?#]*)?)|([^/?#]*))@")
+"""The user and password of a URL, also if the password has a "/", "?" or "@" that is not escaped; or a user alone."""
+
+
+class Server(Config):
+    """Where a server is, and how to log in. It can be a field of a configuration.
+
+    A user and password in the address are moved to their fields. A new password counts from the next connection on.
+    """
+
+    address: str
+    user: str | None = None
+    password: SecretStr | None = live(None)
+    ca_file: Path | None = None
+    """The certificates that TLS trusts, instead of the system's."""
+    cert_file: Path | None = None
+    """The client's own certificate, if the server asks for one."""
+    key_file: Path | None = None
+    """The private key of that certificate, unless it is in the same file."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _take_login(cls, given: Any) -> Any:
+        values = {"address": given} if isinstance(given, str | SecretStr) else given
+        if not isinstance(values, dict):
+            return values
+        if isinstance(address := values.get("address"), SecretStr):
+            address = address.get_secret_value()
+        if not isinstance(address, str):
+            return values
+        values = values | {"address": _LOGIN.sub("", address.strip(), 1)}
+        if not values["address"]:
+            raise ValueError("the address is empty")
+        if login := _LOGIN.search(address):
+            user, password = login[1] or login[3], login[2]
+            for name, value in (("user", user), ("password", password)):
+                if value and values.get(name) is None:
+                    values[name] = unquote(value)
+        return values
+
+    def __str__(self) -> str:
+        return re.split(r"[?#]", self.address, maxsplit=1)[0]
+
+    def ssl_context(self) -> SSLContext:
+        """Return settings for TLS that check the server's certificate. Raises: ServerError if a file is unusable."""
+        import ssl
+
+        try:
+            context = ssl.create_default_context(cafile=self.ca_file)
+            if self.cert_file is not None:
+                context.load_cert_chain(self.cert_file, self.key_file, password="")  # else OpenSSL would prompt
+        except OSError as error:
+            files = ", ".join(str(file) for file in (self.ca_file, self.cert_file, self.key_file) if file)
+            raise ServerError(f"the files for TLS to {self} cannot be used ({files}): {error}") from error
+        return context
+
+
+S = TypeVar("S", bound=Server)
+
+ServerArgument = str | SecretStr | Server | Callable[[Any], str | SecretStr | Server]
+"""An address, a Server, or a function that finds one of these in the run's configuration."""
+
+
+class Served(Generic[S]):
+    """The part of a source or sink that knows its server."""
+
+    name: str
+    config_type: type[Config] | None = None
+    _server_type: type[S]
+    _server_now: S | None = None
+    _drawn_secrets: object = None
+    """What has secrets that the run must hide, beside those of its configuration."""
+
+    def _set_server(self, server: ServerArgument, config: type[Config] | None) -> None:
+        """Check and keep the arguments. Raises: GraphError."""
+        if config is not None and not isinstance(config, type):
+            raise GraphError(f"{self!r}: config= needs the class of your configuration, not a {type(config).__name__}")
+        if callable(server) and config is None:
+            raise GraphError(f"{self!r}: a function for the server needs config=, the class of your configuration")
+        self.config_type = config
+        if callable(server):
+            self._server: str | Callable[[Any], Any] = server
+            return
+        try:
+            self._server_now = self._drawn_secrets = self._as_server(server)
+        except ValueError as error:
+            raise GraphError(f"{self!r}: {error}") from None
+        self._server = str(self._server_now)
+
+    @property
+    def server(self) -> S:
+        """The server, as the present configuration has it. Raises: ConfigError if that is needed and missing."""
+        if self._server_now is None:
+            name = self.config_type.__name__ if self.config_type else "…"
+            raise ConfigError(self.name, (f"its server is in a {name}; start the graph with config={name}()",))
+        return self._server_now
+
+    def configure(self, config: Config) -> None:
+        """Find the server for the next connection. Raises: ConfigError."""
+        if self.config_type is None or isinstance(self._server, str):
+            return
+        if not isinstance(config, self.config_type):
+            wanted, given = self.config_type.__name__, type(config).__name__
+            raise ConfigError(self.name, (f"its server is in a {wanted}, but the run has a {given}",))
+        try:
+            self._server_now = self._as_server(self._server(config))
+        except ValueError as error:
+            raise ConfigError(self.name, (str(error),)) from None
+
+    def _as_server(self, given: object) -> S:
+        """Raises: ValueError, whose text has no secret."""
+        kind = self._server_type
+        if isinstance(given, kind):
+            return given
+        if not isinstance(given, str | SecretStr):
+            raise ValueError(f"the server must be an address or a {kind.__name__}, not a {type(given).__name__}")
+        try:
+            return kind.model_validate({"address": given})
+        except ValidationError as error:
+            problem = error.errors()[0]["msg"].removeprefix("Value error, ")
+            raise ValueError(f"the server cannot be used: {problem}") from None
+
+
+__all__ = ["AwayError", "Served", "Server", "ServerArgument", "ServerError"]

@@ -1,0 +1,118 @@
+"""MessageSource: what the sources of all live systems share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from datetime import datetime
+from typing import Any, Generic, Literal, TypeVar
+
+from streamweave_lab.config.model import Config
+from streamweave_lab.connectors.base.splits.source import SplitSource
+from streamweave_lab.connectors.formats.record_types import check_types
+from streamweave_lab.connectors.messages.decoding import Decoder, OriginOf, Payload
+from streamweave_lab.connectors.messages.formats import Format, check_format
+from streamweave_lab.connectors.messages.message import Origin
+from streamweave_lab.connectors.messages.server import S, Served, ServerArgument
+from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.showing import how_many, show
+
+T = TypeVar("T")
+
+OnGap = Literal["fail", "continue"]
+
+MAX_BYTES = 16 * 2**20
+"""How large a message may be, unless `max_bytes` is given."""
+
+
+class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
+    """A source in splits whose reader gets messages from a server, and turns them into items with `_items`."""
+
+    guarantee: str = "at least once"
+    """How often a message takes effect if a run resumes from a checkpoint."""
+
+    _lives_in_real_time = _may_refuse = True
+    _longest_silence = 10.0
+
+    def __init__(
+        self,
+        name: str,
+        server: ServerArgument,
+        *,
+        config: type[Config] | None = None,
+        format: Format = "json",  # noqa: A002 - the field's word
+        types: Any = None,
+        envelope: bool = False,
+        max_bytes: int = MAX_BYTES,
+        on_gap: OnGap = "fail",
+        time: Callable[[T], float | datetime] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration | None = None,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
+    ) -> None:
+        super().__init__(name, time=time, zone=zone, lag=lag, idle_after=idle_after)
+        self._set_server(server, config)
+        check_format(self, format)
+        if types is not None and format in ("text", "bytes"):
+            raise GraphError(f'{self!r}: types= needs messages with fields, and format="{format}" has none')
+        if types not in (list, dict):
+            check_types(self, types)
+        if on_gap not in ("fail", "continue"):
+            raise GraphError(f'{self!r}: on_gap must be "fail" or "continue", not {show(on_gap)}')
+        if type(max_bytes) is not int or max_bytes < 1:
+            raise GraphError(f"{self!r}: max_bytes must be a whole number above 0, not {show(max_bytes)}")
+        self.format, self.envelope, self.max_bytes, self.on_gap = format, envelope, max_bytes, on_gap
+        self.types = None if types is dict else types
+        self.ahead = seconds_if_duration(self, "ahead", ahead)
+
+    def opened(self) -> None:
+        """Begin without a connection. The reader makes one in its thread."""
+        types = self.types if isinstance(self.types, type) else None
+        self._decoder = Decoder(self.format, types, self._context, envelope=self.envelope, max_bytes=self.max_bytes)
+        super().opened()
+
+    def closed(self) -> None:
+        """Close the reader, and report the messages that were received in vain."""
+        is_open = self._steps is not None
+        super().closed()
+        if is_open and not self._goes_back() and self._outbox is not None:
+            splits = (place.split for place in self._places.values())
+            if left := sum(len(split.items) + (split.backlog or 0) for split in splits):
+                said = f"{how_many(left, 'message')} had arrived and not entered the graph when the run ended"
+                self.tell("source.gap", f"{self.name}: {said}; its server does not send messages again", "warning")
+
+    def _items(self, payloads: Sequence[Payload], origin: OriginOf) -> list[Any]:
+        """Return one entry of a chunk for each payload. `origin` describes the message with an index, if needed."""
+        return self._decoder.items(payloads, origin)
+
+    def _items_of_values(self, values: Sequence[Any], origin: OriginOf) -> list[Any]:
+        """Do the same for values of JSON that are parsed already."""
+        return self._decoder.items_of_values(values, origin)
+
+    def _refused(self, raw: Any, error: Exception, origin: Origin) -> Any:
+        """Return an entry of a chunk that leaves by the port `error`."""
+        return self._decoder.refused(raw, error, origin)
+
+    def _context(self, origin: Origin) -> Any:
+        """Return the second argument for a `format` function that takes one."""
+        return origin
+
+    def _goes_back(self) -> bool:
+        return self.guarantee != "at most once"
+
+    @property
+    def _is_reachable(self) -> bool | None:
+        """None until the first answer or failure. From any thread."""
+        return False if self._is_away else self._has_answered or None
+
+    def _note_beginning(self) -> None:
+        if self._link is not None and self._link.has_store:
+            self.ask_for_checkpoint()  # after a crash, "the latest" would be another place
+
+    def _note_gap(self, sentence: str) -> None:
+        if self.on_gap == "fail":
+            super()._note_gap(f'{sentence}; to go on without what is missing, give on_gap="continue"')
+        self.tell("source.gap", f"{self.name}: {sentence}", "warning")

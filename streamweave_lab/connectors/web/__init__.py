@@ -1,0 +1,1 @@
+"""The web: polling, server-sent events, WebSocket and POST."""

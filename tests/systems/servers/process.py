@@ -1,0 +1,66 @@
+"""The base of the real servers that the tests start: each has a free port of loopback, and a folder of its own."""
+
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+from pathlib import Path
+from time import monotonic, sleep
+from typing import Self
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        return free.getsockname()[1]
+
+
+class ServerProcess:
+    """Define `command`, and `answers` if an open port is not enough. `with` starts the server, and removes it."""
+
+    patience = 120.0
+
+    def __init__(self) -> None:
+        self.folder = Path(tempfile.mkdtemp(prefix=f"streamweave-{type(self).__name__.lower()}-"))
+        self.port = free_port()
+        self.process: subprocess.Popen | None = None
+
+    def command(self) -> list:
+        raise NotImplementedError
+
+    def answers(self) -> bool:
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", self.port)) == 0
+
+    def __enter__(self) -> Self:
+        try:
+            self.start()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop(signal.SIGKILL)
+        shutil.rmtree(self.folder)
+
+    def start(self) -> None:
+        """Start the server, and return when it answers."""
+        with (self.folder / "log").open("ab") as log:
+            self.process = subprocess.Popen(self.command(), stdout=log, stderr=log, cwd=self.folder)
+        deadline = monotonic() + self.patience
+        while not self.answers():
+            if self.process.poll() is not None or monotonic() > deadline:
+                raise RuntimeError(f"the server does not answer:\n{(self.folder / 'log').read_text()[-4000:]}")
+            sleep(0.02)
+
+    def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
+        """End the server, if it runs. SIGKILL is a crash."""
+        process, self.process = self.process, None
+        if process is not None:
+            process.send_signal(how)
+            process.wait(self.patience)
+
+    def restart(self, how: signal.Signals = signal.SIGTERM) -> None:
+        self.stop(how)
+        self.start()
