@@ -1,1 +1,1 @@
-"""Apache Kafka."""
+"""Apache Kafka, through confluent-kafka."""

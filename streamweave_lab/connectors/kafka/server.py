@@ -1,0 +1,92 @@
+"""KafkaServer: where a cluster of Kafka is, and how to log in."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Literal
+
+from pydantic import Field, SecretStr, field_validator
+
+from streamweave_lab.connectors.messages.server import Server
+
+Option = bool | int | float | str | SecretStr
+
+_SECRET = re.compile(r"password|passphrase|secret|jaas|key\.pem|oauthbearer\.config")
+_BROKER = re.compile(r"(\[[\w:.%]+\]|[\w.-]+)(:\d{1,5})?")
+_RESERVED = {
+    "bootstrap.servers": "give address=",
+    "metadata.broker.list": "give address=",
+    "group.id": "give group= to the source",
+    "auto.offset.reset": "give start= and on_gap= to the source",
+    "enable.auto.commit": "checkpoints keep the offsets",
+    "enable.partition.eof": "the source needs it",
+    "isolation.level": "the source reads only what is committed",
+    "allow.auto.create.topics": "make the topic first",
+    "transactional.id": 'give guarantee="effectively once" to the sink',
+}
+"""The options that the guarantees rest on, and what to do instead."""
+
+
+class KafkaServer(Server):
+    """Where a cluster of Kafka is, and how to log in. It can be a field of a configuration.
+
+    `address` is "host:port", or several with commas. A `user` or a certificate turns TLS on.
+    """
+
+    tls: bool | None = None
+    """Whether to encrypt; by default, if there is a user or a certificate."""
+    mechanism: Literal["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"] = "PLAIN"
+    """How `user` and `password` are checked, by SASL."""
+    options: dict[str, Option] = Field(default_factory=dict)
+    """More settings for librdkafka, such as {"client.rack": "west"}. Passwords and keys among them become secrets."""
+
+    @field_validator("address")
+    @classmethod
+    def _check_address(cls, address: str) -> str:
+        brokers = [each.strip() for each in address.removeprefix("kafka://").split(",")]
+        if not all(map(_BROKER.fullmatch, brokers)):
+            raise ValueError('the address must be "host:port", or several with commas; a KafkaServer has the login')
+        return ",".join(brokers)
+
+    @field_validator("options")
+    @classmethod
+    def _check_options(cls, options: dict[str, Option]) -> dict[str, Option]:
+        for name in options:
+            if name in _RESERVED:
+                raise ValueError(f"the option {name!r} cannot be set: {_RESERVED[name]}")
+        return {
+            name: SecretStr(str(value)) if _SECRET.search(name) and not isinstance(value, SecretStr) else value
+            for name, value in options.items()
+        }
+
+
+def settings_of(server: KafkaServer) -> dict[str, Any]:
+    """Return the settings that every client of a server needs, with its `options`. They have bare secrets."""
+    has_login = server.user is not None
+    has_tls = bool(has_login or server.ca_file or server.cert_file) if server.tls is None else server.tls
+    protocol = ("sasl_ssl" if has_tls else "sasl_plaintext") if has_login else ("ssl" if has_tls else "plaintext")
+    settings = {
+        "bootstrap.servers": server.address,
+        "client.id": "streamweave",
+        "security.protocol": protocol,
+        "sasl.mechanisms": server.mechanism if has_login else None,
+        "sasl.username": server.user,
+        "sasl.password": server.password,
+        "ssl.ca.location": server.ca_file and str(server.ca_file),
+        "ssl.certificate.location": server.cert_file and str(server.cert_file),
+        "ssl.key.location": (key := server.key_file or server.cert_file) and str(key),
+        "allow.auto.create.topics": False,
+        "enable.metrics.push": False,
+        "socket.keepalive.enable": True,
+        "reconnect.backoff.max.ms": 1000,
+        "log_level": 0,  # librdkafka would print
+        **server.options,
+    }
+    return {
+        name: value.get_secret_value() if isinstance(value, SecretStr) else value
+        for name, value in settings.items()
+        if value is not None
+    }
+
+
+__all__ = ["KafkaServer"]
