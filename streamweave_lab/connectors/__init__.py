@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.files.write.spooled.csv_file import CSVFile
     from streamweave_lab.connectors.kafka.server import KafkaServer
     from streamweave_lab.connectors.messages.message import Message
+    from streamweave_lab.connectors.redis.server import RedisServer
+    from streamweave_lab.connectors.redis.sink import RedisStream
+    from streamweave_lab.connectors.redis.source import Redis
     from streamweave_lab.connectors.samples.hostmetrics import HostMetrics, HostReading
     from streamweave_lab.connectors.samples.nycflights import Flight, FlightRow, NYCFlights, parse_flight
     from streamweave_lab.connectors.samples.nycweather import NYCWeather, Weather
@@ -48,6 +51,9 @@ __all__ = [
     "Parquet",
     "ParquetFile",
     "PostgresTable",
+    "Redis",
+    "RedisServer",
+    "RedisStream",
     "SQLiteTable",
     "Syslog",
     "Weather",
@@ -68,6 +74,9 @@ _FILES = {
     "messages.message": ("Message",),
     "samples.nycflights": ("Flight", "FlightRow", "NYCFlights", "parse_flight"),
     "samples.nycweather": ("NYCWeather", "Weather"),
+    "redis.server": ("RedisServer",),
+    "redis.sink": ("RedisStream",),
+    "redis.source": ("Redis",),
     "sql.postgres.table": ("PostgresTable",),
     "sql.sqlite.table": ("SQLiteTable",),
 }

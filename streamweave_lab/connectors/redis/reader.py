@@ -1,0 +1,184 @@
+"""StreamReader: reads streams from their positions, without a consumer group."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any
+from zlib import crc32
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
+from streamweave_lab.connectors.redis.connection import Command, Connection
+from streamweave_lab.connectors.redis.position import BEGINNING, Facts, Id, Position, id_of, seconds_of, text_of
+from streamweave_lab.errors import ServerError
+
+if TYPE_CHECKING:
+    from streamweave_lab.connectors.redis.entries import EntryValues
+    from streamweave_lab.connectors.redis.source import Redis
+
+Entry = list[Any]
+"""An id, and the list of names and values."""
+
+_FIRST_COUNT, _MOST_BYTES = 16, 4 * 2**20
+"""XREAD cannot limit bytes, so the entries so far decide how many are asked for."""
+_COUNTING_SECONDS = 0.1
+
+
+@dataclass
+class _Stream:
+    name: str
+    position: Position
+    is_new: bool = False
+    """Whether the source does not know the position yet."""
+    most: int = _FIRST_COUNT
+    """How many entries fit into one answer."""
+    counted: tuple[Id, int] = (BEGINNING, 0)
+    """While `position.passed` is unknown: an id, and how many entries lie between the position and it."""
+
+
+class StreamReader(SplitReader):
+    """Each look at a stream is one transaction, so that its entries and its counts are of the same moment."""
+
+    def __init__(self, source: Redis[Any], values: EntryValues) -> None:
+        self._source, self._values, self._connection = source, values, Connection(source.server)
+        self._streams: dict[str, _Stream] = {}
+        self._is_quiet = False
+
+    def add(self, split: str, position: Any) -> None:
+        """See `SplitReader`. Raises: ServerError if there is no such stream, unless it is waited for."""
+        if position is not None:
+            self._streams[split] = _Stream(split, Position.restored(position))
+            return
+        source = self._source
+        [(facts,)] = self._look({split: []})
+        if facts is None and not source.wait_for_streams:
+            raise ServerError(
+                f"{source.server} has no stream {split!r}; correct the name or the database's number, or give "
+                f"wait_for_streams=True if the stream will be made later"
+            )
+        after, is_exact = source._start
+        start = Position.at_start(facts or Facts(), after, is_exact=is_exact, follow=source.follow)
+        self._streams[split], self._is_quiet = _Stream(split, start, is_new=True), False
+
+    def remove(self, split: str) -> None:
+        """See `SplitReader`."""
+        del self._streams[split]
+
+    def read(self, splits: Sequence[str], limit: int, timeout: float) -> Iterator[Chunk]:
+        """See `SplitReader`."""
+        streams = [self._streams[name] for name in splits]
+        places = [text_of(each.position.id) for each in streams]
+        if self._is_quiet and timeout:
+            with suppress(ServerError):  # the look below says better what is wrong
+                self._connection.ask(
+                    "XREAD", "COUNT", 1, "BLOCK", max(1, int(1000 * timeout)), "STREAMS", *splits, *places
+                )
+        counts = [min(limit, each.most) for each in streams]
+        commands: dict[str, list[Command]] = {
+            name: [("XRANGE", name, place, place), ("XREAD", "COUNT", count, "STREAMS", name, place)]
+            for name, place, count in zip(splits, places, counts, strict=True)
+        }
+        self._is_quiet = True
+        for stream, count, (facts, last, read) in zip(streams, counts, self._look(commands), strict=True):
+            facts, entries = facts or Facts(), read[0][1] if read else []
+            ahead = len(entries) if len(entries) < count else None
+            stream.position, gap = stream.position.checked(facts, _checksum(last[0]) if last else None, ahead)
+            if gap or stream.is_new:
+                stream.is_new, stream.counted = False, (BEGINNING, 0)
+                yield Chunk(stream.name, [], stream.position.saved(), gap=gap and f"the stream {stream.name!r} {gap}")
+            yield self._chunk(stream, facts, entries, count)
+
+    def backlogs(self) -> Mapping[str, int]:
+        """See `SplitReader`."""
+        looks = zip(self._streams.values(), self._look({name: [] for name in self._streams}), strict=True)
+        return {stream.name: self._backlog(stream, facts or Facts()) for stream, (facts,) in looks}
+
+    def close(self) -> None:
+        """End the connection."""
+        self._connection.close()
+
+    def _chunk(self, stream: _Stream, facts: Facts, entries: list[Entry], count: int) -> Chunk:
+        start = stream.position
+        if start.end is not None:
+            entries = entries[: bisect_right(entries, start.end[0], key=lambda entry: id_of(entry[0]))]
+        stream.position = _after(start, entries, len(entries))
+        up_to, between = stream.counted
+        stream.counted = up_to, between - len(entries)
+        items, size = self._source._items_of_entries(stream.name, entries, self._values)
+        if entries:
+            self._is_quiet, stream.most = False, max(1, min(8 * count, _MOST_BYTES * len(entries) // (size + 1)))
+        has_ended = start.end is not None and (len(entries) < count or stream.position.id >= start.end[0])
+        backlog = 0 if len(entries) < count or has_ended else self._backlog(stream, facts)
+        return Chunk(
+            stream.name, items, stream.position.saved(), has_ended, backlog, written_at=_written_at(entries),
+            position_after=partial(_saved_after, start, entries),
+        )  # fmt: skip
+
+    def _backlog(self, stream: _Stream, facts: Facts) -> int:
+        if stream.position.passed is None and stream.position.id < facts.last:
+            self._count_ahead(stream)
+        position = stream.position
+        if position.passed is None:
+            return max(0, stream.counted[1])
+        return max(0, min(facts.length, (position.end[1] if position.end else facts.added) - position.passed))
+
+    def _count_ahead(self, stream: _Stream) -> None:
+        """Count for a moment, and go on with that next time. No command tells how many entries follow an id."""
+        until, name, position = SYSTEM_CLOCK.now() + _COUNTING_SECONDS, stream.name, stream.position
+        up_to, between = stream.counted if stream.counted[0] > position.id else (position.id, 0)
+        count = max(_FIRST_COUNT, min(stream.most, 4096))
+        while SYSTEM_CLOCK.now() < until:
+            [(facts, read)] = self._look({name: [("XREAD", "COUNT", count, "STREAMS", name, text_of(up_to))]})
+            entries = read[0][1] if read else []
+            up_to, between = id_of(entries[-1][0]) if entries else up_to, between + len(entries)
+            if len(entries) < count:
+                if facts is not None and not facts.begins_after(position.id):  # else the next read finds a gap
+                    stream.position = position._replace(passed=facts.added - between)
+                break
+        stream.counted = up_to, between
+
+    def _look(self, commands: Mapping[str, Sequence[Command]]) -> list[list[Any]]:
+        """Return for each stream its Facts, or None if it does not exist, and the answers to its commands."""
+        sent: list[Command] = []
+        ends = []
+        for name, own in commands.items():
+            sent += [("MULTI",), ("TYPE", name), ("XINFO", "STREAM", name), *own, ("EXEC",)]
+            ends.append(len(sent) - 1)
+        answers, looks = self._connection.ask_all(sent), []
+        for name, end in zip(commands, ends, strict=True):
+            kind, info, *others = answers[end]
+            if kind not in (b"stream", b"none"):
+                raise self._connection.no_stream(name, kind)
+            looks.append([None if kind == b"none" else self._facts(info), *others])
+        return looks
+
+    def _facts(self, answer: list[Any]) -> Facts:
+        info = dict(zip(answer[::2], answer[1::2], strict=True))
+        if b"entries-added" not in info:
+            raise ServerError(
+                f"{self._connection.server} cannot tell whether entries are missing; use Redis 7 or later"
+            )
+        first = info[b"first-entry"] and id_of(info[b"first-entry"][0])
+        last, deleted = id_of(info[b"last-generated-id"]), id_of(info[b"max-deleted-entry-id"])
+        return Facts(info[b"entries-added"], info[b"length"], first or None, last, deleted)
+
+
+def _checksum(entry: Entry) -> int:
+    return crc32(b" ".join(entry[1]))
+
+
+def _after(start: Position, entries: list[Entry], count: int) -> Position:
+    return start.after(count, id_of(entries[count - 1][0]), _checksum(entries[count - 1])) if count else start
+
+
+def _saved_after(start: Position, entries: list[Entry], count: int) -> list[Any]:
+    return _after(start, entries, count).saved()
+
+
+def _written_at(entries: list[Entry]) -> tuple[float, float] | None:
+    first, last = (seconds_of(entries[n][0]) if entries else None for n in (0, -1))
+    return None if first is None or last is None else (first, last)

@@ -1,0 +1,66 @@
+"""RedisServer: where Redis is, and how to log in."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Self
+from urllib.parse import parse_qsl, urlsplit
+
+from pydantic import model_validator
+
+from streamweave_lab.connectors.messages.server import Server
+from streamweave_lab.errors import GraphError
+from streamweave_lab.showing import show
+
+_EXAMPLES = "redis://host:6379/0, rediss://host:6379/0 with TLS, or unix:///run/redis.sock?db=0"
+_PARAMETERS = ("db", "socket_timeout", "socket_connect_timeout", "client_name")
+_LOGIN = {"username": "user", "password": "password"}
+
+
+class RedisServer(Server):
+    """Redis 7 or later. The address is redis://host:6379/0, rediss://host:6379/0 with TLS, or unix:///path?db=0.
+
+    It may end in `?socket_timeout=5`, the seconds after which a silent server counts as away.
+    """
+
+    @model_validator(mode="before")
+    @classmethod
+    def _take_login(cls, given: Any) -> Any:
+        """Take a login from the query too, where clients of Redis allow it."""
+        values = super()._take_login(given)  # type: ignore[operator]  # pydantic's decorator hides that it is a method
+        if not isinstance(values, dict) or not isinstance(values.get("address"), str):
+            return values
+        place, _, query = values["address"].partition("?")
+        login = {_LOGIN[name]: value for name, value in parse_qsl(query) if name in _LOGIN}
+        others = "&".join(part for part in query.split("&") if part.partition("=")[0] not in _LOGIN)
+        address = (place if "://" in place or "@" in place else f"redis://{place}") + (others and f"?{others}")
+        return values | {name: value for name, value in login.items() if not values.get(name)} | {"address": address}
+
+    @model_validator(mode="after")
+    def _check_address(self) -> Self:
+        parts = urlsplit(self.address)
+        if parts.scheme == "unix":
+            is_right = bool(parts.path) and not parts.netloc
+        else:
+            is_right = re.fullmatch(r"rediss?://(\[.+\]|[^:/]+)(:\d{1,5})?(/\d*)?", str(self)) is not None
+        if not is_right or (parts.port or 0) < 0:  # `port` refuses one that is too large
+            raise ValueError(f"the address must be like {_EXAMPLES}")
+        for name, value in parse_qsl(parts.query):
+            if name not in _PARAMETERS:
+                raise ValueError(f"the query of the address may only have {', '.join(_PARAMETERS)}; TLS has fields")
+            if name != "client_name" and not re.fullmatch(r"\d+" if name == "db" else r"(?=.*[1-9])\d*\.?\d+", value):
+                raise ValueError(f"{name} in the address must be a number" + ("" if name == "db" else " above 0"))
+        if parts.scheme != "rediss" and (self.ca_file or self.cert_file or self.key_file):
+            raise ValueError("certificates are for TLS; begin the address with rediss://")
+        return self
+
+
+def check_field(node: object, field: object, how: object) -> None:
+    """Check the arguments `field` and `format` of a node. Raises: GraphError."""
+    if field is not None and not isinstance(field, str):
+        raise GraphError(f"{node!r}: field must be the name of a field, not {show(field)}")
+    if field is None and how != "json":
+        raise GraphError(f'{node!r}: format= is for the content of one field; name it, such as field="data"')
+
+
+__all__ = ["RedisServer"]

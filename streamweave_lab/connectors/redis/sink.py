@@ -1,0 +1,71 @@
+"""RedisStream: a sink that adds each item to a stream once."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from streamweave_lab.config.model import Config
+from streamweave_lab.connectors.base.destination import Destination
+from streamweave_lab.connectors.messages.formats import Format
+from streamweave_lab.connectors.messages.message import Message
+from streamweave_lab.connectors.messages.server import ServerArgument
+from streamweave_lab.connectors.messages.sink import MessageSink
+from streamweave_lab.connectors.messages.source import OnGap
+from streamweave_lab.connectors.redis.entries import Fields, entry_of
+from streamweave_lab.connectors.redis.server import RedisServer, check_field
+from streamweave_lab.errors import GraphError
+from streamweave_lab.extras import needing
+from streamweave_lab.showing import show
+
+
+class RedisStream(MessageSink[RedisServer]):
+    """Adds an entry to a Redis stream for each item, exactly once. The stream is made if it does not exist.
+
+    The entry has the item's fields. Values other than texts and bytes are written as JSON, and named in the field
+    "_json". With `field`, the entry has only that field, with the whole item in `format`.
+
+    `max_length` removes the oldest entries, also those that nobody has read. If the server loses rows that it has
+    confirmed, the run fails; with `on_gap="continue"` it warns.
+    """
+
+    guarantee = "effectively once"
+
+    _server_type = RedisServer
+
+    def __init__(
+        self,
+        name: str,
+        server: ServerArgument,
+        stream: str,
+        *,
+        max_length: int | None = None,
+        field: str | None = None,
+        format: Format = "json",  # noqa: A002 - the field's word
+        on_gap: OnGap = "fail",
+        config: type[Config] | None = None,
+    ) -> None:
+        with needing("RedisStream", "redis"):
+            import redis  # noqa: F401 - only to say at once that it is missing
+        super().__init__(name, server, config=config, format=format)
+        check_field(self, field, format)
+        if not isinstance(stream, str) or not stream:
+            raise GraphError(f"{self!r}: stream must be a name, not {show(stream)}")
+        if max_length is not None and (type(max_length) is not int or not 0 < max_length < 2**53):
+            raise GraphError(f"{self!r}: max_length must be a whole number above 0, not {show(max_length)}")
+        if on_gap not in ("fail", "continue"):
+            raise GraphError(f'{self!r}: on_gap must be "fail" or "continue", not {show(on_gap)}')
+        self.stream, self.max_length, self.field, self.on_gap = stream, max_length, field, on_gap
+
+    def destination(self) -> Destination:
+        """See `DestinationSink`."""
+        from streamweave_lab.connectors.redis.destination import StreamDestination  # it needs the extra
+
+        return StreamDestination(self)
+
+    def _entry(self, item: Any) -> Fields:
+        if self.field is not None:
+            return [self.field.encode(), self._payload(item)]
+        return entry_of(item.value if type(item) is Message else item)
+
+
+__all__ = ["RedisStream"]
