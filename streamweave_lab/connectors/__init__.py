@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.samples.nycweather import NYCWeather, Weather
     from streamweave_lab.connectors.sql.postgres.table import PostgresTable
     from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
+    from streamweave_lab.connectors.web.server import WebServer
 
 __all__ = [
     "CSV",
@@ -57,6 +58,7 @@ __all__ = [
     "SQLiteTable",
     "Syslog",
     "Weather",
+    "WebServer",
     "parse_flight",
 ]
 
@@ -79,6 +81,7 @@ _FILES = {
     "redis.source": ("Redis",),
     "sql.postgres.table": ("PostgresTable",),
     "sql.sqlite.table": ("SQLiteTable",),
+    "web.server": ("WebServer",),
 }
 
 

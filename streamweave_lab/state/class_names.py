@@ -238,6 +238,7 @@ _SECOND_NAMES: Final = {
     "connectors.nycflights:FlightRow": "connectors.flight_rows:FlightRow",
     "connectors.nycflights:parse_flight": "connectors.flight_rows:parse_flight",
     "connectors.nycweather:Weather": "connectors.weather_rows:Weather",
+    "connectors.web.server:WebServer": "streamweave_lab.connectors.web.server:WebServer",
 }
 """Where code was between two moves, and its first name. Users' own pickles may have these names."""
 _TODAY.update({f"{_PACKAGE}.{second}": FIRST_NAMES[first] for second, first in _SECOND_NAMES.items()})

@@ -7,9 +7,6 @@ import re
 import socket
 from collections.abc import Coroutine, Mapping
 from concurrent.futures import wait
-from contextlib import suppress
-from datetime import UTC
-from email.utils import parsedate_to_datetime
 from threading import Event
 from typing import Any, TypeVar
 from urllib.parse import quote, urljoin, urlsplit
@@ -19,7 +16,7 @@ import aiohttp
 import fsspec
 from yarl import URL
 
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.connectors.base.http_dates import retry_after
 from streamweave_lab.connectors.files.web.errors import DownloadError, OutageError
 
 T = TypeVar("T")
@@ -143,14 +140,6 @@ class Client:
         return url.host == home.host and (is_upgrade or (url.scheme, url.port) == (home.scheme, home.port))
 
 
-def seconds_of(date: str | None) -> float | None:
-    """Return an HTTP date in seconds since 1970; None if the text is not a date."""
-    with suppress(ValueError, OverflowError):
-        moment = parsedate_to_datetime(date or "")
-        return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
-    return None
-
-
 def _exact(address: str) -> URL:
     """Escape only what cannot be sent. aiohttp would escape all anew, which breaks a signature. Raises: ValueError."""
     parts = urlsplit(address)
@@ -172,19 +161,11 @@ def _check_status(response: aiohttp.ClientResponse, *, is_abroad: bool) -> None:
     status = response.status
     who = f"the server redirects to {response.url.host}, which" if is_abroad else "the server"
     if status in _PASSING:
-        raise OutageError(f"{who} answered {status}", _retry_after(response.headers))
+        raise OutageError(f"{who} answered {status}", retry_after(response.headers))
     if status == 407:
         raise DownloadError("the proxy answered 407; check the user and password in HTTP_PROXY")
     if status not in (200, 203, 204, 206):
         raise DownloadError(f"{who} answered {status}", status)
-
-
-def _retry_after(headers: Mapping[str, str]) -> float:
-    asked = headers.get("Retry-After", "").strip()
-    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", asked):
-        return float(asked)
-    then = seconds_of(asked)  # by the server's clock, which may differ from ours
-    return 0.0 if then is None else then - (seconds_of(headers.get("Date")) or SYSTEM_CLOCK.wall())
 
 
 def _explained(error: Exception) -> DownloadError:
@@ -217,4 +198,4 @@ def _pairs(headers: Any) -> list[tuple[str, str]]:
     return list(headers.items() if isinstance(headers, Mapping) else headers or ())
 
 
-__all__ = ["Answer", "Client", "seconds_of"]
+__all__ = ["Answer", "Client"]

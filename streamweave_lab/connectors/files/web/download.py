@@ -10,8 +10,9 @@ from hashlib import sha256
 from itertools import chain
 from typing import Any, NamedTuple
 
+from streamweave_lab.connectors.base.http_dates import seconds_of
 from streamweave_lab.connectors.files.compression import PIECE, unpack
-from streamweave_lab.connectors.files.web.client import Answer, Client, seconds_of
+from streamweave_lab.connectors.files.web.client import Answer, Client
 from streamweave_lab.connectors.files.web.errors import DownloadError, OutageError
 from streamweave_lab.connectors.files.web.retries import Retries
 

@@ -1,0 +1,90 @@
+"""WebServer: the address of a web API, and its credentials."""
+
+from __future__ import annotations
+
+import re
+from base64 import b64encode
+from typing import Any, Self
+from urllib.parse import unquote_plus, urlsplit
+
+from pydantic import Field, SecretStr, model_validator
+
+from streamweave_lab.config.model import live
+from streamweave_lab.config.secrets import MASK, Secrets
+from streamweave_lab.connectors.messages.server import Server
+
+_HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
+_HEADER_VALUE = re.compile(r"[ -~\t]*")
+_SHORTEST_KEY = 8
+"""A shorter part of a query or header, such as the 100 of limit=100, is not masked by itself."""
+
+
+class WebServer(Server):
+    """The address of a web API, with a bearer `token`, secret `headers`, or a `user` and `password`.
+
+    They are sent only to the scheme, host and port of the address. Its query may have a key, so it is a secret too.
+    """
+
+    token: SecretStr | None = live(None)
+    """Is sent as "Authorization: Bearer …"."""
+    headers: dict[str, SecretStr] = Field(default_factory=dict)
+    """More headers for each request, such as X-Api-Key."""
+    query: SecretStr | None = live(None)
+    """What followed the "?" of the address."""
+    timeout: float = Field(60.0, gt=0)
+    """After so many seconds without a byte, the server counts as away."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _take_login(cls, given: Any) -> Any:
+        values = super()._take_login(given)  # type: ignore[operator]  # pydantic makes it a class method again
+        if not isinstance(values, dict) or not isinstance(values.get("address"), str):
+            return values
+        address, _, query = values["address"].partition("#")[0].partition("?")
+        return values | {"address": address} | ({"query": query} if query else {})
+
+    @model_validator(mode="after")
+    def _check(self) -> Self:
+        try:
+            parts = urlsplit(self.address)
+            is_web = parts.scheme in ("http", "https", "ws", "wss") and parts.hostname and parts.port != 0
+        except ValueError:
+            is_web = False
+        if not is_web:
+            raise ValueError("the address must look like https://host/path, or wss://host/path for a WebSocket")
+        logins = (self.token, self.user or self.password, "authorization" in map(str.lower, self.headers))
+        if sum(map(bool, logins)) > 1:
+            raise ValueError("give only one of a token, a user with a password, and the header Authorization")
+        for name, value in self.request_headers().items():
+            if not _HEADER_NAME.fullmatch(name):
+                raise ValueError('the name of a header must be one word, as in headers={"X-Api-Key": key}')
+            if not _HEADER_VALUE.fullmatch(value):
+                raise ValueError(f"the header {name} must be one line of ASCII; look at its value, or at the token")
+        return self
+
+    def url(self) -> str:
+        """Return the address with its query. Never show it."""
+        return f"{self.address}?{self.query.get_secret_value()}" if self.query else self.address
+
+    def request_headers(self) -> dict[str, str]:
+        """Return the headers for a request to this server, with its credentials. Never show them."""
+        headers = {name: value.get_secret_value().strip() for name, value in self.headers.items()}
+        if self.token:
+            headers["Authorization"] = f"Bearer {self.token.get_secret_value().strip()}"
+        elif self.user or self.password:
+            login = f"{self.user or ''}:{self.password.get_secret_value() if self.password else ''}"
+            headers["Authorization"] = f"Basic {b64encode(login.encode()).decode()}"
+        return headers
+
+    def hide(self, text: str) -> str:
+        """Return a text of the server without the secrets that it may quote, also one value of the query alone."""
+        (secrets := Secrets()).learn(self)
+        text = secrets.hide(text)
+        values = re.findall("=([^&]+)", self.query.get_secret_value()) if self.query else []
+        words = [*values, *map(unquote_plus, values), *" ".join(self.request_headers().values()).split()]
+        for word in sorted(words, key=len, reverse=True):
+            text = text.replace(word, MASK) if len(word) >= _SHORTEST_KEY else text
+        return text
+
+
+__all__ = ["WebServer"]
