@@ -19,6 +19,8 @@ from streamweave_lab.state.outages import may_pass
 Payload = bytes | str | None
 OriginOf = Callable[[int], Origin]
 
+_FIRST_GUESS = 2**15
+
 
 class Decoder:
     """Each payload becomes one item, or a `Refused`. `context` makes the second argument of a user's function."""
@@ -29,10 +31,15 @@ class Decoder:
         self._how, self._types, self._envelope, self._max_bytes = how, types, envelope, max_bytes
         self._context = context if callable(how) and takes_context(how) else None
         self._json = JSONRows(types, {})
+        self.usual_bytes = _FIRST_GUESS
+        """About how large the recent messages were."""
 
     def items(self, payloads: Sequence[Any], origin: OriginOf) -> list[Any]:
         """Return the items for payloads. Raises: the error of a user's function whose own server is away."""
-        if (values := self._at_once(payloads)) is None:
+        sizes = list(map(len, filter(None, payloads)))
+        if sizes:
+            self.usual_bytes = max(1, sum(sizes) // len(sizes), self.usual_bytes // 8)
+        if max(sizes, default=0) > self._max_bytes or (values := self._at_once(payloads)) is None:
             return self.one_by_one(payloads, origin, lambda place: self._value(payloads[place], place, origin))
         return self.wrapped(values, origin)
 
@@ -63,8 +70,6 @@ class Decoder:
         if not payloads or callable(self._how):
             return None
         with suppress(TypeError, *ERRORS):
-            if max(map(len, payloads)) > self._max_bytes:
-                return None
             is_text = isinstance(payloads[0], str)
             if self._how == "json":
                 sample = b"" if self._types is None else (" " if is_text else b" ").join(payloads)
@@ -76,7 +81,7 @@ class Decoder:
 
     def one_by_one(self, raws: Sequence[Any], origin: OriginOf, value_at: Callable[[int], Any]) -> list[Any]:
         """Return the items for the values that `value_at` makes. Where it fails, the entry of `raws` is refused."""
-        items = []
+        items: list[Any] = []
         for place, raw in enumerate(raws):
             try:
                 value = value_at(place)
@@ -114,17 +119,17 @@ class Decoder:
         return () if issubclass(self._types, dict) else self._types
 
     def _from_json(self, payload: bytes | str) -> Any:
-        if payload[:1] == b"\0" and b"\0" in payload[1:3]:
-            raise ValueError("it seems to be written with a schema registry; give its deserializer as format=")
-        text = (
-            payload.removeprefix("\ufeff")
-            if isinstance(payload, str)
-            else _text(payload, json.detect_encoding(payload))
-        )
         try:
-            return self._json.item(text)
-        except json.JSONDecodeError as error:
-            raise ValueError(f'it is not JSON ({error}); other content needs format="text" or "bytes"') from None
+            text = payload if isinstance(payload, str) else _text(payload, json.detect_encoding(payload))
+            return self._json.item(text.removeprefix("\ufeff"))
+        except ValueError as error:
+            if payload[:2] == b"\0\0":  # a magic byte, and the beginning of a schema's id
+                said = "it seems to be written with a schema registry; give its deserializer as format="
+            elif isinstance(error, json.JSONDecodeError):
+                said = f'it is not JSON ({error}); other content needs format="text" or "bytes"'
+            else:
+                raise
+            raise ValueError(said) from None
 
 
 def _text(payload: bytes, encoding: str) -> str:

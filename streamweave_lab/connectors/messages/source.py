@@ -25,6 +25,8 @@ OnGap = Literal["fail", "continue"]
 
 MAX_BYTES = 16 * 2**20
 """How large a message may be, unless `max_bytes` is given."""
+_BYTES_AT_ONCE = 16 * 2**20
+"""About how much is asked for in one read, of all splits together."""
 
 
 class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
@@ -99,6 +101,14 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
     def _context(self, origin: Origin) -> Any:
         """Return the second argument for a `format` function that takes one."""
         return origin
+
+    def _reader(self) -> Any:
+        """Return the present reader, for example to list the splits with its connection. Only in its thread."""
+        assert self._calls is not None  # noqa: S101 - the source is open
+        return self._calls.reader()
+
+    def _limit_for(self, splits: int) -> int:
+        return max(1, min(super()._limit_for(splits), _BYTES_AT_ONCE // splits // self._decoder.usual_bytes))
 
     def _goes_back(self) -> bool:
         return self.guarantee != "at most once"

@@ -59,7 +59,7 @@ class ReaderCalls:
 
     def acknowledge(self, positions: Mapping[str, Any]) -> Future[None]:
         """Pass the positions of a durable checkpoint on."""
-        return self._call(lambda: self._connected().acknowledge(positions))
+        return self._call(lambda: self.reader().acknowledge(positions))
 
     def close(self) -> Future[None]:
         """Close the reader after the calls that are under way, and end the thread."""
@@ -98,7 +98,8 @@ class ReaderCalls:
             names[name] = None
         return list(names)
 
-    def _connected(self) -> SplitReader:
+    def reader(self) -> SplitReader:
+        """Return the reader; a new one if there is none. Only in its thread."""
         if self._reader is None:
             reader = self._source.reader()
             if not isinstance(reader, SplitReader):
@@ -110,7 +111,7 @@ class ReaderCalls:
 
     def _reading(self) -> SplitReader:
         """Return the reader, once it knows the splits."""
-        reader, positions = self._connected(), self._positions
+        reader, positions = self.reader(), self._positions
         for name in sorted(self._added - positions.keys()):
             self._added.remove(name)
             reader.remove(name)

@@ -264,9 +264,13 @@ class SplitSource(InSplits[T], Committing, Divisible):
         places = {name: each for name, each in self._places.items() if not each.split.has_ended}
         for name in self._places.keys() - places.keys():
             self._places[name].taken = 0
-        limit = min(_MOST, max(_FEWEST, _READ_AT_ONCE // max(1, len(places))))
+        limit = self._limit_for(max(1, len(places)))
         wanted = [name for name, each in places.items() if len(each.split.items) < 2 * limit]
         return calls.read({name: each.position for name, each in places.items()}, wanted, limit, _TIMEOUT)
+
+    def _limit_for(self, splits: int) -> int:
+        """Return how many items to ask of each of so many splits."""
+        return min(_MOST, max(_FEWEST, _READ_AT_ONCE // splits))
 
     def _result_of(self, future: Future[R]) -> Steps[R]:
         if (link := self._link) is not None and not future.done():

@@ -1,0 +1,158 @@
+"""All live sources and sinks find their server, wait for it and hide its secrets in the same way."""
+
+import asyncio
+
+import pytest
+from pydantic import SecretStr
+
+import streamweave_lab as sw
+from streamweave_lab.connectors.messages.server import Server
+from streamweave_lab.errors import AwayError, ConfigError, GraphError, RunFailedError, ServerError
+from streamweave_lab.state.outages import Outage
+from streamweave_lab.testing.loop import run_virtual
+from tests.systems.shared.board import Board, FromBoard, ToBoard, numbers, until
+
+
+class Shop(sw.Config):
+    board: Server
+
+
+@pytest.mark.parametrize(
+    ("given", "address", "user", "password"),
+    [
+        ("x://ada:s3cret@host:1/0", "x://host:1/0", "ada", "s3cret"),
+        ("x://:s3cret@host", "x://host", None, "s3cret"),
+        ("x://ada:p%40ss@host", "x://host", "ada", "p@ss"),
+        ("x://ada:p/a?s@s@host/path", "x://host/path", "ada", "p/a?s@s"),
+        ("x://ada@[::1]:1", "x://[::1]:1", "ada", None),
+        ("https://host:8443/users/@ada", "https://host:8443/users/@ada", None, None),
+        (" a:9092,b:9092\n", "a:9092,b:9092", None, None),
+    ],
+)
+def test_a_login_in_the_address_moves_to_its_fields(given, address, user, password):
+    for server in (
+        FromBoard(Board(), given).server,
+        FromBoard(Board(), SecretStr(given)).server,
+        Shop(board=given).board,
+    ):
+        assert (server.address, server.user) == (address, user)
+        assert (server.password and server.password.get_secret_value()) == password
+
+
+@pytest.mark.parametrize(("server", "said"), [("", "empty"), (9092, "not a int"), (lambda s: s.board, "config=")])
+def test_a_wrong_server_is_named_when_the_node_is_drawn(server, said):
+    with pytest.raises(GraphError, match=said):
+        ToBoard(Board(), server)
+
+
+def test_a_run_without_the_configuration_of_its_server_says_what_to_give():
+    graph = sw.Graph("g", FromBoard(Board(), lambda s: s.board, config=Shop) >> sw.Count("n"))
+    with pytest.raises((RunFailedError, ConfigError, GraphError), match="config=Shop"):
+        graph.run_to_end()
+
+
+def test_the_password_comes_from_the_environment_and_a_new_one_counts_from_the_next_connection():
+    async def main():
+        board = Board(ends=False)
+        environ = {"STREAMWEAVE_BOARD__ADDRESS": "x://host", "STREAMWEAVE_BOARD__PASSWORD": "first one"}
+        graph = sw.Graph("g", FromBoard(board, lambda s: s.board, config=Shop) >> sw.Count("n"))
+        run = graph.start(config=Shop.load(environ=environ))
+        await asyncio.sleep(1)
+        await run.configure(**{"board.password": "second one"})
+        board.error = AwayError("restarting")
+        await asyncio.sleep(1)
+        await run.stop()
+        return [each.password.get_secret_value() for each in (board.logins[0], board.logins[-1])]
+
+    assert run_virtual(main()) == ["first one", "second one"]
+
+
+@pytest.mark.parametrize("is_source", [True, False])
+def test_a_refusal_fails_at_once_whatever_caused_it_and_does_not_show_the_password(is_source):
+    async def main():
+        board, address = Board(), "x://ada:s3cret@host"
+        board.error = ServerError("the password s3cret is wrong")
+        board.error.__cause__ = ConnectionResetError()
+        line = (
+            FromBoard(board, address) >> sw.Count("n") if is_source else sw.Replay("a", [1]) >> ToBoard(board, address)
+        )
+        run = sw.Graph("g", line).start()
+        with pytest.raises(RunFailedError, match="is wrong") as failure:
+            await run.done()
+        assert "s3cret" not in f"{failure.value} {run.status().model_dump_json()} {run.explain()}"
+        assert board.calls == 1
+
+    asyncio.run(main())
+
+
+def test_a_server_that_asks_for_a_pause_gets_it_and_the_run_says_so_at_once():
+    outage = Outage("source", "in", str, lambda *_: None)
+    assert outage.failed(AwayError("too many requests", retry_after=90), 0, is_virtual=False) == 90
+    assert outage.why == "too many requests"
+
+
+def test_pauses_grow_to_half_a_minute_for_servers_of_others_and_begin_anew_after_a_success():
+    outage, error = Outage("source", "in", str, lambda *_: None), AwayError("503", backoff=True)
+    assert [outage.failed(error, 0, is_virtual=False) for _ in range(9)] == [0.25, 0.5, 1, 2, 4, 8, 16, 30, 30]
+    outage.passed(100)
+    assert outage.failed(error, 100, is_virtual=False) == 0.25
+
+
+def test_a_paused_run_knows_its_backlog_and_notices_that_its_server_goes_and_comes():
+    async def main():
+        board = Board(numbers(10), ends=False)
+        run = sw.Graph("g", FromBoard(board) >> sw.Collect("all")).start()
+        await until(run, lambda: len(run["all"].items) == 10)
+        await run.pause()
+        board.log |= dict(enumerate(numbers(25)))
+        await until(run, lambda: run.status().node("in").backlog == 15)
+        board.error = AwayError("nobody answers")
+        await until(run, lambda: "in waits: nobody answers" in run.status().reasons)
+        board.error = None
+        await until(run, lambda: "source.continued" in [each.event for each in run.events])
+        await run.resume()
+        await until(run, lambda: len(run["all"].items) >= 25)
+        await run.drain()
+        assert run["all"].items == list(range(25))
+
+    asyncio.run(main())
+
+
+def test_a_server_that_says_nothing_makes_the_run_not_ready_and_does_not_hold_up_its_end(monkeypatch):
+    monkeypatch.setattr(FromBoard, "_longest_silence", 0.3)
+
+    async def main():
+        board = Board(numbers(3), ends=False)
+        run = sw.Graph("g", FromBoard(board) >> sw.Count("n")).start()
+        await until(run, lambda: run["n"].count == 3)
+        board.is_free.clear()
+        try:
+            await until(run, lambda: "has not answered" in " ".join(run.status().reasons))
+            assert (await run.drain()).complete
+        finally:
+            board.is_free.set()
+
+    asyncio.run(main())
+
+
+def test_a_checkpoint_waits_for_the_rows_of_an_at_least_once_sink_and_they_do_not_wait_for_it(tmp_path):
+    async def main():
+        board, queue = Board(), sw.Queue("in")
+        run = sw.Graph("g", queue >> ToBoard(board)).start(store=sw.FolderStore(tmp_path))
+        await run.checkpoint()
+        before = run.status().checkpoint.committed
+        await run["in"].put(1)
+        await until(run, lambda: board.written == [b"1"])
+        assert run.status().checkpoint.committed == before
+        board.error = AwayError("nobody answers")
+        await run["in"].put(2)
+        await until(run, lambda: run.status().node("out").held)
+        checkpoint, calls = asyncio.ensure_future(run.checkpoint()), board.calls
+        await until(run, lambda: board.calls > calls + 4)
+        assert not checkpoint.done()
+        board.error = None
+        assert (await checkpoint).committed
+        assert board.written == [b"1", b"2"]
+        await run.stop()
+
+    asyncio.run(main())
