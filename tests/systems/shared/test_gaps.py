@@ -49,7 +49,7 @@ def test_a_gap_fails_the_run_and_its_remedy_reads_all_that_is_left(tmp_path):
     with pytest.warns(RuntimeWarning, match="gone|may have lost input"):
         run = graph_of(board, on_gap="continue").run_to_end(store=store, resume=True)
     assert run["all"].items == [*first, *range(150, 200)]
-    assert [(each.node, each.cause) for each in run.status().losses] == [("in", "input")]
+    assert [(each.place, each.cause) for each in run.status().losses] == [("in", "input")]
 
 
 def test_a_source_that_cannot_go_back_says_how_many_messages_had_arrived_in_vain(tmp_path):
