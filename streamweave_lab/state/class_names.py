@@ -52,6 +52,7 @@ FIRST_NAMES: Final = {
     "connectors.log_sources:AccessLog": "streamweave_lab.connectors.files.read.log_sources:AccessLog",
     "connectors.log_sources:Logfmt": "streamweave_lab.connectors.files.read.log_sources:Logfmt",
     "connectors.log_sources:Syslog": "streamweave_lab.connectors.files.read.log_sources:Syslog",
+    "connectors.messages.message:Message": "streamweave_lab.connectors.messages.message:Message",
     "connectors.nycflights:NYCFlights": "streamweave_lab.connectors.samples.nycflights:NYCFlights",
     "connectors.nycweather:NYCWeather": "streamweave_lab.connectors.samples.nycweather:NYCWeather",
     "connectors.postgres_table:PostgresTable": "streamweave_lab.connectors.sql.postgres.table:PostgresTable",
@@ -59,6 +60,7 @@ FIRST_NAMES: Final = {
     "connectors.sqlite_table:SQLiteTable": "streamweave_lab.connectors.sql.sqlite.table:SQLiteTable",
     "connectors.table_file:TableFile": "streamweave_lab.connectors.files.write.spooled.table_file:TableFile",
     "connectors.weather_rows:Weather": "streamweave_lab.connectors.samples.nycweather:Weather",
+    "connectors.web.server:WebServer": "streamweave_lab.connectors.web.server:WebServer",
     "connectors.xlsx:XLSX": "streamweave_lab.connectors.files.read.xlsx:XLSX",
     "engine.core.reopening:Reopening": "streamweave_lab.engine.core.reopening:Reopening",
     "engine.actor:Actor": "streamweave_lab.actor:Actor",
@@ -91,6 +93,9 @@ FIRST_NAMES: Final = {
     "engine.step:Stepped": "streamweave_lab.engine.step:Stepped",
     "engine.tap:Tapped": "streamweave_lab.engine.tap:Tapped",
     "engine.tap:TappedPort": "streamweave_lab.engine.tap:TappedPort",
+    "errors:AwayError": "streamweave_lab.errors:AwayError",
+    "errors:GapError": "streamweave_lab.errors:GapError",
+    "errors:ServerError": "streamweave_lab.errors:ServerError",
     "graph.batch:Barrier": "streamweave_lab.graph.batch:Barrier",
     "graph.batch:Batch": "streamweave_lab.graph.batch:Batch",
     "graph.batch:BehindTime": "streamweave_lab.graph.batch:BehindTime",
@@ -238,7 +243,6 @@ _SECOND_NAMES: Final = {
     "connectors.nycflights:FlightRow": "connectors.flight_rows:FlightRow",
     "connectors.nycflights:parse_flight": "connectors.flight_rows:parse_flight",
     "connectors.nycweather:Weather": "connectors.weather_rows:Weather",
-    "connectors.web.server:WebServer": "streamweave_lab.connectors.web.server:WebServer",
 }
 """Where code was between two moves, and its first name. Users' own pickles may have these names."""
 _TODAY.update({f"{_PACKAGE}.{second}": FIRST_NAMES[first] for second, first in _SECOND_NAMES.items()})
