@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.files.write.lines.sink import JSONLinesFile
     from streamweave_lab.connectors.files.write.spooled.columnar import ArrowFile, ParquetFile
     from streamweave_lab.connectors.files.write.spooled.csv_file import CSVFile
+    from streamweave_lab.connectors.kafka.reading.source import Kafka
     from streamweave_lab.connectors.kafka.server import KafkaServer
     from streamweave_lab.connectors.messages.message import Message
     from streamweave_lab.connectors.redis.server import RedisServer
@@ -43,6 +44,7 @@ __all__ = [
     "JSONArray",
     "JSONLines",
     "JSONLinesFile",
+    "Kafka",
     "KafkaServer",
     "Lines",
     "Logfmt",
@@ -72,6 +74,7 @@ _FILES = {
     "files.read.text_sources": ("CSV", "JSONLines", "Lines"),
     "samples.hostmetrics": ("HostMetrics", "HostReading"),
     "files.write.lines.sink": ("JSONLinesFile",),
+    "kafka.reading.source": ("Kafka",),
     "kafka.server": ("KafkaServer",),
     "messages.message": ("Message",),
     "samples.nycflights": ("Flight", "FlightRow", "NYCFlights", "parse_flight"),

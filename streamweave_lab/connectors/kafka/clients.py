@@ -30,7 +30,7 @@ _PASSING = {
     *("FENCED_LEADER_EPOCH", "UNKNOWN_LEADER_EPOCH", "NOT_ENOUGH_REPLICAS", "NOT_ENOUGH_REPLICAS_AFTER_APPEND"),
     *("COORDINATOR_NOT_AVAILABLE", "COORDINATOR_LOAD_IN_PROGRESS", "NOT_COORDINATOR"),
 }
-_NO_TOPIC = {"UNKNOWN_TOPIC_OR_PART", "UNKNOWN_TOPIC_ID", "_UNKNOWN_TOPIC", "TOPIC_EXCEPTION"}
+_NO_TOPIC = {"UNKNOWN_TOPIC_OR_PART", "UNKNOWN_TOPIC_ID", "_UNKNOWN_TOPIC", "_UNKNOWN_PARTITION", "TOPIC_EXCEPTION"}
 # A broker that goes down during a handshake causes the same codes as one that refuses, so the words must decide.
 _BROKEN_OFF = re.compile(r"Local: (Broker transport failure|Timed out|Broker handle destroyed)|Disconnected")
 _BAD_CERTIFICATE = re.compile(r"certificate|unknown ca", re.IGNORECASE)
@@ -92,7 +92,7 @@ class Clients:
             return ServerError(f"Kafka at {self.server} has no topic {topic!r}; check the name, or make the topic")
         if name == "TOPIC_AUTHORIZATION_FAILED" and topic is not None:
             return ServerError(f"Kafka at {self.server} denies access to the topic {topic!r}; check the user's rights")
-        if name in _PASSING or error.retriable():
+        if name in _PASSING or name in _NO_TOPIC or error.retriable():
             return self.away("" if name == "_TIMED_OUT" else error.str())
         about = "" if topic is None else f" for the topic {topic!r}"
         return ServerError(f"Kafka at {self.server} reports an error{about}: {error.str()}")
