@@ -50,6 +50,8 @@ def _service_options(command: Command) -> Command:
         click.option("--drain-timeout", type=Seconds(), default=_TIMES.drain, show_default=True, metavar="SECONDS",
                      help="How long a drain may take before the remaining items are dropped."),
         on_term_option,
+        click.option("--secret", "logins", multiple=True, metavar="NAME",
+                     help="Also pass this secret of a server, such as kafka.password. Can be repeated."),
         click.option("--checkpoint-timeout", type=Seconds(), default=_TIMES.checkpoint, show_default=True,
                      metavar="SECONDS", help="How long the last checkpoint may take."),
         click.option("--margin", type=Seconds(), default=_TIMES.margin, show_default=True, metavar="SECONDS",
@@ -107,7 +109,7 @@ def kubernetes(target: str, folder: Path, image: str, pre_stop: int, **asked: An
     _write(folder, manifests(found))
     namespace = f" -n {found.namespace}" if found.namespace else ""
     _say(
-        *(f"note: {note}" for note in found.notes()),
+        *(f"note: {note}" for note in (*found.notes(), *own.notes(to_end=found.job))),
         can_change(image) and f"note: {image} can change; use a tag that never does, to be able to go back",
         "first, once:",
         f"  kubectl create secret generic {own.name}-token{namespace} --from-file=token=FILE",
@@ -151,7 +153,7 @@ def systemd(target: str, folder: Path, executable: Path | None, systemd_version:
     kind = "notify-reload" if version >= NOTIFY_RELOAD else "notify"
     place = f"/etc/streamweave/{own.name}"
     _say(
-        *(f"note: {note}" for note in unit.notes()),
+        *(f"note: {note}" for note in (*unit.notes(), *own.notes())),
         *(f"note: {stray}" for stray in own.files_outside(f"/var/lib/streamweave/{own.name}")),
         asked["working_directory"] is None and _only_here(target),
         f"written for systemd {version} (Type={kind}); --systemd-version writes for another",
@@ -213,6 +215,7 @@ def _deployment(target: str, pre_stop: int, asked: Mapping[str, Any]) -> tuple[D
         class_name=named,
         port=take("port"),
         on_term=take("on_term"),
+        logins=take("logins"),
     )
     return own, more
 

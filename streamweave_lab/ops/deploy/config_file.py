@@ -35,7 +35,12 @@ def read_config_file(path: Path, kind: type[Config] | None) -> ConfigFile:
     secrets = [name for name, leaf in known.items() if leaf.secret]
     if problems := tuple(filter(None, (_secret_problem(name, given, known) for name in secrets))):
         raise ConfigError(str(path), problems)
-    kind.load(path, environ=placeholder_secrets(kind))
+    loaded = flatten(kind, dict(iter(kind.load(path, environ=placeholder_secrets(kind)))))
+    if inside := [name for name in secrets if known[name].info.default is None and loaded.get(name)]:
+        remedy = "remove it there, and pass it with --secret"
+        raise ConfigError(
+            str(path), tuple(f"{name}: is a secret, and this file has it in an address; {remedy}" for name in inside)
+        )
     return ConfigFile(path.name, read_text(path))
 
 

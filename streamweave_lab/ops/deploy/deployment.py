@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from pydantic import BaseModel
+
 from streamweave_lab.config.aliases import fields_of
-from streamweave_lab.config.fields import leaves, section
+from streamweave_lab.config.fields import Leaf, leaves, section
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.sources import variable_of
 from streamweave_lab.connectors.files.write.file_sink import FileSink
+from streamweave_lab.connectors.messages.server import Server
+from streamweave_lab.connectors.messages.source import MessageSource
 from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.graph import Graph
@@ -37,7 +41,11 @@ class Deployment:
     class_name: str | None = None
     """The value of --config-class, if `run` needs it to find the configuration's class."""
     secrets: tuple[str, ...] = ()
-    """The secret fields of the configuration, by dotted name."""
+    """The secret fields of the configuration that are passed in files, by dotted name."""
+    left_out: tuple[str, ...] = ()
+    """The secrets of servers that were not asked for."""
+    cut_by_drain: tuple[str, ...] = ()
+    """The nodes that send unfinished results at a drain, if the graph reads a live stream."""
     workers: int = 0
     """The number of worker processes that the graph's nodes start."""
     port: int = PORT
@@ -47,6 +55,16 @@ class Deployment:
     """Whether the configuration has a log section."""
     sink_files: Mapping[str, Path] = field(default_factory=dict)
     """The files that sinks write, by the sink's name."""
+
+    def notes(self, *, to_end: bool = False) -> Iterator[str]:
+        """Yield a sentence for each default that may be wrong for a graph that uses a live system."""
+        if self.left_out:
+            yield f"if a server needs a login, add --secret with one of these names: {', '.join(self.left_out)}"
+        if self.cut_by_drain and self.on_term == "drain" and not to_end:
+            yield (
+                f"each restart drains the run, so {', '.join(self.cut_by_drain)} will send unfinished results; "
+                f"add --on-term suspend to keep windows open"
+            )
 
     def files_outside(self, folder: str) -> list[str]:
         """Return a sentence for each sink that writes outside `folder`, the only folder that it may write to."""
@@ -98,14 +116,21 @@ def deployment_of(
     class_name: str | None = None,
     port: int = PORT,
     on_term: str = "drain",
+    logins: Collection[str] = (),
 ) -> Deployment:
     """Return the deployment of `graph`. The other arguments are explained at `Deployment`.
+
+    Most servers need only one of their secrets, or none. So those are passed only if `logins` names them.
 
     Raises: ConfigError if a secret cannot be passed in a file.
     """
     known = {} if config_class is None else {leaf.name: leaf for leaf in leaves(config_class)}
-    secrets = tuple(name for name, leaf in known.items() if leaf.secret)
+    offered = [] if config_class is None else [*_secrets_of_servers(config_class)]
+    secrets = tuple(name for name, leaf in known.items() if leaf.secret and (name in logins or name not in offered))
+    served = {name.rpartition(".")[0] for name in secrets}
+    is_live = any(isinstance(node, MessageSource) and node.follow for node in graph)
     raise_problems(graph.name, [
+        *(_no_secret(name, known) for name in logins if name not in secrets),
         *(_ambiguous_file(secret) for secret in secrets if f"{secret}_file" in known),
         *(_not_ascii(secret) for secret in secrets if not secret.isascii()),
     ])  # fmt: skip
@@ -117,6 +142,8 @@ def deployment_of(
         config,
         class_name,
         secrets,
+        left_out=tuple(name for name in offered if name.rpartition(".")[0] not in served),
+        cut_by_drain=tuple(node.name for node in graph if is_live and node.cut_short_at_end),
         workers=sum(getattr(node, "workers", None) or 0 for node in graph),
         port=port,
         on_term=on_term,
@@ -129,6 +156,21 @@ def raise_problems(name: str, problems: Sequence[str | None]) -> None:
     """Raise a ConfigError about the deployment `name` if there are problems; each None stands for no problem."""
     if found := tuple(filter(None, problems)):
         raise ConfigError(f"the deployment of {name!r}", found)
+
+
+def _secrets_of_servers(model: type[BaseModel], prefix: str = "") -> Iterator[str]:
+    """Yield the dotted names of the optional secrets of all servers in a configuration."""
+    if issubclass(model, Server):
+        yield from (leaf.name for leaf in leaves(model, prefix) if leaf.secret and not leaf.info.is_required())
+        return
+    for name, info in fields_of(model).items():
+        if (inner := section(info)) is not None:
+            yield from _secrets_of_servers(inner, f"{prefix}{name}.")
+
+
+def _no_secret(name: str, known: Mapping[str, Leaf]) -> str:
+    secrets = ", ".join(each for each, leaf in known.items() if leaf.secret) or "none"
+    return f"--secret {name}: the configuration has no such secret; it has {secrets}"
 
 
 def _ambiguous_file(secret: str) -> str:

@@ -51,6 +51,11 @@ class Merge:
         return self._keys[self._order[self._taken if self.left else -1]] if self._keys else inf
 
     @property
+    def sent(self) -> int:
+        """How many items were taken."""
+        return self._taken
+
+    @property
     def last_key(self) -> float:
         """The key of the last item that was taken."""
         return self._keys[self._order[self._taken - 1]]

@@ -164,7 +164,17 @@ class SplitSource(InSplits[T], Committing, Divisible):
     def _report(self) -> None:
         splits = [each.split for each in self._places.values() if not each.split.has_ended or each.split.items]
         is_known = all(split.backlog is not None or split.has_ended for split in splits)
-        self.backlog = sum((split.backlog or 0) + len(split.items) for split in splits) if is_known else None
+        if self._splits is None or not is_known or not self._splits.has_looked:
+            self.backlog = None
+        else:
+            self.backlog = sum((split.backlog or 0) + len(split.items) for split in splits) - self._splits.merge.sent
+
+    def _take(self, splits: Splits, limit: int) -> list[T]:
+        before = self.position
+        items = super()._take(splits, limit)
+        if self.backlog:
+            self.backlog -= self.position - before
+        return items
 
     # --- Its system ---
 
