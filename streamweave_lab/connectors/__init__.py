@@ -28,10 +28,13 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.samples.nycweather import NYCWeather, Weather
     from streamweave_lab.connectors.sql.postgres.table import PostgresTable
     from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
+    from streamweave_lab.connectors.web.push.sse import SSE
+    from streamweave_lab.connectors.web.push.websocket import WebSocket, WebSocketOut
     from streamweave_lab.connectors.web.server import WebServer
 
 __all__ = [
     "CSV",
+    "SSE",
     "XLSX",
     "AccessLog",
     "Arrow",
@@ -61,6 +64,8 @@ __all__ = [
     "Syslog",
     "Weather",
     "WebServer",
+    "WebSocket",
+    "WebSocketOut",
     "parse_flight",
 ]
 
@@ -85,6 +90,8 @@ _FILES = {
     "sql.postgres.table": ("PostgresTable",),
     "sql.sqlite.table": ("SQLiteTable",),
     "web.server": ("WebServer",),
+    "web.push.sse": ("SSE",),
+    "web.push.websocket": ("WebSocket", "WebSocketOut"),
 }
 
 

@@ -239,16 +239,23 @@ def _explained(who: str) -> Iterator[None]:
         raise _failure(error, who) from None
 
 
-def _failure(error: httpx.TransportError, who: str) -> Exception:
-    cause: BaseException | None = error
-    while cause is not None and not isinstance(cause, OSError):
-        cause = cause.__cause__ or cause.__context__
+def tls_error(cause: BaseException | None, who: str) -> ServerError | None:
+    """Return the error for a failure of TLS that will not pass; None for any other failure."""
     if isinstance(cause, ssl.SSLCertVerificationError):
         said = f"the certificate of {who} is not trusted ({cause.verify_message})"
         return ServerError(f"{said}; for a certificate of your own, give the WebServer a ca_file")
     if isinstance(cause, ssl.SSLError) and not isinstance(cause, _BROKEN_TLS):
         said = f"there is no secure connection to {who} ({cause.reason})"
         return ServerError(f"{said}; check that it speaks https, and whether it wants a cert_file")
+    return None
+
+
+def _failure(error: httpx.TransportError, who: str) -> Exception:
+    cause: BaseException | None = error
+    while cause is not None and not isinstance(cause, OSError):
+        cause = cause.__cause__ or cause.__context__
+    if (refusal := tls_error(cause, who)) is not None:
+        return refusal
     if isinstance(error, httpx.LocalProtocolError | httpx.UnsupportedProtocol):
         return ServerError(f"the request to {who} is not valid HTTP; check its headers")
     if isinstance(error, httpx.ProxyError):
@@ -276,4 +283,4 @@ def _named(status: int) -> str:
     return f"{status} {httpx.codes.get_reason_phrase(status)}".strip()
 
 
-__all__ = ["Answer", "TooLargeError", "WebClient", "error_for"]
+__all__ = ["Answer", "TooLargeError", "WebClient", "error_for", "tls_error"]

@@ -1,0 +1,1 @@
+"""Servers that send by themselves: server-sent events and WebSocket."""

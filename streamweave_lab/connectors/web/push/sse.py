@@ -1,0 +1,88 @@
+"""SSE: a source of server-sent events."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from datetime import datetime
+from typing import Any, TypeVar
+
+from streamweave_lab.config.model import Config
+from streamweave_lab.connectors.messages.formats import Format
+from streamweave_lab.connectors.messages.server import ServerArgument
+from streamweave_lab.connectors.messages.source import MAX_BYTES, OnGap
+from streamweave_lab.connectors.web.push.listener import Inbox, ListeningSource
+from streamweave_lab.durations import Duration
+from streamweave_lab.errors import GraphError
+from streamweave_lab.extras import needing
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.showing import show
+
+T = TypeVar("T")
+
+
+class SSE(ListeningSource[T]):
+    """Server-sent events from a web address. An item is the `data` of one event, decoded as JSON by default.
+
+        c.SSE("edits", "https://example.org/changes", events="edit", time="at")
+
+    If the events have ids, each new connection asks for those after the last one, also in a resumed run, and the
+    guarantee is "at least once". Otherwise it is "at most once", and each new connection is reported as a gap. The
+    source ends when the server answers 204.
+    """
+
+    _retry: float | None = None
+    """The seconds between two connections, if the server has named them."""
+
+    def __init__(
+        self,
+        name: str,
+        server: ServerArgument,
+        *,
+        events: str | Collection[str] | None = None,
+        config: type[Config] | None = None,
+        format: Format = "json",  # noqa: A002 - the field's word
+        types: Any = None,
+        envelope: bool = False,
+        max_bytes: int = MAX_BYTES,
+        on_gap: OnGap = "continue",
+        time: Callable[[T], float | datetime] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration | None = None,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
+    ) -> None:
+        """`events` names the types to read; by default all. An event that names no type has the type "message".
+
+        With `envelope=True`, the type is the `topic` of a Message and the id is its `position`.
+
+        Raises: GraphError for a bad argument; MissingExtraError without the extra `web`.
+        """
+        with needing("SSE", "web"):
+            import httpx  # noqa: F401 - fail now, not in the run
+        super().__init__(
+            name, server, config=config, format=format, types=types, envelope=envelope, max_bytes=max_bytes,
+            on_gap=on_gap, time=time, zone=zone, lag=lag, idle_after=idle_after, ahead=ahead,
+        )  # fmt: skip
+        names = [events] if isinstance(events, str) else events
+        are_names = isinstance(names, Collection) and names and all(isinstance(each, str) and each for each in names)
+        if names is not None and not are_names:
+            raise GraphError(f'{self!r}: events= needs types of events, such as ["edit", "new"], not {show(events)}')
+        self.events = None if names is None else tuple(sorted(names))
+
+    def restore(self, state: dict[str, Any]) -> None:
+        """Continue after the id of a `snapshot`."""
+        super().restore(state)
+        for place in self._places.values():
+            self._note_id(place.position[0] if place.position else "")
+
+    def _listen(self, inbox: Inbox, position: Any) -> None:
+        from streamweave_lab.connectors.web.push.event_stream import EventStream
+
+        EventStream(self, inbox, position).listen()
+
+    def _note_id(self, last_id: str) -> None:
+        self.guarantee = "at least once" if last_id else "at most once"
+
+
+__all__ = ["SSE"]
