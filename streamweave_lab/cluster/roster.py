@@ -172,7 +172,8 @@ class Roster:
         if len(self._commit_problems()) > len(self.working()) // 2:
             yield "most shards cannot commit to the store, so no items pass between them", "lost_store"
         troubles = {
-            cause: f"shard {shard.number}: {reason}"
+            # One reason for each cause; of outages, one for each node that waits.
+            (cause, reason.partition(":")[0] if cause == "outage" else ""): f"shard {shard.number}: {reason}"
             for shard in self.answering()
             if shard.status is not None
             for reason, cause in zip(shard.status.reasons, shard.status.causes, strict=True)
@@ -180,8 +181,8 @@ class Roster:
         }
         for shard in self.working():
             if shard.answer.store_problem and SYSTEM_CLOCK.now() <= (shard.heard_at or 0.0) + MISSING_SECONDS:
-                troubles.setdefault("outage", f"shard {shard.number}: {shard.answer.store_problem}")
-        yield from ((reason, cause) for cause, reason in troubles.items())
+                troubles.setdefault(("outage", "the run waits"), f"shard {shard.number}: {shard.answer.store_problem}")
+        yield from ((reason, cause) for (cause, _), reason in troubles.items())
 
     def _has_skew(self) -> bool:
         return len({shard.answer.config_version for shard in self.answering() if shard.answer.status}) > 1

@@ -24,6 +24,7 @@ from streamweave_lab.status.document import NodeState as Doing
 from streamweave_lab.status.losses import (
     Loss,
 )
+from streamweave_lab.status.outside import Delivery, ServerStatus
 
 
 class NodeCounts(NamedTuple):
@@ -94,5 +95,7 @@ class Counters(NamedTuple):
     splits: Mapping[str, SplitsStatus]
     """Of the sources that have some."""
     columns_notes: Mapping[str, str]
+    servers: Mapping[str, ServerStatus]
+    deliveries: Mapping[str, Delivery]
     stale_seconds: None = None
     """Always None, because the run is in this process."""

@@ -20,6 +20,7 @@ from streamweave_lab.engine.in_flight import workloads
 from streamweave_lab.status.bottleneck import Bottleneck, EdgeUse, NodeUse, find_bottleneck
 from streamweave_lab.status.document import HoldingSplit, ProgressStatus, SplitsStatus, Standstill, WorkAhead
 from streamweave_lab.status.in_flight import work_ahead
+from streamweave_lab.status.outside import ServerStatus
 from streamweave_lab.status.splits import has_items, holding_split
 from streamweave_lab.status.standstill import (
     SILENT_SECONDS,
@@ -63,8 +64,10 @@ class Estimates(NamedTuple):
     splits: Mapping[str, SplitsStatus]
 
 
-def diagnose(core: Core, state: str, splits: Mapping[str, SplitsStatus]) -> Diagnosis:
-    """Return the diagnosis of a run that is in `state`, and whose sources have these splits. From any thread."""
+def diagnose(
+    core: Core, state: str, splits: Mapping[str, SplitsStatus], servers: Mapping[str, ServerStatus]
+) -> Diagnosis:
+    """Return the diagnosis of a run that is in `state`, with these splits and servers. From any thread."""
     if not core.begun or core.halted:
         return Diagnosis([], [])
     recent = core.recent.growth()
@@ -90,7 +93,8 @@ def diagnose(core: Core, state: str, splits: Mapping[str, SplitsStatus]) -> Diag
             edge._replace(waited=0.0) if each in waiting else edge
             for each, edge in zip(core.channels, edges, strict=True)
         ]
-    bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes if node.slots is None))
+    away = {name for name, server in servers.items() if server.is_reachable is False}
+    bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes if node.slots is None), away)
     standstill = _standstill(core, splits) if state == "running" else None
     to_drain = work_ahead(workloads(core, recent, None))
     return Diagnosis(nodes, edges, recent, bottleneck, standstill, to_drain, _holding_split(core, splits))

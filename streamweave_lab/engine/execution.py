@@ -33,6 +33,7 @@ from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.lifecycle import Lifecycle, PendingBarrier, Purpose, State, busy_nodes
 from streamweave_lab.engine.loop import LoopMonitor
 from streamweave_lab.engine.losses import read_losses
+from streamweave_lab.engine.outside import Outside
 from streamweave_lab.engine.parts import Draining, Ending, Pausing, Reloads, Resume, Saving, Stored
 from streamweave_lab.engine.peek import Peeks
 from streamweave_lab.engine.progress import ProgressReader
@@ -77,6 +78,7 @@ class Execution:
         self.core.clean_ups.report = self.events.add
         self.peeks = Peeks(self.core, self.events)
         self.progress = ProgressReader(self.core)
+        self.outside = Outside(self)
         self.estimates: Estimates | None = None
         """The last that were made for a console."""
         self.monitor: LoopMonitor | None = None

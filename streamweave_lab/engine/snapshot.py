@@ -19,6 +19,7 @@ from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.source import SourceRunner
+from streamweave_lab.engine.core.splits_runner import SplitsRunner
 from streamweave_lab.engine.counters import Counters, EdgeCounts, NodeCounts
 from streamweave_lab.engine.diagnosis import Diagnosis, Estimates, diagnose, waiting_for_a_source
 from streamweave_lab.engine.events import reading
@@ -48,6 +49,7 @@ from streamweave_lab.status.document import (
 )  # fmt: skip
 from streamweave_lab.status.document import NodeState as Doing
 from streamweave_lab.status.in_flight import work_ahead
+from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.losses import (
     losses_text,
 )
@@ -255,7 +257,7 @@ def _estimates(run: Execution, state: str, now: float, *, is_fresh: bool) -> Est
     ):
         return last
     splits = read_splits(run)
-    diagnosis = diagnose(run.core, state, splits)
+    diagnosis = diagnose(run.core, state, splits, run.outside.servers(run))
     made = Estimates(now, state, diagnosis, run.progress.read(state, run.reloads.version), splits)
     if not is_fresh:
         run.estimates = made
@@ -303,6 +305,8 @@ def _read(run: Execution, *, each: bool) -> tuple[Counters, Diagnosis]:
         frontier_split=diagnosis.split,
         splits=splits,
         columns_notes=run.core.columns.notes(),
+        servers=run.outside.servers(run),
+        deliveries=run.outside.deliveries(run),
     )
     return counters, diagnosis
 
@@ -415,6 +419,7 @@ def _node_status(
     node, source = state.node, isinstance(state, SourceRunner)
     due = run.core.restarts.due.get(state.index)
     use, recent = diagnosis.nodes[state.index] if diagnosis.nodes else None, None if source else diagnosis.recent
+    splits = seen.splits.get(node.name)
     return document(
         NodeStatus,
         name=node.name,
@@ -441,9 +446,13 @@ def _node_status(
         occupied=use and use.occupied,
         seconds_each=seconds_each(state, recent, now) if recent and (state.done or state.unfinished) else None,
         owed=0 if recent is None else items_owed(state, ends=True),
-        splits=seen.splits.get(node.name),
+        splits=splits,
         on_columns=node.name in run.core.columns.on_columns,
         columns_note=seen.columns_notes.get(node.name),
+        backlog_seconds=splits and longest_wait(splits.lags),
+        backlog_growth=state.backlog_growth(counts.backlog) if isinstance(state, SplitsRunner) else None,
+        server=seen.servers.get(node.name),
+        delivery=seen.deliveries.get(node.name),
     )
 
 

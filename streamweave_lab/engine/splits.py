@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING
 from streamweave_lab.engine.core.splits_runner import SplitsRunner
 from streamweave_lab.showing import show_text
 from streamweave_lab.status.document import SplitsStatus, SplitStatus
+from streamweave_lab.status.lag import limited
+from streamweave_lab.status.outside import SplitLag
 
 if TYPE_CHECKING:
     from streamweave_lab.config.secrets import Secrets
@@ -31,6 +33,7 @@ def read_splits(run: Execution) -> dict[str, SplitsStatus]:
             holder=listed.get(seen.holder or "") if holds else None,
             idle_after=source._quiet_seconds if isfinite(source._quiet_seconds) else None,
             is_away=source._is_away,
+            lags=limited(SplitLag(_name(name, run.secrets), items, seconds) for name, items, seconds in seen.lags),
         )
     return found
 
@@ -43,9 +46,14 @@ def newest_of(state: NodeRunner) -> float:
 def _split(facts: SplitFacts, secrets: Secrets) -> SplitStatus:
     time = facts.watermark
     return SplitStatus(
-        name=show_text(secrets.hide(facts.name)),  # the name of a file need not be valid Unicode
+        name=_name(facts.name, secrets),
         state=facts.state,
         items=facts.items,
         watermark=time if time is not None and isfinite(time) else None,  # JSON has no infinity
         backlog=facts.backlog,
+        backlog_seconds=facts.backlog_seconds,
     )
+
+
+def _name(name: str, secrets: Secrets) -> str:
+    return show_text(secrets.hide(name))  # the name of a file need not be valid Unicode

@@ -30,6 +30,12 @@ class SplitFacts(NamedTuple):
     """It promises no item before this event time. None without event times, or while it can promise nothing."""
     backlog: int | None
     """How many of its items wait outside the graph, if that is known."""
+    backlog_seconds: float | None = None
+    """For how long the oldest of them has waited, if that is known."""
+
+
+Lag = tuple[str, int | None, float | None]
+"""The name, `backlog` and `backlog_seconds` of a split."""
 
 
 class SplitsSeen(NamedTuple):
@@ -37,6 +43,8 @@ class SplitsSeen(NamedTuple):
 
     counts: Mapping[SplitState, int]
     listed: tuple[SplitFacts, ...]
-    """At most `MOST_LISTED`: first the holder, then those that matter most."""
+    """At most `MOST_LISTED`: first the holder, then those that lag or matter most."""
     holder: str | None
     """The split that holds the source's event time back; None if there is none."""
+    lags: tuple[Lag, ...] = ()
+    """Of all unfinished splits that know something about their backlog."""

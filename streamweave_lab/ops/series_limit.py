@@ -9,15 +9,13 @@ from weakref import WeakSet
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops.events import emit_event
 from streamweave_lab.status.document import Status
+from streamweave_lab.status.lag import OTHERS
 from streamweave_lab.status.metrics import FAMILIES, GRAPH, Family, Fold, Labels
 
 VARIABLE = "STREAMWEAVE_METRICS_PORTS"
 
 PORTS = 1000
 """Ports that have series of their own, unless STREAMWEAVE_METRICS_PORTS says otherwise."""
-
-OTHERS = "(others)"
-"""The name of the combined nodes and of their ports. No real node can have it."""
 
 FOLDED = Family(
     "metrics_folded_nodes", "gauge", f"Nodes combined as {OTHERS}, because the graph has too many ports.",
@@ -101,7 +99,7 @@ def _folded_labels(family: Family, labels: Labels) -> Labels | None:
         return labels
     if family.fold is None:
         return None
-    combined = {"node_id": OTHERS, "port": OTHERS}
+    combined = {"node_id": OTHERS, "port": OTHERS, "partition": OTHERS}
     return tuple(combined.get(name, value) for name, value in zip(family.labels, labels, strict=True))
 
 

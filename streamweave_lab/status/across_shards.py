@@ -55,7 +55,8 @@ def diagnosis_of(
         )
         for edge in edges
     ]  # fmt: skip
-    node, edge, sentence = find_bottleneck(node_uses, edge_uses, loads.busiest_loop) or (None, None, None)
+    away = {each.name for each in nodes if each.is_away}
+    node, edge, sentence = find_bottleneck(node_uses, edge_uses, loads.busiest_loop, away) or (None, None, None)
     sources = {each.name: each for each in nodes if each.role == "source"}
     lowest = _lowest_frontier(sources, shards)
     return {

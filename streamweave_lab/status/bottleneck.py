@@ -6,7 +6,7 @@ empty in waves.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from typing import NamedTuple
 
 from streamweave_lab.showing import how_many
@@ -54,11 +54,23 @@ class Bottleneck(NamedTuple):
     sentence: str
 
 
-def find_bottleneck(nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load: float) -> Bottleneck | None:
+def find_bottleneck(
+    nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load: float, away: Container[str] = ()
+) -> Bottleneck | None:
     """Return the bottleneck; None if all nodes keep up with their input.
 
     `nodes` are in topological order. `loop_load` is the share of the busiest event loop that they use together.
+    `away` has the nodes that cannot reach their servers.
     """
+    if held := next((edge for edge in edges if edge.receiver in away and edge.waited >= _NOTABLY), None):
+        return Bottleneck(held.receiver, held.name, f"{held.receiver} is the bottleneck: it cannot reach its server")
+    found = _by_use(nodes, edges, loop_load)
+    if found is not None and found.node in away:
+        return found._replace(sentence=f"{found.node} is the bottleneck: it cannot reach its server")
+    return found
+
+
+def _by_use(nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load: float) -> Bottleneck | None:
     on_loop = [node for node in nodes if node.slots is None]
     is_pressed = any(node.occupied >= _ALWAYS for node in on_loop)
     # The loop comes first: while it is held, calls cannot return, and their slots only seem to be in use.

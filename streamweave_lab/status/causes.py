@@ -7,6 +7,7 @@ from typing import Any
 
 from streamweave_lab.showing import how_many, instant
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
+from streamweave_lab.status.lag import falls_behind
 
 
 @dataclass(frozen=True)
@@ -14,7 +15,7 @@ class Explanation:
     """The answer to one question about a run: a sentence, and the facts behind it."""
 
     question: str
-    """"frontier", "bottleneck", "ready", "pause", "trouble" or "checkpoint"."""
+    """"frontier", "bottleneck", "ready", "pause", "lag", "trouble" or "checkpoint"."""
     sentence: str
     facts: dict[str, Any] = field(default_factory=dict)
     """For programs, ready for JSON. There is always a `cause`. Numbers are seconds or counts of items."""
@@ -33,6 +34,8 @@ def trouble_of(node: NodeStatus) -> Found | None:
     """Return what is wrong with a node, in words that follow its name; None if it is well."""
     if node.state in ("ended", "failed"):
         return None
+    if node.server is not None and node.is_away:
+        return "server away", f"cannot reach its server {node.server.address}", {"server": node.server.address}
     if node.resting_seconds is not None:
         facts = {"seconds": node.resting_seconds, "restarts": node.restarts}
         return "resting node", "has failed and will be restarted", facts
@@ -94,7 +97,7 @@ def bottleneck(status: Status) -> Explanation:
     if status.bottleneck is None or status.bottleneck_node is None:
         busiest = max(status.nodes, key=lambda node: (node.load or 0.0, node.run_seconds), default=None)
         more = {} if busiest is None else {"busiest": busiest.name, **_work_of(status, busiest)}
-        return Explanation("bottleneck", "none: all nodes keep up with their input", {"cause": "none"} | more)
+        return Explanation("bottleneck", f"none: {_why_none(status)}", {"cause": "none"} | more)
     node, said = status.node(status.bottleneck_node), status.bottleneck
     facts = {"cause": "slow node", "node": node.name, **_work_of(status, node)}
     if (name := status.bottleneck_edge) is not None:
@@ -102,9 +105,17 @@ def bottleneck(status: Status) -> Explanation:
         if node.held and facts["queued"] >= facts["capacity"]:
             said += f"; {node.name} itself holds {node.held:,}"
     if (trouble := trouble_of(node)) is not None:
-        said += f"; {node.name} {trouble[1]}"
-        facts |= {"trouble": trouble[0], "seconds": trouble[2]["seconds"]}
+        said += "" if node.is_away else f"; {node.name} {trouble[1]}"
+        facts |= {"trouble": trouble[0], "seconds": trouble[2].get("seconds")}
     return Explanation("bottleneck", said, facts)
+
+
+def _why_none(status: Status) -> str:
+    if away := [node.name for node in status.nodes if node.is_away]:
+        return f"no node is too slow, but the server of {', '.join(away)} is away"
+    if status.state == "running" and (behind := [node.name for node in status.nodes if falls_behind(node)]):
+        return f"no step is too slow, but the lag of {', '.join(behind)} grows"
+    return "all nodes keep up with their input"
 
 
 def _work_of(status: Status, node: NodeStatus) -> dict[str, Any]:
@@ -150,7 +161,7 @@ def _held_back_by(status: Status) -> Found:
     holder = status.node(status.frontier_held_by)
     if status.frontier is None and status.frontier_split is not None and not (holder.held or holder.sent):
         holder = status.node(status.frontier_split.source)  # a shard only knows from which step it has heard nothing
-    if holder.resting_seconds is not None and (trouble := trouble_of(holder)) is not None:
+    if (holder.resting_seconds is not None or holder.is_away) and (trouble := trouble_of(holder)) is not None:
         return trouble[0], f"{holder.name} {trouble[1]}", {"node": holder.name} | trouble[2]
     if holder.state == "blocked" and (blocked := _blocked(status, holder)):
         return blocked
@@ -178,6 +189,8 @@ def _source(status: Status, node: NodeStatus) -> Found:
         "backlog": node.backlog, "quiet_seconds": node.quiet_seconds,
     }  # fmt: skip
     found = status.standstill if status.standstill and status.standstill.source == node.name else None
+    if node.is_away and (trouble := trouble_of(node)) is not None:
+        return trouble[0], f"{node.name} {trouble[1]}", facts | trouble[2]
     if node.newest is None and not (node.splits and node.splits.is_away):
         return "missing watermark", f"{node.name} has not sent an item yet", facts
     ahead = [n.name for n in status.nodes if n.role == "source" and n.frontier is not None and _is_ahead(n, node)]

@@ -10,6 +10,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.status.across_shards import Loads, diagnosis_of
+from streamweave_lab.status.delivery import deliveries, weakest
 from streamweave_lab.status.document import (
     AwaitedStatus,
     CheckpointStatus,
@@ -24,9 +25,11 @@ from streamweave_lab.status.document import (
     Status,
 )  # fmt: skip
 from streamweave_lab.status.ending import how_ended
+from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.losses import (
     LOSS_WARNINGS,
 )
+from streamweave_lab.status.outside import Delivery, ServerStatus
 from streamweave_lab.status.progress import progress_of
 from streamweave_lab.status.refusals import continued_refusals, merged
 from streamweave_lab.status.splits import combined_splits
@@ -52,11 +55,13 @@ def combine(
     places: Mapping[str, frozenset[int]] | None = None,
     advice: Mapping[str, str] | None = None,
     workers: Mapping[int, str] | None = None,
+    has_store: bool = False,
 ) -> Status:
     """Return the Status of a graph from those of its shards.
 
     `places` has the shards of each node, and `advice` a sentence for each node that could use more of them. `workers`
-    has the worker of each shard; without it they all share one event loop.
+    has the worker of each shard; without it they all share one event loop. A temporary store does not count for
+    `has_store`.
     """
     there = list(shards.values())
     state: RunState = next((state for state in _STATES if any(s.state == state for s in there)), "starting")
@@ -77,8 +82,10 @@ def combine(
             edge_parts[edge.source, edge.target].append(edge)
     widths = {name: len((places or node_parts)[name]) or 1 for name in graph.nodes}
     loads = Loads(shards, workers or {})
+    delivered = deliveries(graph, _promises(graph, node_parts), has_store=has_store)
     nodes = tuple(
-        _node(each, node_parts[each.name], widths[each.name], (advice or {}).get(each.name), loads) for each in graph
+        _node(each, node_parts[name], widths[name], (advice or {}).get(name), loads, delivered.get(name))
+        for name, each in graph.nodes.items()
     )
     edges = tuple(_edge(each, edge_parts, widths[each.target.node.name]) for each in graph.edges)
     if there and all(how_ended(status) in ("finished", "drained") for status in there):
@@ -124,11 +131,25 @@ def nodes_of_shard(status: Status) -> tuple[NodeStatus, ...]:
 
 
 def _short(node: NodeStatus) -> NodeStatus:
-    """Leave out tracebacks, examples and the list of splits. They are long, so only the sums have them."""
-    if not node.refusals and node.splits is None:
+    """Leave out tracebacks, examples and the lists of splits, which are long, and what depends on the whole graph."""
+    if not node.refusals and node.splits is None and node.delivery is None:
         return node
-    splits = node.splits and node.splits.model_copy(update={"listed": ()})
-    return node.model_copy(update={"refusals": (), "splits": splits})
+    splits = node.splits and node.splits.model_copy(update={"listed": (), "lags": ()})
+    return node.model_copy(update={"refusals": (), "splits": splits, "delivery": None})
+
+
+def _promises(graph: Graph, parts: Mapping[str, Sequence[NodeStatus]]) -> dict[str, str]:
+    """Return what each source and sink promises by itself; nothing while a source has not answered."""
+    found = {name: [each.delivery.promised for each in parts[name] if each.delivery] for name in graph.nodes}
+    if not all(found[node.name] for node in graph if not node.inputs):
+        return {}
+    return {name: weakest(promised) for name, promised in found.items() if promised}
+
+
+def _server(found: Sequence[NodeStatus]) -> ServerStatus | None:
+    """Return the server as a shard sees it that cannot reach it, or else as one that can."""
+    servers = (each.server for each in found if each.server is not None)
+    return min(servers, key=lambda server: (False, True, None).index(server.is_reachable), default=None)
 
 
 _ABOUT_SHARDS = frozenset({"checkpoint.committed", "run.started"})
@@ -155,7 +176,9 @@ def _seconds_ahead(awaited: AwaitedStatus) -> float:
     return 0.0 if awaited.ahead is None else awaited.ahead.seconds
 
 
-def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | None, loads: Loads) -> NodeStatus:
+def _node(
+    node: Node, found: Sequence[NodeStatus], shards: int, advice: str | None, loads: Loads, delivery: Delivery | None
+) -> NodeStatus:
     role: Any = "source" if not node.inputs else "sink" if isinstance(node, Sink) else "step"
     counts: dict[str, Any] = {field: sum(getattr(each, field) for each in found) for field in _COUNTS}
     counts |= {field: sum(getattr(each, field) for each in found) / shards for field in _TIMES}
@@ -164,6 +187,7 @@ def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | No
     # A call that has just begun looks quick, so shards count only once they have finished an item.
     measured = [each for each in found if sum(each.items_in.values()) > each.unfinished] or found
     speeds = [each.seconds_each for each in measured if each.seconds_each is not None]
+    splits = combined_splits(each.splits for each in found)
     return NodeStatus(
         name=node.name,
         kind=node.kind,
@@ -190,7 +214,10 @@ def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | No
         on_columns=any(each.on_columns for each in found),
         columns_note=max((each.columns_note for each in found if each.columns_note), key=len, default=None),
         refusals=merged(refusal for each in found for refusal in each.refusals),
-        splits=combined_splits(each.splits for each in found),
+        splits=splits,
+        backlog_seconds=splits and longest_wait(splits.lags),
+        server=_server(found),
+        delivery=delivery,
         **counts,
     )
 
@@ -198,7 +225,7 @@ def _node(node: Node, found: Sequence[NodeStatus], shards: int, advice: str | No
 _COUNTS = ("errors", "late", "dropped", "restarts")
 _TIMES = ("busy_seconds", "blocked_seconds", "idle_seconds")
 """These are means over the shards, so that they add up to the uptime."""
-_OPTIONAL_SUMS = ("position", "backlog", "workers_lost", "partly_late", "slots", "slots_used")
+_OPTIONAL_SUMS = ("position", "backlog", "backlog_growth", "workers_lost", "partly_late", "slots", "slots_used")
 
 
 def _edge(drawn: Edge, parts: Mapping[tuple[str, str], list[EdgeStatus]], shards: int) -> EdgeStatus:

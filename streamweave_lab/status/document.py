@@ -14,6 +14,7 @@ from streamweave_lab.status.losses import (
     Loss,
     losses_of_node,
 )
+from streamweave_lab.status.outside import Delivery, ServerStatus, SplitLag
 
 STATUS_VERSION = 1
 
@@ -84,6 +85,8 @@ class SplitStatus(_Document):
     """It promises no item before this event time; None without event times, or while it can promise nothing."""
     backlog: int | None = None
     """Items it knows to be waiting outside the graph."""
+    backlog_seconds: float | None = None
+    """For how long the oldest of them has waited; 0 if none waits."""
 
 
 class SplitsStatus(_Document):
@@ -92,13 +95,16 @@ class SplitsStatus(_Document):
     counts: dict[SplitState, int]
     """How many splits are in each state. States without a split are left out."""
     listed: tuple[SplitStatus, ...] = ()
-    """At most 20: first the holder, then those that matter most. Empty in the nodes of `Status.shards`."""
+    """At most 20: first the holder, then those that lag or matter most. Empty in the nodes of `Status.shards`."""
     holder: SplitStatus | None = None
     """The split that holds the event time of the source back."""
     idle_after: float | None = None
     """After at most how many seconds without an item a split is idle; None: never."""
     is_away: bool = False
     """Whether the system that has the splits cannot be reached. Meanwhile none becomes idle."""
+    lags: tuple[SplitLag, ...] = ()
+    """Of all unfinished splits that know their lag, by name. Those beyond 1,000 are combined as "(others)". Empty in
+    the nodes of `Status.shards`."""
 
 
 class NodeStatus(_Document):
@@ -180,6 +186,19 @@ class NodeStatus(_Document):
     """Whether it works on columns instead of single items."""
     columns_note: str | None = None
     """Of a table's source and the nodes after it: where rows begin, and why."""
+    backlog_seconds: float | None = None
+    """Of a source in splits: for how long the oldest item of its `backlog` has waited; 0 if none waits."""
+    backlog_growth: float | None = None
+    """Of a source in splits: by how many items a second its `backlog` has grown in about the last ten seconds."""
+    server: ServerStatus | None = None
+    """Of a source or sink of messages."""
+    delivery: Delivery | None = None
+    """Of a source or sink: the weakest guarantee on the paths to it. None in the nodes of `Status.shards`."""
+
+    @property
+    def is_away(self) -> bool:
+        """Whether it has a server that it cannot reach."""
+        return self.server is not None and self.server.is_reachable is False
 
     @property
     def sent(self) -> int:

@@ -9,7 +9,7 @@ from html import escape
 from itertools import zip_longest
 from typing import Any
 
-from streamweave_lab.showing import how_many, printable
+from streamweave_lab.showing import how_many, printable, show
 from streamweave_lab.status.causes import (
     Explanation,
     blocked_edges,
@@ -23,6 +23,7 @@ from streamweave_lab.status.document import NodeStatus, ReasonCause, Status, slo
 from streamweave_lab.status.ending import error_of
 from streamweave_lab.status.hot_shards import hot_shard_explanations
 from streamweave_lab.status.in_flight import waiting_in
+from streamweave_lab.status.lag import falls_behind, furthest_first, is_behind, lag_sentence
 from streamweave_lab.status.losses import (
     total_of,
     with_advice,
@@ -35,6 +36,7 @@ QUESTIONS = {
     "bottleneck": "What is the bottleneck?",
     "ready": "Is it ready?",
     "pause": "What does the pause cost?",
+    "lag": "Which source is behind?",
     "losses": "What was dropped?",
     "trouble": "What is in trouble?",
     "checkpoint": "What is wrong with checkpoints?",
@@ -44,7 +46,7 @@ QUESTIONS = {
 
 @dataclass(frozen=True)
 class Explained:
-    """The answers about one run. Times are among the facts; the text has one only for a barrier that takes long."""
+    """The answers about one run. Times are among the facts; the text has one only for a slow barrier or a lag."""
 
     graph: str
     explanations: tuple[Explanation, ...] = field(default=())
@@ -53,7 +55,7 @@ class Explained:
         """Return the answers to one question.
 
         There is always a "frontier", a "bottleneck" and a "ready"; there is a "pause" if the run is paused, and
-        "losses", "trouble" and "checkpoint" if something is wrong.
+        "lag", "losses", "trouble" and "checkpoint" if something is wrong.
         """
         return tuple(each for each in self.explanations if each.question == question)
 
@@ -86,6 +88,7 @@ def explain(status: Status) -> Explained:
         (
             *always,
             *_pause(status),
+            *_lags(status),
             *_losses(status),
             *_trouble(status),
             *_checkpoint(status),
@@ -94,6 +97,26 @@ def explain(status: Status) -> Explained:
             *_formats(status),
         ),
     )
+
+
+def _lags(status: Status) -> Iterator[Explanation]:
+    """Return how far each source is behind, if that is notable, and what it waits for."""
+    for node in filter(is_behind, status.nodes):
+        lags = furthest_first(node.splits.lags if node.splits else ())
+        said = lag_sentence(node)
+        if lags[1:]:
+            said += f"; the split {show(lags[0].name)} is furthest behind"
+        if node.is_away:
+            said += "; these are the last known items, because its server is away"
+        elif status.state == "paused":
+            said += "; the run is paused"
+        elif status.bottleneck_node is not None:
+            said += f"; {status.bottleneck_node} sets the pace"
+        facts = {
+            "cause": "growing lag" if falls_behind(node) else "lag", "source": node.name, "backlog": node.backlog,
+            "seconds": node.backlog_seconds, "growth": node.backlog_growth, "split": lags[0].name if lags else None,
+        }  # fmt: skip
+        yield Explanation("lag", said, facts)
 
 
 def _losses(status: Status) -> Iterator[Explanation]:
@@ -176,7 +199,7 @@ def _state(status: Status) -> Explanation:
 
 
 def _trouble(status: Status) -> Iterator[Explanation]:
-    """Return a sentence for each node that waits for its restart, or for an item that hangs; and what shards lack."""
+    """Return a sentence for each node that waits for its server, its restart or an item; and what shards lack."""
     for node in status.nodes:
         if (found := trouble_of(node)) is not None:
             cause, said, facts = found

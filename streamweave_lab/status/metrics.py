@@ -87,6 +87,34 @@ def splits(status: Status) -> Iterator[Row]:
             yield from (((status.graph, node.name, state), counts.get(state, 0)) for state in get_args(SplitState))
 
 
+def of_splits(field: str) -> Callable[[Status], Rows]:
+    """Read a field of the lag of each split."""
+    return lambda status: (
+        ((status.graph, node.name, lag.name), getattr(lag, field))
+        for node in status.nodes
+        if node.splits is not None
+        for lag in node.splits.lags
+    )
+
+
+def reachable(status: Status) -> Iterator[Row]:
+    """Return 1 or 0 for each node that knows whether it can reach its server.
+
+    The address is no label: metrics need no token, and the path of a URL may be a secret.
+    """
+    for node in status.nodes:
+        if node.server is not None and node.server.is_reachable is not None:
+            yield (status.graph, node.name), int(node.server.is_reachable)
+
+
+def guarantees(status: Status) -> Iterator[Row]:
+    """Return the weakest guarantee on the paths to each sink, and the nodes that are its cause, as labels."""
+    for node in status.nodes:
+        if node.role == "sink" and (delivery := node.delivery) is not None:
+            cause = ", ".join(delivery.nodes) or ("(no store)" if delivery.why else "(none)")
+            yield (status.graph, node.name, delivery.guarantee, cause), 1
+
+
 def ready(status: Status) -> Rows:
     """Return 1 if the run is ready, else 0."""
     return [((status.graph,), int(status.ready))]
@@ -255,6 +283,26 @@ FAMILIES = (
     Family(
         "backlog_size", "gauge", "Items a source knows to be waiting outside.",
         NODE, of_nodes("backlog"), "{item}",
+    ),
+    Family(
+        "backlog_age_seconds", "gauge", "How long the oldest of those items has waited.",
+        NODE, of_nodes("backlog_seconds"), "s", "max",
+    ),
+    Family(
+        "partition_backlog_size", "gauge", "Items that wait outside in one split, such as a partition of a topic.",
+        (*NODE, "partition"), of_splits("items"), "{item}",
+    ),
+    Family(
+        "partition_backlog_age_seconds", "gauge", "How long the oldest item of that split has waited.",
+        (*NODE, "partition"), of_splits("seconds"), "s", "max",
+    ),
+    Family(
+        "server_reachable", "gauge", "1 if a source or sink can reach its server, 0 if not; absent while unknown.",
+        NODE, reachable, "", "min",
+    ),
+    Family(
+        "guarantee", "info", "The weakest guarantee on the paths to a sink, and the nodes that are its cause.",
+        (*NODE, "guarantee", "cause"), guarantees, "", None,
     ),
     Family(
         "source_splits", "gauge", "Splits of a source, such as the files of a folder, by state.",

@@ -9,6 +9,7 @@ from math import inf
 from streamweave_lab.graph.split_facts import MOST_LISTED, SplitState
 from streamweave_lab.showing import how_many, show
 from streamweave_lab.status.document import HoldingSplit, SplitsStatus, SplitStatus, Status
+from streamweave_lab.status.lag import limited
 
 _DOING: dict[SplitState, str] = {
     "reading": "is being read",
@@ -66,13 +67,17 @@ def combined_splits(parts: Iterable[SplitsStatus | None]) -> SplitsStatus | None
     for part in found:
         counts.update(part.counts)
     holder = min((part.holder for part in found if part.holder is not None), key=_place, default=None)
-    listed = sorted((each for part in found for each in part.listed), key=lambda each: (each != holder, _place(each)))
+    listed = sorted(
+        (each for part in found for each in part.listed),
+        key=lambda each: (each != holder, -(each.backlog_seconds or 0.0), -(each.backlog or 0), _place(each)),
+    )
     return SplitsStatus(
         counts=dict(counts),
         listed=tuple(listed[:MOST_LISTED]),
         holder=holder,
         idle_after=found[0].idle_after,
         is_away=any(part.is_away for part in found if part.holder == holder),
+        lags=limited(each for part in found for each in part.lags),
     )
 
 

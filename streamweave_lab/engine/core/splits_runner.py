@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connectors.base.splits.facts import seen
 from streamweave_lab.connectors.base.splits.reach import Reach
+from streamweave_lab.connectors.base.splits.source import SplitSource
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.graph.batch import Barrier
 
@@ -26,6 +27,8 @@ _QUIET_AFTER = 2.0
 _WATCH_EVERY = 0.25
 _ALWAYS_FRESH, _SECONDS_FOR_EACH = 200, 0.0001
 """Describing many splits takes long, so it is done less often: 10,000 once a second."""
+_TREND_SECONDS = 10
+"""Over how many seconds the growth of the backlog is measured. Half of them are enough for a first figure."""
 
 
 class SplitsRunner(SourceRunner):
@@ -40,6 +43,9 @@ class SplitsRunner(SourceRunner):
         """When which splits have sent items, in the last seconds."""
         self._seen: tuple[float, SplitsSeen] | None = None
         """The last description of the splits, and until when it is used."""
+        self._backlogs: deque[tuple[float, int]] = deque(maxlen=_TREND_SECONDS + 1)
+        """The backlog at the last moments at which items were sent, at least a second apart."""
+        self._backlog_due = -inf if isinstance(node, SplitSource) else inf
 
     @property
     def _merging(self) -> Splits | None:
@@ -78,8 +84,17 @@ class SplitsRunner(SourceRunner):
             since = self.core.held_clock.now() - _QUIET_AFTER
             lately = chain.from_iterable(senders for at, senders in tuple(self._senders) if at > since)
             until = now + _SECONDS_FOR_EACH * max(0, len(splits.all) - _ALWAYS_FRESH)
-            self._seen = until, seen(splits, self.source.lag, lately, is_over=is_over)
+            wall = self.core.clock.wall() if isinstance(self.source, SplitSource) else None
+            self._seen = until, seen(splits, self.source.lag, lately, is_over=is_over, wall=wall)
         return self._seen[1]
+
+    def backlog_growth(self, backlog: int | None) -> float | None:
+        """Return by how many items a second the backlog has lately grown to its present size. From any thread."""
+        now, noted = self.core.clock.now(), tuple(self._backlogs)
+        if backlog is None or not noted or self.finished or self.core.halted or self.source._is_away:
+            return None
+        at, before = next((each for each in reversed(noted) if now - each[0] >= _TREND_SECONDS), noted[0])
+        return (backlog - before) / (now - at) if now - at >= _TREND_SECONDS / 2 else None
 
     def deliver(self, items: list[Any]) -> None:
         """Send items, and note from which splits they are."""
@@ -90,7 +105,14 @@ class SplitsRunner(SourceRunner):
             senders.append((now, splits.merge.splits))
             while senders[0][0] < now - _QUIET_AFTER:
                 senders.popleft()
+            if now >= self._backlog_due:
+                self._note_backlog(now)
         super().deliver(items)
+
+    def _note_backlog(self, now: float) -> None:
+        self._backlog_due = now + 1
+        if type(backlog := self.source.backlog) is int:
+            self._backlogs.append((self.core.clock.now(), backlog))
 
     def wake_now(self) -> None:
         """Poll the source soon, because its thread has something."""

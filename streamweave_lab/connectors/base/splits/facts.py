@@ -9,7 +9,7 @@ from math import inf
 from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING
 
-from streamweave_lab.graph.split_facts import MOST_LISTED, SplitFacts, SplitsSeen, SplitState
+from streamweave_lab.graph.split_facts import MOST_LISTED, Lag, SplitFacts, SplitsSeen, SplitState
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -22,10 +22,13 @@ _TIES: dict[SplitState, int] = {"quiet": 0, "new": 1, "reading": 2, "ahead": 2, 
 _PLACE = attrgetter("newest", "rank")
 
 
-def seen(splits: Splits, lag: float, lately: Iterable[Split] = (), *, is_over: bool = False) -> SplitsSeen:
+def seen(
+    splits: Splits, lag: float, lately: Iterable[Split] = (), *, is_over: bool = False, wall: float | None = None
+) -> SplitsSeen:
     """Return the facts of the splits that matter most. `lately` have just sent items. From any thread.
 
     There may be thousands, so they are sorted into states as sets, and only the first few of each are looked at.
+    `wall` is the present time, if the splits may know their backlogs.
     """
     every, taken = splits.all.copy(), splits.merge.taken()
     due = splits._is_due.intersection(every)
@@ -44,10 +47,38 @@ def seen(splits: Splits, lag: float, lately: Iterable[Split] = (), *, is_over: b
     listed = nsmallest(MOST_LISTED, counting, key=lambda each: (keys[each[0]], _TIES[each[1]], each[0].rank))
     holder = listed[0][0].name if listed and splits.timing is not None else None
     listed += islice(_resting(every, groups), MOST_LISTED - len(listed))
+    lags = {} if wall is None else _lags(every.keys() - groups["ended"], taken, wall)
+    listed = _with_lagging(listed, lags, groups, first=0 if holder is None else 1)
     facts = tuple(
-        _facts(split, state, taken.get(split, 0), keys.get(split, split.key) - lag) for split, state in listed
+        _facts(split, state, taken.get(split, 0), keys.get(split, split.key) - lag, lags.get(split))
+        for split, state in listed
     )
-    return SplitsSeen(Counter({state: len(group) for state, group in groups.items()}), facts, holder)
+    counts = Counter({state: len(group) for state, group in groups.items()})
+    return SplitsSeen(counts, facts, holder, tuple(lags.values()))
+
+
+def _lags(splits: Iterable[Split], taken: Mapping[Split, int], wall: float) -> dict[Split, Lag]:
+    found = {}
+    for split in splits:
+        count = taken.get(split, 0)
+        items, seconds = _backlog(split, count), split.behind(wall, count)
+        if items is not None or seconds is not None:
+            found[split] = split.name, items, seconds
+    return found
+
+
+def _with_lagging(
+    listed: list[tuple[Split, SplitState]],
+    lags: Mapping[Split, Lag],
+    groups: Mapping[SplitState, set[Split]],
+    *,
+    first: int,
+) -> list[tuple[Split, SplitState]]:
+    """Put the splits that lag most behind the `first` of the list."""
+    behind = {split: (-(seconds or 0), -(items or 0), split.rank) for split, (_, items, seconds) in lags.items()}
+    most = nsmallest(MOST_LISTED, (split for split, size in behind.items() if any(size[:2])), key=behind.__getitem__)
+    lagging = [(split, state) for split in most for state, group in groups.items() if split in group]
+    return list(dict([*listed[:first], *lagging, *listed[first:]]).items())[:MOST_LISTED]
 
 
 def _by_state(
@@ -89,6 +120,11 @@ def _key(split: Split, taken: int) -> float:
     return around[-1] if around else split.key
 
 
-def _facts(split: Split, state: SplitState, taken: int, watermark: float) -> SplitFacts:
-    backlog = None if split.backlog is None else split.backlog + max(0, len(split.items) - taken)
-    return SplitFacts(split.name, state, split.sent + taken, float(watermark) if watermark > -inf else None, backlog)
+def _backlog(split: Split, taken: int) -> int | None:
+    return None if (behind := split.backlog) is None else behind + max(0, len(split.items) - taken)
+
+
+def _facts(split: Split, state: SplitState, taken: int, watermark: float, lag: Lag | None) -> SplitFacts:
+    _, items, seconds = lag or (split.name, _backlog(split, taken), None)
+    time = float(watermark) if watermark > -inf else None
+    return SplitFacts(split.name, state, split.sent + taken, time, items, seconds)

@@ -1,0 +1,44 @@
+"""The parts of a Status about the world outside a run: servers, the items that wait there, and guarantees."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class ServerStatus:
+    """The server that a source reads from, or a sink writes to."""
+
+    address: str
+    """Without a user, a password or a query."""
+    is_reachable: bool | None = None
+    """None before the first answer or failure, and after the node has ended. A sink knows it as of its last write.
+    On several shards it is False if one of them cannot reach the server."""
+
+
+@dataclass(frozen=True)
+class SplitLag:
+    """How far a source is behind in one split, such as a partition of a topic."""
+
+    name: str
+    items: int | None
+    """How many of its items wait outside the graph; None if that is not known."""
+    seconds: float | None
+    """For how long the oldest of them has waited; 0 if none waits; None if that is not known."""
+
+
+@dataclass(frozen=True)
+class Delivery:
+    """How often an item takes effect in spite of a crash: the weakest guarantee on all paths to a node."""
+
+    guarantee: str
+    """One of "effectively once", "at least once", "at most once" and "best effort"."""
+    promised: str
+    """What the node promises by itself, with a store and without supervision that drops items."""
+    nodes: tuple[str, ...] = ()
+    """The first node that may lose items, and the first that may repeat them. Empty if the run has no store."""
+    why: str = ""
+    """Why it is not "effectively once"; empty if it is."""
+
+    def __str__(self) -> str:
+        return f"{self.guarantee}, because {self.why}" if self.why else self.guarantee
