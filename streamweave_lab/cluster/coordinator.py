@@ -447,7 +447,10 @@ class Coordinator:
             problems = (*(shard.answer.problem for shard in self.roster.shards.values()), self._outage.why)
             reasons = [(f"starting: {next(filter(None, problems), 'waiting for the workers')}", "starting")]
         plan, workers = self.plan, self.roster.placed()
-        sums = combine(plan.graph, self.roster.statuses(), places=plan.places, advice=self._advice, workers=workers)
+        sums = combine(
+            plan.graph, self.roster.statuses(), places=plan.places, advice=self._advice, workers=workers,
+            has_store=self._beginning.is_kept,
+        )  # fmt: skip
         keys = {number: shard.answer.keys for number, shard in self.roster.shards.items()}
         status = sums.model_copy(
             update={

@@ -27,10 +27,11 @@ class Outside:
         """Return the server of each node that has one, by its name."""
         return {
             state.node.name: ServerStatus(
-                show_text(run.secrets.hide(str(node.server))),
+                show_text(run.secrets.hide(str(node._server_now))),
                 None if state.ended or run.lifecycle.over else node._is_reachable,
             )
             for state, node in self._served
+            if node._server_now is not None  # it may be in a configuration that the node has not got yet
         }
 
     def deliveries(self, run: Execution) -> dict[str, Delivery]:

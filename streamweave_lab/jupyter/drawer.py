@@ -12,6 +12,7 @@ from streamweave_lab.engine.peek import LONGEST_TEXT, Peek, Peeked
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.splits import read_splits
 from streamweave_lab.showing import show_error, show_text
+from streamweave_lab.status.lag import lag_order
 from streamweave_lab.status.splits import splits_of
 
 if TYPE_CHECKING:
@@ -22,11 +23,14 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.node_settings import NodeSettings
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.status.document import RefusalStatus, SplitsStatus
+    from streamweave_lab.status.outside import SplitLag
 
 LEASE_SECONDS = 15.0
 """A drawer whose page has vanished counts as open for this long. Open drawers report every 5 s."""
 _RETRY_SECONDS = 2.0
 """The wait after a question that failed, such as one that was over a server's rate limit."""
+_LAGS_SECONDS = 1.0
+"""The lags of all splits may be a thousand rows, so they are sent less often than frames."""
 
 
 @dataclass
@@ -43,7 +47,9 @@ class _View:
     asking: Future[Peeked] | None = None
     retry_at: float = 0.0
     told: dict[tuple[str, str, str], RefusalStatus] = field(default_factory=dict)
-    told_splits: SplitsStatus | None = None
+    told_splits: dict[str, Any] | None = None
+    told_lags: tuple[SplitLag, ...] = ()
+    lags_at: float = 0.0
 
 
 class DrawerService:
@@ -113,10 +119,19 @@ class DrawerService:
         news = self._items(view)
         if refusals := [change for node in view.refusers for change in self._changed_refusals(view, node)]:
             news["refusals"] = refusals
-        if view.source and (splits := self._splits().get(view.source)) and splits != view.told_splits:
-            view.told_splits = splits
-            news["splits"] = _splits_message(splits)
+        if view.source and (splits := self._splits().get(view.source)):
+            news |= self._changed_splits(view, splits)
         return news and {"turn": view.turn, **news}
+
+    def _changed_splits(self, view: _View, splits: SplitsStatus) -> dict[str, Any]:
+        news: dict[str, Any] = {}
+        if (message := _splits_message(splits)) != view.told_splits:
+            view.told_splits = news["splits"] = message
+        lags, now = splits.lags if len(splits.lags) > len(splits.listed) else (), self._clock.now()
+        if lags != view.told_lags and (now >= view.lags_at or not lags):
+            view.told_lags, view.lags_at = lags, now + _LAGS_SECONDS
+            news["lags"] = [(each.name, each.items, each.seconds) for each in sorted(lags, key=lag_order)]
+        return news
 
     def _items(self, view: _View) -> dict[str, Any]:
         """Return the answer to the last question, and ask again. A run on this loop answers at once."""

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.showing import duration, how_many
 from streamweave_lab.status.in_flight import waiting_in
+from streamweave_lab.status.lag import is_behind, lag_sentence
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import NodeStatus, Status, WorkAhead
@@ -19,10 +20,36 @@ _RESERVE = 1.5
 
 
 def findings(status: Status) -> list[str]:
-    """Return a sentence each for the bottleneck, a standstill and a barrier that waits, as far as there are any."""
+    """Return a sentence each for the bottleneck, a standstill, a barrier that waits and each lag, if there are any."""
     waiting, standstill = waiting_in(status), status.standstill
     found = (status.bottleneck, standstill and standstill.sentence, waiting and waiting.sentence)
-    return [sentence for sentence in found if sentence]
+    return [sentence for sentence in (*found, *lag_findings(status)) if sentence]
+
+
+def lag_findings(status: Status) -> list[str]:
+    """Return a sentence for each source that is notably behind."""
+    return [lag_sentence(node) for node in status.nodes if is_behind(node)]
+
+
+def server_findings(status: Status) -> list[tuple[str, bool]]:
+    """Return a sentence for each node with a server, and whether that is away. Those that are away come first."""
+    found = []
+    for node in status.nodes:
+        if node.server is not None:
+            unknown = "" if node.state in ("ended", "failed") else ", which has not answered yet"
+            how = {True: ", which is reachable", False: ", which is away", None: unknown}[node.server.is_reachable]
+            verb = "reads from" if node.role == "source" else "writes to"
+            found.append((f"{node.name} {verb} {node.server.address}{how}", node.is_away))
+    return sorted(found, key=lambda each: not each[1])
+
+
+def guarantee_findings(status: Status) -> list[str]:
+    """Return each weakest guarantee with the sinks that have it; nothing unless the graph uses a server."""
+    sinks: dict[str, list[str]] = {}
+    for node in status.nodes if any(node.server for node in status.nodes) else ():
+        if node.role == "sink" and node.delivery is not None:
+            sinks.setdefault(str(node.delivery), []).append(node.name)
+    return [f"{', '.join(names)}: {delivery}" for delivery, names in sinks.items()]
 
 
 def marks(status: Status) -> dict[str, str]:
@@ -35,7 +62,7 @@ def marks(status: Status) -> dict[str, str]:
     if standstill := status.standstill:
         silent = "silent" if standstill.split is None else "quiet split"
         found[standstill.source] = silent if standstill.cause == "silent source" else standstill.cause
-    return found
+    return found | {node.name: "server away" for node in status.nodes if node.is_away}
 
 
 def slots_text(node: NodeStatus) -> str:

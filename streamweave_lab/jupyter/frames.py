@@ -24,6 +24,7 @@ from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ENDED, ending
 from streamweave_lab.status.hot_shards import hot_shard_warnings
 from streamweave_lab.status.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
+from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.progress import ProgressMeter, progress_of
 from streamweave_lab.status.shards import shard_troubles
 from streamweave_lab.status.splits import splits_of
@@ -109,6 +110,8 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "holder": status.frontier_held_by,
         "split": status.frontier_split and status.frontier_split.model_dump(exclude={"state"}),
         "in_splits": list(status.splits) if isinstance(status, Counters) else list(splits_of(status)),
+        "ends": _ends(status),
+        "behind": _behind(status),
         "columns": _columns_notes(status),
         "started": status.started_at,
         "ended": status.ended_at,
@@ -125,6 +128,29 @@ def _columns_notes(status: Status | Counters) -> Mapping[str, str]:
     if isinstance(status, Counters):
         return status.columns_notes
     return {node.name: node.columns_note for node in status.nodes if node.columns_note}
+
+
+def _ends(status: Status | Counters) -> dict[str, Any]:
+    """Return the server and the guarantee of each source and sink; nothing if none of them has a server."""
+    if isinstance(status, Counters):
+        servers, deliveries = status.servers, status.deliveries
+    else:
+        servers = {node.name: node.server for node in status.nodes if node.server}
+        deliveries = {node.name: node.delivery for node in status.nodes if node.delivery}
+    return {
+        name: {
+            "server": (server := servers.get(name)) and server.address, "reachable": server and server.is_reachable,
+            "guarantee": delivery.guarantee, "why": delivery.why,
+        }
+        for name, delivery in (deliveries.items() if servers else ())
+    }  # fmt: skip
+
+
+def _behind(status: Status | Counters) -> dict[str, int]:
+    """Return the lag of each source in whole seconds, so that the summary rarely changes."""
+    splits = status.splits if isinstance(status, Counters) else splits_of(status)
+    waits = ((name, longest_wait(each.lags)) for name, each in splits.items())
+    return {name: int(seconds) for name, seconds in waits if seconds is not None}
 
 
 def _waiting(waiting: Waiting | None) -> dict[str, Any] | None:
@@ -358,6 +384,8 @@ class Feed:
             status.bottleneck_node,
             status.standstill,
             status.frontier_split,
+            _ends(status),
+            _behind(status),
             waiting_in(status),
             _to_drain(status.to_drain),
         )

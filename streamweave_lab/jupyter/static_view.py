@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.graph.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.svg import GraphLook, NodeLook, Tone, draw_html_image
-from streamweave_lab.jupyter.findings import findings, marks
+from streamweave_lab.jupyter.findings import findings, guarantee_findings, marks, server_findings
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ENDED, ending
@@ -53,7 +53,8 @@ def picture(status: Status) -> str:
         said += f", and not ready: {'; '.join(status.reasons)}"
     if losses := status.losses:
         said += f"; {with_advice(losses)}"
-    found = "".join(f"<div>{escape(sentence)}</div>" for sentence in findings(status))
+    sentences = [*findings(status), *(sentence for sentence, _ in server_findings(status))]
+    found = "".join(f"<div>{escape(sentence)}</div>" for sentence in sentences)
     title = f"<strong>{escape(status.graph)}</strong> {escape(said)}{found}"
     return _view(status, title, calm_drawing(status), numbers=True)
 
@@ -62,6 +63,7 @@ def _view(status: Status, title: str, image: str, *, numbers: bool) -> str:
     parts = [title, f'<div style="margin:8px 0">{image}</div>']
     if status.shards:
         parts.insert(1, f'<div style="{_QUIET}">{shards_text(status, states=numbers)}</div>')
+    parts += [f'<div style="{_QUIET}">Guarantee of {escape(said)}</div>' for said in guarantee_findings(status)]
     if numbers:
         parts.append(f'<div style="{_TABLES}">{_ports(status)}{_edges(status)}</div>')
     return f'<div style="{_BOX}">{"".join(parts)}</div>'

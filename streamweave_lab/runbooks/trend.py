@@ -10,6 +10,7 @@ from streamweave_lab.runbooks.waiting import PATIENCE
 from streamweave_lab.status.bottleneck import EdgeUse, NodeUse, find_bottleneck
 from streamweave_lab.status.causes import name_of
 from streamweave_lab.status.document import NodeStatus, Status
+from streamweave_lab.status.lag import is_behind
 
 _REFUSED = 0.01  # the threshold of the alert StreamweaveErrors
 _QUIET_SECONDS = 15
@@ -36,6 +37,11 @@ class Trend:
         new = {node.name: node.errors - self.before.node(node.name).errors for node in self.after.nodes}
         shares = {name: errors / max(errors, self.items(name)) for name, errors in new.items() if errors > 0}
         return {name: share for name, share in shares.items() if share > _REFUSED}
+
+    def falling_behind(self) -> list[str]:
+        """Return the sources that have a notable lag, and no fewer items waiting than before."""
+        behind = (node for node in self.after.nodes if is_behind(node))
+        return [node.name for node in behind if (node.backlog or 0) >= (self.before.node(node.name).backlog or 0)]
 
     def bottlenecks(self) -> list[str]:
         """Return the node that slows the run down at the later moment; an empty list if all nodes keep up."""

@@ -33,10 +33,14 @@ async def _audit(order: int, config: ShopConfig) -> int:
     return order
 
 
+def audit() -> MapAsync[int, int]:
+    """Return a step that awaits an audit of each order. Audits are slow while the file `audits-are-slow` exists."""
+    return MapAsync("audit", _audit, config=ShopConfig, concurrency=1)
+
+
 def audited() -> Graph:
-    """Return a shop that awaits an audit of its orders. Audits are slow while the file `audits-are-slow` exists."""
-    audit = MapAsync("audit", _audit, config=ShopConfig, concurrency=1)
-    return Graph("shop", numbered_rows(Orders("orders") >> audit))
+    """Return a shop that audits its orders."""
+    return Graph("shop", numbered_rows(Orders("orders") >> audit()))
 
 
 def _check_price(order: int, config: ShopConfig) -> int:

@@ -103,8 +103,8 @@ class SplitsStatus(_Document):
     is_away: bool = False
     """Whether the system that has the splits cannot be reached. Meanwhile none becomes idle."""
     lags: tuple[SplitLag, ...] = ()
-    """Of all unfinished splits that know their lag, by name. Those beyond 1,000 are combined as "(others)". Empty in
-    the nodes of `Status.shards`."""
+    """Of all unfinished splits that know their lag, by name. Those beyond 1,000 are combined as "(others)". Empty after
+    the end, and in the nodes of `Status.shards`."""
 
 
 class NodeStatus(_Document):

@@ -23,7 +23,7 @@ from streamweave_lab.status.document import NodeStatus, ReasonCause, Status, slo
 from streamweave_lab.status.ending import error_of
 from streamweave_lab.status.hot_shards import hot_shard_explanations
 from streamweave_lab.status.in_flight import waiting_in
-from streamweave_lab.status.lag import falls_behind, furthest_first, is_behind, lag_sentence
+from streamweave_lab.status.lag import falls_behind, is_behind, lag_order, lag_sentence
 from streamweave_lab.status.losses import (
     total_of,
     with_advice,
@@ -102,7 +102,7 @@ def explain(status: Status) -> Explained:
 def _lags(status: Status) -> Iterator[Explanation]:
     """Return how far each source is behind, if that is notable, and what it waits for."""
     for node in filter(is_behind, status.nodes):
-        lags = furthest_first(node.splits.lags if node.splits else ())
+        lags = sorted(node.splits.lags if node.splits else (), key=lag_order)
         said = lag_sentence(node)
         if lags[1:]:
             said += f"; the split {show(lags[0].name)} is furthest behind"

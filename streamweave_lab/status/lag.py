@@ -68,6 +68,6 @@ def lag_sentence(source: NodeStatus) -> str:
     return said
 
 
-def furthest_first(lags: Iterable[SplitLag]) -> list[SplitLag]:
-    """Return the lags, the largest first."""
-    return sorted(lags, key=lambda each: (-(each.seconds or 0.0), -(each.items or 0)))
+def lag_order(lag: SplitLag) -> tuple[float, int]:
+    """Sort the largest lag first."""
+    return -(lag.seconds or 0.0), -(lag.items or 0)

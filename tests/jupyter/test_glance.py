@@ -55,10 +55,12 @@ def same_said(run: LocalRun, reader: NumberReader | None = None) -> set[str]:
     seen, status = read_counters(run.execution), run.status()  # at one moment, for no virtual time passes between them
     ours = [(seen, status), *zip(seen.nodes, status.nodes, strict=True), *zip(seen.edges, status.edges, strict=True)]
     for counts, document in ours:
-        for name in set(counts._fields) - {"nodes", "edges", "splits", "columns_notes"}:
+        for name in set(counts._fields) - {"nodes", "edges", "splits", "columns_notes", "servers", "deliveries"}:
             assert getattr(counts, name) == getattr(document, name), (name, document)
     assert seen.splits == {node.name: node.splits for node in status.nodes if node.splits}
     assert seen.columns_notes == {node.name: node.columns_note for node in status.nodes if node.columns_note}
+    assert seen.servers == {node.name: node.server for node in status.nodes if node.server}
+    assert seen.deliveries == {node.name: node.delivery for node in status.nodes if node.delivery}
     assert frames.frame(seen) == frames.frame(status)
     if not run.settled:
         assert frames.frame(seen, (reader or NumberReader(run.execution)).read()) == frames.frame(status)

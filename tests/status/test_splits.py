@@ -226,12 +226,13 @@ def test_odd_names_and_times_reach_every_view_as_text_and_without_secrets() -> N
     assert "<b>" not in picture(status) + explain(status)._repr_html_()
 
 
-def test_prometheus_counts_splits_by_state_and_has_no_names() -> None:
+def test_prometheus_counts_splits_by_state_and_has_no_names_of_files(tmp_path: Path) -> None:
     status = seen(counted(waiting()))
     text = exposition(registry(lambda: status), "")[0].decode()
     assert 'streamweave_source_splits{graph_id="g",node_id="logs",state="ahead"} 1.0' in text
     assert 'streamweave_source_splits{graph_id="g",node_id="logs",state="idle"} 0.0' in text
-    assert ".log" not in text
+    status = seen(counted(folder(tmp_path, HOSTS, follow=True)))
+    assert b".log" not in exposition(registry(lambda: status), "")[0]
 
 
 def test_a_page_gets_the_list_only_while_its_drawer_is_open_and_only_when_it_changes() -> None:

@@ -1,7 +1,7 @@
 // The words for what the run has found out about itself. The page judges nothing: it shows the summary of its moment.
 
 import { about, capital } from "./format.js";
-import type { Standstill, Summary } from "./messages.js";
+import type { End, Standstill, Summary } from "./messages.js";
 
 /** As in jupyter/findings.py. */
 export function causeOf({ cause, split }: Standstill): string {
@@ -14,8 +14,14 @@ export function standstillText({ sentence, split }: Standstill): string {
   return split ? capital(sentence) : sentence;
 }
 
+export function endOf({ ends = {} }: Summary, node: string): End | null {
+  return Object.hasOwn(ends, node) ? ends[node] : null;
+}
+
 /** Return the words that mark a node in the drawing; "" if nothing was found there. */
-export function markOf({ slowest, standstill, waiting }: Summary, node: string): string {
+export function markOf(summary: Summary, node: string): string {
+  const { slowest, standstill, waiting } = summary;
+  if (endOf(summary, node)?.reachable === false) return "server away";
   if (standstill?.source === node) return causeOf(standstill);
   const needs = waiting?.node === node ? about(waiting.seconds) : "";
   if (slowest === node) return needs ? `bottleneck · ${needs}` : "bottleneck";

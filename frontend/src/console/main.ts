@@ -15,6 +15,7 @@ import { portsPanel } from "./ports.js";
 import { pressurePanel } from "./pressure.js";
 import { progressPanel } from "./progress.js";
 import { Selection } from "./selection.js";
+import { awayCount, serversPanel } from "./servers.js";
 import { settingsPanel } from "./settings/panel.js";
 import { shardsPanel } from "./shards.js";
 import { timeSlider } from "./slider.js";
@@ -35,6 +36,12 @@ function page(link: Link, selection: Selection, redraw: () => void) {
       { name: "Ports", make: () => portsPanel(store, selection) },
       { name: "Backpressure", make: () => pressurePanel(store, selection) },
       { name: "Progress", make: () => progressPanel(store, selection) },
+      {
+        name: "Servers",
+        make: () => serversPanel(store, selection),
+        applies: () => Object.keys(store.live.ends ?? {}).length > 0,
+        troubles: () => awayCount(store),
+      },
       {
         name: "Events",
         make: () => eventsPanel(store),

@@ -31,6 +31,15 @@ export interface Standstill {
   split?: string | null;
 }
 
+/** A source or sink of a graph that uses a server. */
+export interface End {
+  server: string | null;
+  reachable: boolean | null;
+  /** The weakest on the paths to it, and why it is not "effectively once". */
+  guarantee: string;
+  why: string;
+}
+
 export interface Summary {
   state: string;
   ready: boolean;
@@ -53,6 +62,9 @@ export interface Summary {
   split?: { source: string; split: string; sentence: string } | null;
   /** The sources that have splits. */
   in_splits?: string[];
+  ends?: Record<string, End>;
+  /** By source: for how many whole seconds its oldest item has waited outside. */
+  behind?: Record<string, number>;
   /** By node: whether it works on columns, where rows begin, and why. */
   columns?: Record<string, string>;
   started?: number | null;

@@ -1,7 +1,7 @@
 // The figures of the strip: how fast is the run, what slows it, how far is it, and what has it refused?
 
 import { button, h, type Part, setAttribute, setLongText, setStyle, setText, setVisible } from "./dom.js";
-import { causeOf, findingsAt } from "./findings.js";
+import { causeOf, endOf, findingsAt } from "./findings.js";
 import { about, count, counted, duration, eventTime, isDate, percent, rate } from "./format.js";
 import { sum } from "./frames.js";
 import type { Selection } from "./selection.js";
@@ -99,7 +99,10 @@ function frontierTile(store: Store, selection: Selection): Part {
     setVisible(why, Boolean(standstill));
     setAttribute(why, "title", standstill?.sentence);
     setAttribute(element, "data-found", Boolean(standstill));
-    if (standstill) return set(time, "", `${standstill.source}: ${causeOf(standstill)}`, standstill.sentence);
+    if (standstill) {
+      const cause = endOf(store.summary, standstill.source)?.reachable === false ? "server away" : causeOf(standstill);
+      return set(time, "", `${standstill.source}: ${cause}`, standstill.sentence);
+    }
     if (Number.isNaN(frontier))
       return set("–", "", Number.isFinite(newest) ? "not yet at the sinks" : "items have no event time");
     const held = !store.over && holder ? `, held by ${holder}` : "";
@@ -124,11 +127,10 @@ function inputTile(store: Store): Part {
     setVisible(bar, Number.isFinite(total));
     if (!Number.isFinite(total)) {
       const backlogs = sources.map((index) => store.last?.backlog[index] ?? NaN).filter(Number.isFinite);
-      return set(
-        count(done),
-        done === 1 ? "item" : "items",
-        backlogs.length ? `${waiting(sum(backlogs))} outside` : store.over ? "done" : "total unknown",
-      );
+      const seconds = Math.max(0, ...Object.values(store.summary.behind ?? {}));
+      const known = backlogs.length ? `${waiting(sum(backlogs))} outside` : store.over ? "done" : "total unknown";
+      const behind = `${duration(seconds)} behind${backlogs.length ? `, ${count(sum(backlogs))} wait` : ""}`;
+      return set(count(done), done === 1 ? "item" : "items", seconds ? behind : known);
     }
     const share = total ? done / total : 1;
     setStyle(fill, "width", `${(share * 100).toFixed(1)}%`);

@@ -15,7 +15,7 @@ from rich.text import Text
 
 from streamweave_lab.cli.shards import LEFT, RIGHT, shard_cells
 from streamweave_lab.cli.top.rates import RatedStatus, edge_name
-from streamweave_lab.jupyter.findings import marks, slots_text
+from streamweave_lab.jupyter.findings import guarantee_findings, lag_findings, marks, server_findings, slots_text
 from streamweave_lab.showing import duration, how_many, instant, printable_line
 from streamweave_lab.status.document import (
     EdgeStatus,
@@ -28,6 +28,7 @@ from streamweave_lab.status.document import (
 )
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.in_flight import waiting_in
+from streamweave_lab.status.lag import lag_order
 from streamweave_lab.status.losses import (
     with_advice,
 )
@@ -46,7 +47,7 @@ LABEL = 11
 """The width of the labels in the header."""
 MOST_REASONS = 3
 ROOM_FOR_SHARDS = 12
-"""With fewer lines for all tables there is no table of shards. Otherwise it gets a quarter of them."""
+"""With fewer lines for all tables there is no table of shards or of splits. Otherwise each gets a quarter of them."""
 LEAST_EVENTS, LEAST_EDGES = 3, 4
 """How many lines, with the heading, these tables keep when there are many nodes."""
 
@@ -70,8 +71,14 @@ def frame(rated: RatedStatus, width: int, height: int = UNLIMITED, footer: Text 
     if status.shards and room >= ROOM_FOR_SHARDS:
         shards = min(len(status.shards) + 1, room // 4)
         room -= shards + 1
+    lags = 0
+    if (known := sum(len(node.splits.lags) for node in status.nodes if node.splits)) and room >= ROOM_FOR_SHARDS:
+        lags = min(known + 1, room // 4)
+        room -= lags + 1
     nodes, edges, events = share_lines(room, len(status.nodes), len(status.edges), len(status.events))
     body: list[RenderableType] = [nodes_table(rated, width, nodes)]
+    if lags:
+        body += [Text(), lags_table(status, lags)]
     if shards:
         body += [Text(), shards_table(status, shards)]
     if edges > 1:
@@ -80,6 +87,7 @@ def frame(rated: RatedStatus, width: int, height: int = UNLIMITED, footer: Text 
         body += [Text(), events_table(status.events, events, whole=height == UNLIMITED)]
     if footer is not None:
         drawn = len(head) + min(nodes, len(status.nodes) + 1) + (shards + 1 if shards else 0) + len(below)
+        drawn += lags + 1 if lags else 0
         drawn += 1 + min(edges, len(status.edges) + 1) if edges > 1 else 0
         drawn += 1 + min(events, len(status.events) + 1) if events > 1 else 0
         body += [Text()] * max(0, height - drawn)
@@ -103,7 +111,7 @@ def header(status: Status, width: int, most: int = 1) -> list[Text]:
     lines = [_headline(status), *_reasons(status), *_findings(status), _progress(status), *_done(status)]
     if losses := status.losses:
         lines.append(_labelled("losses", printable_line(with_advice(losses)), "red"))
-    lines += [*_checkpoint(status), *_shards(status)]
+    lines += [*_checkpoint(status), *_outside(status, MOST_REASONS if most < UNLIMITED else most), *_shards(status)]
     return [*(part for line in lines for part in _wrapped(line, width, most)), Text()]
 
 
@@ -144,6 +152,7 @@ def _findings(status: Status) -> list[Text]:
         lines.append(_labelled("waiting", printable_line(waiting.sentence), FOUND_STYLE))
     if status.bottleneck:
         lines.append(_labelled("bottleneck", printable_line(status.bottleneck), FOUND_STYLE))
+    lines += [_labelled("lag", printable_line(said), FOUND_STYLE) for said in lag_findings(status)[:MOST_REASONS]]
     if status.standstill:
         lines.append(_labelled("standstill", printable_line(status.standstill.sentence), FOUND_STYLE))
     if status.frontier_split and not (status.standstill and status.standstill.split):
@@ -180,6 +189,22 @@ def _checkpoint(status: Status) -> list[Text]:
     # A negative age means that the clock was set back.
     when = f"{duration(age)} old" if age >= 0 else f"of {time_of_day(checkpoint.last_at)}"
     return [_labelled("checkpoint", f"{checkpoint.last_id}, {when}")]
+
+
+def _outside(status: Status, most: int) -> list[Text]:
+    """List at most so many servers and guarantees."""
+    servers = [
+        _labelled("server", printable_line(said), "red" if is_away else "default")
+        for said, is_away in server_findings(status)
+    ]
+    guarantees = [_labelled("guarantee", printable_line(said)) for said in guarantee_findings(status)]
+    return [*_first_of(servers, most), *_first_of(guarantees, most)]
+
+
+def _first_of(lines: list[Text], most: int) -> list[Text]:
+    if len(lines) <= most:
+        return lines
+    return [*lines[: most - 1], _labelled("", f"and {len(lines) - most + 1:,} more", "bright_black")]
 
 
 def _shards(status: Status) -> list[Text]:
@@ -252,6 +277,23 @@ def edges_table(rated: RatedStatus, width: int, lines: int) -> Table:
             style=FOUND_STYLE if edge_name(edge) == rated.status.bottleneck_edge else None,
         )  # fmt: skip
     return _with_rest(table, more, "edge")
+
+
+def lags_table(status: Status, lines: int) -> Table:
+    """Draw a line for each split that knows its lag, the furthest behind first."""
+    whole: dict[str, Any] = {"no_wrap": True, "overflow": "ellipsis"}
+    table = _table(
+        ("SPLIT", whole | {"ratio": 2}), ("OF", whole | {"ratio": 1}),
+        ("WAITING", {"justify": "right", "width": 13}), ("BEHIND", {"justify": "right", "width": 11}),
+    )  # fmt: skip
+    every = [(lag, node.name) for node in status.nodes if node.splits for lag in node.splits.lags]
+    every.sort(key=lambda each: lag_order(each[0]))
+    shown = every if len(every) < lines else every[: lines - 2]
+    for lag, source in shown:
+        items, seconds = "" if lag.items is None else f"{lag.items:,}", lag.seconds
+        name, behind = Text(printable_line(lag.name)), "" if seconds is None else duration(seconds)
+        table.add_row(name, Text(printable_line(source)), items, behind)
+    return _with_rest(table, len(every) - len(shown), "split")
 
 
 def shards_table(status: Status, lines: int) -> Table:
@@ -397,6 +439,7 @@ __all__ = [
     "fill_bar",
     "frame",
     "header",
+    "lags_table",
     "most_urgent",
     "nodes_table",
     "percent",

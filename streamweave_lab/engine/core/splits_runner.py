@@ -84,7 +84,7 @@ class SplitsRunner(SourceRunner):
             since = self.core.held_clock.now() - _QUIET_AFTER
             lately = chain.from_iterable(senders for at, senders in tuple(self._senders) if at > since)
             until = now + _SECONDS_FOR_EACH * max(0, len(splits.all) - _ALWAYS_FRESH)
-            wall = self.core.clock.wall() if isinstance(self.source, SplitSource) else None
+            wall = self.core.clock.wall() if isinstance(self.source, SplitSource) and not is_over else None
             self._seen = until, seen(splits, self.source.lag, lately, is_over=is_over, wall=wall)
         return self._seen[1]
 

@@ -93,6 +93,19 @@ groups:
             GET /ready gives the reasons: the run is starting, paused or draining, its event loop does not answer, full
             edges wait for each other, or too few of its shards are healthy.
 
+      - alert: StreamweaveBrokerAway
+        # A restart of a broker takes less time than this, and the run needs no help with it.
+        expr: streamweave_server_reachable == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveBrokerAway
+          summary: "{{ $labels.node_id }} in {{ $labels.graph_id }} cannot reach its server"
+          description: >-
+            `streamweave-lab top` names the server and the error. Repair the server or the way to it. The run keeps
+            trying and continues by itself, so do not restart it.
+
       - alert: StreamweaveWorkerLost
         # Shards are usually taken over between two scrapes, so only the counter shows that a worker was lost.
         expr: increase(streamweave_cluster_workers_lost_total[10m]) > 0
@@ -191,6 +204,35 @@ groups:
           description: >-
             Input for its port {{ $labels.port }} has had to wait for {{ $value | humanizePercentage }} of the time.
             `streamweave-lab top` names the bottleneck. Give that node workers, more concurrency or less work.
+
+      - alert: StreamweaveLagGrows
+        # A run that works off a backlog is well, however old its items are. A source that does not know their age is
+        # judged by their number. A pause and a server that is away have alerts of their own.
+        expr: |
+          (
+              streamweave_backlog_age_seconds > 60
+            and
+              deriv(streamweave_backlog_age_seconds[10m]) > 0.05
+            unless
+              deriv(streamweave_backlog_size[10m]) < 0
+            or
+              streamweave_backlog_size > 1000
+            and
+              deriv(streamweave_backlog_size[10m]) > 0.1
+            unless
+              streamweave_backlog_age_seconds
+          )
+            and on (job, instance, graph_id) streamweave_run_state{streamweave_run_state="running"} == 1
+            unless on (job, instance, graph_id) streamweave_server_reachable == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveLagGrows
+          summary: "{{ $labels.node_id }} in {{ $labels.graph_id }} falls further and further behind"
+          description: >-
+            Items arrive faster than the run takes them, and their server may delete them before they are read.
+            `streamweave-lab top` shows the lag of each partition, and names the bottleneck.
 
       - alert: StreamweaveErrors
         expr: node:streamweave_errors:ratio_rate5m > 0.01

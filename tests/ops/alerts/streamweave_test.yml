@@ -231,6 +231,79 @@ tests:
                 Input for its port in has had to wait for 75% of the time. `streamweave-lab top` names the
                 bottleneck. Give that node workers, more concurrency or less work.
 
+  - name: a server that is away for two minutes fires an alert, and one that restarts does not
+    interval: 1m
+    input_series:
+      - {series: 'streamweave_server_reachable{graph_id="g", node_id="orders"}', values: '1 1 0x5 1x5'}
+      - {series: 'streamweave_server_reachable{graph_id="g", node_id="totals"}', values: '1 1 0 0 1x10'}
+    alert_rule_test:
+      - {alertname: StreamweaveBrokerAway, eval_time: 3m}
+      - alertname: StreamweaveBrokerAway
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, graph_id: g, node_id: orders}
+            exp_annotations:
+              runbook: streamweave-lab runbook StreamweaveBrokerAway
+              summary: orders in g cannot reach its server
+              description: >-
+                `streamweave-lab top` names the server and the error. Repair the server or the way to it. The run keeps
+                trying and continues by itself, so do not restart it.
+      - {alertname: StreamweaveBrokerAway, eval_time: 8m}
+
+  - name: a lag that grows fires an alert, unless it is small, is worked off, or has another cause with an alert
+    interval: 1m
+    input_series:
+      - {series: 'streamweave_backlog_age_seconds{graph_id="slow", node_id="orders"}', values: '0+30x40'}
+      - {series: 'streamweave_backlog_size{graph_id="slow", node_id="orders"}', values: '0+600x40'}
+      - {series: 'streamweave_run_state{graph_id="slow", streamweave_run_state="running"}', values: '1x40'}
+      - {series: 'streamweave_backlog_age_seconds{graph_id="stuck", node_id="orders"}', values: '0+60x40'}
+      - {series: 'streamweave_backlog_size{graph_id="stuck", node_id="orders"}', values: '500x40'}
+      - {series: 'streamweave_run_state{graph_id="stuck", streamweave_run_state="running"}', values: '1x40'}
+      - {series: 'streamweave_backlog_size{graph_id="ageless", node_id="orders"}', values: '0+600x40'}
+      - {series: 'streamweave_run_state{graph_id="ageless", streamweave_run_state="running"}', values: '1x40'}
+      - {series: 'streamweave_backlog_age_seconds{graph_id="small", node_id="orders"}', values: '0+1x40'}
+      - {series: 'streamweave_backlog_size{graph_id="small", node_id="orders"}', values: '0+600x40'}
+      - {series: 'streamweave_run_state{graph_id="small", streamweave_run_state="running"}', values: '1x40'}
+      - {series: 'streamweave_backlog_age_seconds{graph_id="steady", node_id="orders"}', values: '300x40'}
+      - {series: 'streamweave_backlog_size{graph_id="steady", node_id="orders"}', values: '9000x40'}
+      - {series: 'streamweave_run_state{graph_id="steady", streamweave_run_state="running"}', values: '1x40'}
+      - {series: 'streamweave_backlog_age_seconds{graph_id="burst", node_id="orders"}', values: '0+59x40'}
+      - {series: 'streamweave_backlog_size{graph_id="burst", node_id="orders"}', values: '900000-10000x40'}
+      - {series: 'streamweave_run_state{graph_id="burst", streamweave_run_state="running"}', values: '1x40'}
+      - {series: 'streamweave_backlog_age_seconds{graph_id="paused", node_id="orders"}', values: '0+60x40'}
+      - {series: 'streamweave_backlog_size{graph_id="paused", node_id="orders"}', values: '0+600x40'}
+      - {series: 'streamweave_run_state{graph_id="paused", streamweave_run_state="running"}', values: '0x40'}
+      - {series: 'streamweave_backlog_age_seconds{graph_id="away", node_id="orders"}', values: '0+60x40'}
+      - {series: 'streamweave_backlog_size{graph_id="away", node_id="orders"}', values: '0+600x40'}
+      - {series: 'streamweave_run_state{graph_id="away", streamweave_run_state="running"}', values: '1x40'}
+      - {series: 'streamweave_server_reachable{graph_id="away", node_id="totals"}', values: '0x40'}
+    alert_rule_test:
+      - {alertname: StreamweaveLagGrows, eval_time: 11m}
+      - alertname: StreamweaveLagGrows
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, graph_id: ageless, node_id: orders}
+            exp_annotations:
+              runbook: streamweave-lab runbook StreamweaveLagGrows
+              summary: orders in ageless falls further and further behind
+              description: >-
+                Items arrive faster than the run takes them, and their server may delete them before they are read.
+                `streamweave-lab top` shows the lag of each partition, and names the bottleneck.
+          - exp_labels: {severity: warning, graph_id: slow, node_id: orders}
+            exp_annotations:
+              runbook: streamweave-lab runbook StreamweaveLagGrows
+              summary: orders in slow falls further and further behind
+              description: >-
+                Items arrive faster than the run takes them, and their server may delete them before they are read.
+                `streamweave-lab top` shows the lag of each partition, and names the bottleneck.
+          - exp_labels: {severity: warning, graph_id: stuck, node_id: orders}
+            exp_annotations:
+              runbook: streamweave-lab runbook StreamweaveLagGrows
+              summary: orders in stuck falls further and further behind
+              description: >-
+                Items arrive faster than the run takes them, and their server may delete them before they are read.
+                `streamweave-lab top` shows the lag of each partition, and names the bottleneck.
+
   - name: a node that refuses more than one item in a hundred fires an alert, and so does a source
     interval: 1m
     input_series:

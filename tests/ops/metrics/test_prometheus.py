@@ -13,6 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families as parse_tex
 from streamweave_lab import Status
 from streamweave_lab.ops.prometheus import exposition, registry
 from streamweave_lab.status.document import CheckpointStatus, DrainStatus, LoopStatus, SplitsStatus
+from streamweave_lab.status.outside import Delivery, ServerStatus, SplitLag
 from tests.status.example import on_cluster
 
 PROMTOOL = os.environ.get("PROMTOOL", "promtool")
@@ -44,6 +45,11 @@ LABELS = {
     "streamweave_run_started_timestamp_seconds": {"graph_id"},
     "streamweave_metrics_folded_nodes": {"graph_id"},
     "streamweave_backlog_size": {"graph_id", "node_id"},
+    "streamweave_backlog_age_seconds": {"graph_id", "node_id"},
+    "streamweave_partition_backlog_size": {"graph_id", "node_id", "partition"},
+    "streamweave_partition_backlog_age_seconds": {"graph_id", "node_id", "partition"},
+    "streamweave_server_reachable": {"graph_id", "node_id"},
+    "streamweave_guarantee_info": {"graph_id", "node_id", "guarantee", "cause"},
     "streamweave_source_splits": {"graph_id", "node_id", "state"},
     "streamweave_drain_duration_seconds": {"graph_id"},
     "streamweave_checkpoints_total": {"graph_id", "result"},
@@ -96,8 +102,11 @@ def samples(status: Status) -> Samples:
 
 def everything(document: Document) -> Status:
     """A Status that has something to say about every family."""
-    waiting = document().node("departures").model_copy(update={"backlog": 12, "splits": SplitsStatus(counts={})})
-    nodes = (waiting, *document().nodes[1:])
+    source, *steps, sink = document().nodes
+    splits = SplitsStatus(counts={}, lags=(SplitLag("flights-0", 12, 3.0),))
+    outside = {"backlog": 12, "backlog_seconds": 3.0, "splits": splits, "server": ServerStatus("kafka:9092", True)}
+    delivery = {"role": "sink", "delivery": Delivery("effectively once", "effectively once")}
+    nodes = (source.model_copy(update=outside), *steps, sink.model_copy(update=delivery))
     return document(checkpoint=KEPT, drain=DRAINED, nodes=nodes, **on_cluster("running", "missing"))
 
 

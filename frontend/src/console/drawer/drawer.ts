@@ -7,6 +7,7 @@ import { findingsAt } from "../findings.js";
 import { count, counted, rate } from "../format.js";
 import type { Link } from "../link.js";
 import type { Selection } from "../selection.js";
+import { endText } from "../servers.js";
 import { nodeShards } from "../shards.js";
 import type { Store } from "../store.js";
 import { tabs } from "../tabs.js";
@@ -111,6 +112,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
   const title = subject.name.replace(" -> ", " → ");
   const facts = h("p", { class: "sw-drawer-note" });
   const columns = h("p", { class: "sw-drawer-note", "data-note": "columns" });
+  const outside = h("p", { class: "sw-drawer-note", "data-note": "server" });
   const found = h("p", { class: "sw-drawer-found" });
   const head = h(
     "div",
@@ -120,6 +122,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
     button("Close", "close-drawer", shut),
     facts,
     columns,
+    outside,
     found,
   );
   const update = () => {
@@ -128,6 +131,9 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
     const note = subject.kind === "node" && Object.hasOwn(notes, node.name) ? notes[node.name] : "";
     setText(columns, note);
     setVisible(columns, note !== "");
+    const end = subject.kind === "node" ? endText(store, subject.node) : "";
+    setText(outside, end);
+    setVisible(outside, end !== "");
     const sentences = subject.kind === "node" ? findingsAt(store.summary, node.name) : [];
     setText(found, sentences.join(" "));
     setVisible(found, sentences.length > 0);

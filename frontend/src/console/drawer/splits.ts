@@ -1,9 +1,10 @@
-// The tab Splits: the files or partitions of a source, and the one that holds its event time back.
+// The tab Splits: the files or partitions of a source, their lag, and the one that holds its event time back.
 
+import { Table } from "../../shared/table.js";
 import { h, type Part, setAttribute, setLongText, setText, setVisible } from "../dom.js";
-import { bareTime, count, counted, isDate } from "../format.js";
+import { bareTime, count, counted, duration, isDate } from "../format.js";
 import type { Store } from "../store.js";
-import type { DrawerNews, Split, SplitState, Splits, Want } from "./subscription.js";
+import type { DrawerNews, Lag, Split, SplitState, Splits, Want } from "./subscription.js";
 
 const STATES: Record<SplitState, [words: string, hint: string]> = {
   reading: ["being read", "its items are being sent, or the last was sent a moment ago"],
@@ -32,10 +33,11 @@ function rowOf() {
   const name = h("span", { class: "sw-split-name" }, start, end);
   const mark = h("span", { class: "sw-split-mark" }, "holds event time back");
   const [state, items, watermark, backlog] = [h("td"), h("td"), h("td"), h("td")];
+  const behind = h("span", { class: "sw-split-lag", title: "for how long its oldest item has waited outside" });
   const element = h(
     "tbody",
     {},
-    h("tr", {}, h("th", { scope: "rowgroup", colspan: 4 }, h("div", {}, name, mark))),
+    h("tr", {}, h("th", { scope: "rowgroup", colspan: 4 }, h("div", {}, name, mark, behind))),
     h("tr", {}, state, items, watermark, backlog),
   );
   const update = (split: Split) => {
@@ -50,8 +52,22 @@ function rowOf() {
     setLongText(items, count(split.items));
     setLongText(watermark, bareTime(split.watermark ?? NaN));
     setLongText(backlog, split.backlog === null ? "–" : count(split.backlog));
+    setText(behind, `${duration(split.backlog_seconds ?? NaN)} behind`);
+    setVisible(behind, Boolean(split.backlog_seconds));
   };
   return { element, update };
+}
+
+function lagTable(source: string): Table<Lag> {
+  return new Table<Lag>({
+    label: `Lag of all splits of ${source}`,
+    visibleRows: 6,
+    columns: [
+      { title: "Split", value: ([name]) => name },
+      { title: "Backlog", numeric: true, width: 90, value: ([, items]) => items },
+      { title: "Behind", numeric: true, width: 90, value: (lag) => lag[2], text: (lag) => duration(lag[2] ?? NaN) },
+    ],
+  });
 }
 
 export function splitsTab(store: Store, source: string, want: Want): Part {
@@ -65,9 +81,15 @@ export function splitsTab(store: Store, source: string, want: Want): Part {
   );
   const [note, rest] = [h("p", { class: "sw-drawer-note" }), h("p", { class: "sw-drawer-note" })];
   const rows: ReturnType<typeof rowOf>[] = [];
+  const every = lagTable(source);
+  setVisible(every.element, false);
   let said = "Asking the run…";
   const say = () => setText(note, store.moment === null ? said : `${said} Splits are shown as they are now.`);
-  const hear = ({ splits, problem }: DrawerNews) => {
+  const hear = ({ splits, lags, problem }: DrawerNews) => {
+    if (lags) {
+      setVisible(every.element, lags.length > 0);
+      every.update(lags);
+    }
     if (problem) said = `The splits are not known: ${problem}.`;
     if (splits) {
       const { counts, listed } = splits;
@@ -89,5 +111,5 @@ export function splitsTab(store: Store, source: string, want: Want): Part {
     want({ splits: source }, hear);
     say();
   };
-  return { element: h("div", { class: "sw-splits" }, note, table, rest), update };
+  return { element: h("div", {}, h("div", { class: "sw-splits" }, note, table, rest), every.element), update };
 }

@@ -29,8 +29,11 @@ export interface Split {
   items: number;
   watermark: number | null;
   backlog: number | null;
+  backlog_seconds?: number | null;
   holds: boolean;
 }
+
+export type Lag = [name: string, items: number | null, seconds: number | null];
 
 export interface Splits {
   counts: Partial<Record<SplitState, number>>;
@@ -46,6 +49,8 @@ export interface DrawerNews {
   /** Only the kinds and fields that have changed. */
   refusals?: Refusal[];
   splits?: Splits;
+  /** Of all splits, if they are more than those listed. */
+  lags?: Lag[];
 }
 
 export type Hear = (news: DrawerNews) => void;
