@@ -120,7 +120,7 @@ class Drain(_Ending[Drained]):
     def _warn_if_late(self) -> None:
         """Warn once, as soon as it seems that the time will be up before the work is done."""
         run = self._run
-        ahead = diagnose(run.core, "draining", {}).to_drain
+        ahead = diagnose(run.core, "draining", {}, {}).to_drain
         waiting = ahead and waiting_drain(ahead, run.core.clock.now() - self.began, self.timeout)
         if waiting and waiting.will_drop:
             run.events.add("run.drain_late", waiting.sentence, level="warning", node=waiting.ahead.node)

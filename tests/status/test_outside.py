@@ -229,7 +229,7 @@ def test_a_password_is_shown_nowhere_and_an_address_is_not_in_the_metrics() -> N
 
 def deliveries(graph: sw.Graph) -> dict[str, tuple[str, tuple[str, ...]]]:
     async def main() -> sw.Status:
-        run = graph.start(store=sw.MemoryStore())
+        run = graph.start(store=sw.SqliteStore(":memory:"))
         await asyncio.sleep(0.1)
         status = run.status()
         await run.stop()
@@ -264,7 +264,7 @@ def test_a_step_that_skips_weakens_the_guarantee_unless_its_refused_items_are_ke
 
 def test_a_guarantee_that_changes_during_the_run_is_followed() -> None:
     async def main() -> None:
-        run = slowly(Feed(Broker([3]))).start(store=sw.MemoryStore())
+        run = slowly(Feed(Broker([3]))).start(store=sw.SqliteStore(":memory:"))
         await asyncio.sleep(1)
         assert samples(run.status())["streamweave_guarantee_info"] == {("(none)", "g", "effectively once", "done"): 1}
         run["logs"].guarantee = "at least once"
@@ -280,7 +280,7 @@ def test_a_guarantee_that_changes_during_the_run_is_followed() -> None:
 def test_a_run_without_a_store_promises_nothing_and_says_what_it_would_with_one(shards: int) -> None:
     source = Feed(Broker([3, 3, 3]))
     source.guarantee = "at least once"
-    graph = sw.Graph("g", source >> sw.Reduce("sum", max, key=abs) >> sw.Count("done"))
+    graph = sw.Graph("g", source >> sw.Reduce("last", lambda _, item: item, initial=0, key=abs) >> sw.Count("done"))
     delivery = seen(graph, shards=shards, after=1).node("done").delivery
     assert str(delivery) == "best effort, because the run has no store; with one it would be at least once"
 
