@@ -1,0 +1,126 @@
+"""Publisher: sends rows to a broker, and waits until it has acknowledged each."""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.connectors.base.destination import Pending, Written
+from streamweave_lab.connectors.mqtt.connection import Connection, new_client_id
+from streamweave_lab.connectors.mqtt.server import check_topic
+from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.showing import show
+
+if TYPE_CHECKING:
+    from streamweave_lab.connectors.mqtt.sink import MQTTTopic
+
+_LARGEST_PACKET = 2**28 - 1
+_WINDOW = 100
+"""How many messages may be on their way, unless the broker allows fewer."""
+_OVER_QUOTA = 0x97
+_STRIKES = 3
+"""After how many connections that one message alone has ended it counts as refused."""
+_FRESH = 30.0
+"""For how many seconds a connection is used after its last ping. Nobody keeps it alive between two writes."""
+
+
+class Publisher:
+    """A row is a topic and a payload. A `write` that is tried again sends only what was not acknowledged."""
+
+    def __init__(self, sink: MQTTTopic) -> None:
+        self._sink, self._client_id = sink, sink.client_id or new_client_id()
+        self._connection: Connection | None = None
+        self._writer = ""
+        self._answers: dict[int, Exception | None] = {}
+        """The rows of the last `write` that are done, each with the reason if it was refused."""
+        self._on_their_way: dict[int, tuple[int, str]] = {}
+        """The number and the topic of a row, by its packet id."""
+        self._suspects = Counter[int]()
+        """For the rows that were on their way when a connection ended: how often that was."""
+
+    def row(self, item: Any) -> list[Any]:
+        """Return the topic and the payload of an item."""
+        topic = self._sink.topic
+        return [topic if isinstance(topic, str) else check_topic(topic(item)), self._sink._payload(item)]
+
+    def item(self, row: list[Any]) -> Any:
+        """Return the payload of a row."""
+        return row[1]
+
+    def check(self) -> None:
+        """Raise ServerError if the broker refuses the login, or cannot do what the sink needs."""
+        self._connected()
+
+    def write(self, pending: Pending) -> Written:
+        """Publish the rows in their order."""
+        known = self._answers if pending.writer == self._writer else {}
+        self._writer, self._answers = pending.writer, {n: each for n, each in known.items() if n >= pending.first}
+        rows = deque(each for each in pending.since(pending.first) if each[0] not in self._answers)
+        try:
+            self._publish(self._connected(), rows)
+        except AwayError:
+            self.close()
+            raise
+        self._suspects.clear()
+        return Written({n: error for n, error in self._answers.items() if error is not None and n < pending.end})
+
+    def close(self) -> None:
+        """Disconnect."""
+        connection, self._connection = self._connection, None
+        self._on_their_way.clear()
+        if connection is not None:
+            connection.close()
+
+    def _connected(self) -> Connection:
+        if (old := self._connection) is not None and SYSTEM_CLOCK.now() - old.pinged_at < _FRESH:
+            with suppress(AwayError):  # it has ended since the last write, and no row is to blame
+                old.exchange(0)
+                return old
+        self.close()
+        server = self._sink.server
+        self._connection = connection = Connection(server, self._client_id)
+        connection.client.on_publish = self._on_answer
+        if getattr(connection.limits, "MaximumQoS", 1) < 1:
+            raise ServerError(f"the broker {server} allows only QoS 0, so it would not acknowledge any message")
+        if self._sink.retain and not getattr(connection.limits, "RetainAvailable", True):
+            raise ServerError(f"the broker {server} does not retain messages; leave out retain=True")
+        return connection
+
+    def _publish(self, connection: Connection, rows: deque[tuple[int, Any]]) -> None:
+        window, on_their_way = min(_WINDOW, getattr(connection.limits, "ReceiveMaximum", _WINDOW)), self._on_their_way
+        while rows or on_their_way:
+            is_alone = False
+            while rows and len(on_their_way) < window and not is_alone:
+                number, (topic, payload) = rows.popleft()
+                if problem := self._problem(connection, number, topic, payload):
+                    self._answers[number] = self._refusal(topic, problem)
+                    continue
+                on_their_way[connection.client.publish(topic, payload, 1, self._sink.retain).mid] = number, topic
+                is_alone = number in self._suspects
+            try:
+                most = window - 1 if rows and not is_alone else 0
+                connection.wait_for(lambda: len(on_their_way) <= most)  # noqa: B023 - it is called at once
+            except AwayError as error:
+                if isinstance(error.__cause__, ConnectionError):
+                    self._suspects.update(number for number, _ in on_their_way.values())
+                raise
+
+    def _problem(self, connection: Connection, number: int, topic: str, payload: bytes) -> str | None:
+        largest = getattr(connection.limits, "MaximumPacketSize", _LARGEST_PACKET)
+        size = len(payload) + len(topic.encode()) + 5
+        if (size := size + 1 + (size.bit_length() + 6) // 7) > largest:
+            return f"it needs {size:,} bytes, and the limit is {largest:,}"
+        if self._suspects[number] > _STRIKES:  # MQTT 3.1.1 has no other way to refuse
+            return f"it ends the connection each time; the message may be too large ({size:,} bytes), or not allowed"
+        return None
+
+    def _on_answer(self, _: Any, __: Any, packet_id: int, reason: Any, ___: Any) -> None:
+        number, topic = self._on_their_way.pop(packet_id)
+        if reason.value == _OVER_QUOTA:
+            raise TimeoutError(f"it takes no more messages now ({reason})")  # the connection makes it an AwayError
+        self._answers[number] = self._refusal(topic, reason) if reason.is_failure else None
+
+    def _refusal(self, topic: str, why: object) -> ValueError:
+        return ValueError(f"the broker {self._sink.server} does not take a message for {show(topic)}: {why}")

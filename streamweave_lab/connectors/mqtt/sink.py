@@ -1,0 +1,61 @@
+"""MQTTTopic: the sink that publishes items to a broker."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from streamweave_lab.config.model import Config
+from streamweave_lab.connectors.base.destination import Destination
+from streamweave_lab.connectors.messages.formats import Format
+from streamweave_lab.connectors.messages.server import ServerArgument
+from streamweave_lab.connectors.messages.sink import MessageSink
+from streamweave_lab.connectors.mqtt.server import MQTTServer, check_client_id, check_topic
+from streamweave_lab.errors import GraphError
+from streamweave_lab.extras import needing
+from streamweave_lab.graph.names.picking import picker
+from streamweave_lab.showing import show
+
+
+class MQTTTopic(MessageSink[MQTTServer]):
+    """Publishes each item at least once, with QoS 1. `topic` is a topic, or a function that returns that of an item.
+
+    With `retain=True` the broker keeps the last message of each topic for later subscribers. An item that the broker
+    refuses leaves by the port `error`.
+
+    Give `client_id` only if the broker demands a certain one. Two runs must never share it.
+    """
+
+    _server_type = MQTTServer
+
+    def __init__(
+        self,
+        name: str,
+        server: ServerArgument,
+        topic: str | Callable[[Any], str],
+        *,
+        retain: bool = False,
+        client_id: str | None = None,
+        config: type[Config] | None = None,
+        format: Format = "json",  # noqa: A002 - the field's word
+    ) -> None:
+        with needing("MQTTTopic", "mqtt"):
+            import paho.mqtt.client  # noqa: F401 - only to say early that it is missing
+        super().__init__(name, server, config=config, format=format)
+        try:
+            self.topic = picker(self, "topic", topic) if callable(topic) else check_topic(topic)
+        except ValueError as error:
+            raise GraphError(f"{self!r}: {error}") from None
+        if not isinstance(retain, bool):
+            raise GraphError(f"{self!r}: retain must be True or False, not {show(retain)}")
+        check_client_id(self, client_id)
+        self.retain, self.client_id = retain, client_id
+
+    def destination(self) -> Destination:
+        """Return a publisher that is not connected yet."""
+        from streamweave_lab.connectors.mqtt.publisher import Publisher
+
+        return Publisher(self)
+
+
+__all__ = ["MQTTTopic"]

@@ -1,0 +1,108 @@
+"""MQTT: the source that subscribes to topics of a broker."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from datetime import datetime
+from typing import Any, TypeVar
+
+from streamweave_lab.config.model import Config
+from streamweave_lab.connectors.base.splits.reader import SplitReader
+from streamweave_lab.connectors.messages.formats import Format
+from streamweave_lab.connectors.messages.server import ServerArgument
+from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
+from streamweave_lab.connectors.mqtt.server import MQTTServer, check_client_id, check_topic
+from streamweave_lab.durations import Duration, seconds_from_zero
+from streamweave_lab.errors import GraphError
+from streamweave_lab.extras import needing
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.showing import show
+
+T = TypeVar("T")
+
+_SPLIT = "session"
+"""The only split. Its name has no topic, so that a run with other topics can resume."""
+_FOR_EVER = 2**32 - 1
+
+
+class MQTT(MessageSource[T, MQTTServer]):
+    """The messages of MQTT topics, from the first start on. `topics` is one filter or a list, with `+` and `#`.
+
+    With a store, a message is acknowledged after its checkpoint, and the broker keeps the session for `keep_session`
+    after each end. So a resumed run gets each message with QoS 1 or 2 at least once, as far as the broker has queued it.
+    A run without a store has a session of its own, which ends with it.
+
+    Give `client_id` only if the broker demands a certain one. Two runs with a store must never share it.
+    """
+
+    _server_type = MQTTServer
+    guarantee = "at least once"
+
+    _saved_client: str | None = None
+    """The client id that the last durable checkpoint has."""
+    _is_session_new = _has_warned = False
+
+    def __init__(
+        self,
+        name: str,
+        server: ServerArgument,
+        topics: str | Iterable[str],
+        *,
+        client_id: str | None = None,
+        keep_session: Duration = 7 * 86_400,
+        config: type[Config] | None = None,
+        format: Format = "json",  # noqa: A002 - the field's word
+        types: Any = None,
+        envelope: bool = False,
+        max_bytes: int = MAX_BYTES,
+        on_gap: OnGap = "fail",
+        time: Callable[[T], float | datetime] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration | None = None,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
+    ) -> None:
+        with needing("MQTT", "mqtt"):
+            import paho.mqtt.client  # noqa: F401 - only to say early that it is missing
+        super().__init__(
+            name, server, config=config, format=format, types=types, envelope=envelope, max_bytes=max_bytes,
+            on_gap=on_gap, time=time, zone=zone, lag=lag, idle_after=idle_after, ahead=ahead,
+        )  # fmt: skip
+        given = [topics] if isinstance(topics, str | bytes) or not isinstance(topics, Iterable) else topics
+        try:
+            self.topics = tuple(dict.fromkeys(check_topic(topic, is_filter=True) for topic in given))
+        except ValueError as error:
+            raise GraphError(f"{self!r}: {error}") from None
+        if not self.topics:
+            raise GraphError(f'{self!r}: the list of topics is empty; "#" stands for all')
+        check_client_id(self, client_id)
+        self.client_id = client_id
+        self.keep_session = min(seconds_from_zero(self, "keep_session", keep_session), _FOR_EVER)
+        if not self.keep_session:
+            raise GraphError(f"{self!r}: keep_session must be above 0, or each lost connection would lose messages")
+
+    def splits(self) -> list[str]:
+        """Return the one split: a session is read by one shard."""
+        return [_SPLIT]
+
+    def reader(self) -> SplitReader:
+        """Return a reader of the session."""
+        from streamweave_lab.connectors.mqtt.reader import SessionReader
+
+        return SessionReader(self)
+
+    def committed(self, state: dict[str, Any]) -> None:
+        """Acknowledge the messages of a durable checkpoint."""
+        if (saved := state["splits"].get(_SPLIT)) and saved[0]:
+            self._saved_client = saved[0]["client"]
+        super().committed(state)
+
+    def _warn_of_qos_0(self, topic: str) -> None:
+        if not self._has_warned:
+            self._has_warned = True
+            said = f"{self.name} gets messages that were published with QoS 0, such as on {show(topic)}"
+            self.tell("source.qos_0", f"{said}; those are lost in an outage or restart, so publish with 1", "warning")
+
+
+__all__ = ["MQTT"]
