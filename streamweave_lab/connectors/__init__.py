@@ -20,6 +20,9 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.reading.source import Kafka
     from streamweave_lab.connectors.kafka.server import KafkaServer
     from streamweave_lab.connectors.messages.message import Message
+    from streamweave_lab.connectors.mqtt.server import MQTTServer
+    from streamweave_lab.connectors.mqtt.sink import MQTTTopic
+    from streamweave_lab.connectors.mqtt.source import MQTT
     from streamweave_lab.connectors.redis.server import RedisServer
     from streamweave_lab.connectors.redis.sink import RedisStream
     from streamweave_lab.connectors.redis.source import Redis
@@ -34,6 +37,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "CSV",
+    "MQTT",
     "SSE",
     "XLSX",
     "AccessLog",
@@ -51,6 +55,8 @@ __all__ = [
     "KafkaServer",
     "Lines",
     "Logfmt",
+    "MQTTServer",
+    "MQTTTopic",
     "Message",
     "NYCFlights",
     "NYCWeather",
@@ -84,6 +90,9 @@ _FILES = {
     "messages.message": ("Message",),
     "samples.nycflights": ("Flight", "FlightRow", "NYCFlights", "parse_flight"),
     "samples.nycweather": ("NYCWeather", "Weather"),
+    "mqtt.server": ("MQTTServer",),
+    "mqtt.sink": ("MQTTTopic",),
+    "mqtt.source": ("MQTT",),
     "redis.server": ("RedisServer",),
     "redis.sink": ("RedisStream",),
     "redis.source": ("Redis",),

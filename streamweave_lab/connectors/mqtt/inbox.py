@@ -62,7 +62,7 @@ class Inbox:
                 self._connection.exchange(_TURN, listens=not is_full)
                 if self.waiting:
                     self._news.set()
-        except Exception as error:  # noqa: BLE001 - the reader raises it
+        except Exception as error:
             self._error = error
             self._news.set()
 

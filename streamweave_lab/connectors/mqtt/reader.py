@@ -140,12 +140,15 @@ class SessionReader(SplitReader):
         gaps = dict(self._gaps(arrivals))
         starts = sorted({0, *gaps}) if arrivals else []
         for start, end in zip(starts, [*starts[1:], len(arrivals)], strict=False):
-            yield self._chunk(arrivals[start:end], gaps.get(start), len(arrivals) - end + len(self._inbox.waiting))
+            if start in gaps:
+                self._position = self._position | {"packet": arrivals[start].packet_id - 1}
+                yield Chunk(self._split, [], self._position, gap=gaps[start])
+            yield self._chunk(arrivals[start:end], len(arrivals) - end + len(self._inbox.waiting))
         self._given = self._position
         if not self._has_store:  # nothing could resume, so nothing is gained by waiting
             self.acknowledge({self._split: self._position})
 
-    def _chunk(self, arrivals: list[Arrival], gap: str | None, backlog: int) -> Chunk:
+    def _chunk(self, arrivals: list[Arrival], backlog: int) -> Chunk:
         source, before = self._source, self._position
 
         def origin(index: int) -> Origin:
@@ -159,9 +162,7 @@ class SessionReader(SplitReader):
             source._warn_of_qos_0(arrivals[packets.index(0)].topic)
         after = partial(_position_after, before, packets)
         self._position, times = after(len(packets)), (arrivals[0].time, arrivals[-1].time)
-        return Chunk(
-            self._split, items, self._position, backlog=backlog, written_at=times, position_after=after, gap=gap
-        )
+        return Chunk(self._split, items, self._position, backlog=backlog, written_at=times, position_after=after)
 
     def _gaps(self, arrivals: list[Arrival]) -> Iterator[tuple[int, str]]:
         """Yield each index before which messages are missing. Mosquitto numbers also those that it drops."""

@@ -3,18 +3,18 @@
 import json
 import os
 import shutil
-import socket
+import signal
 import subprocess
-import tempfile
 import time
 from contextlib import contextmanager, suppress
-from pathlib import Path
 
 from paho.mqtt.client import CallbackAPIVersion, Client, MQTTv5
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
-PATIENCE = 30
+from tests.systems.servers.process import ServerProcess, free_port
+
+PATIENCE = 8
 
 
 def wait_until(condition, what):
@@ -24,21 +24,19 @@ def wait_until(condition, what):
         time.sleep(0.01)
 
 
-class Mosquitto:
+class Mosquitto(ServerProcess):
     """A broker with Mosquitto's own limits, which keeps its sessions over `restart`.
 
     `settings` are more lines of its configuration. With `users`, a dict of passwords, the helpers log in as the first.
+    With `tls=True` it also listens at `secure_address`, where it demands `ca_file` with `key_file` of the client too.
     """
 
-    def __init__(self, *settings, users=None, acl=None):
-        self.folder = Path(tempfile.mkdtemp(prefix="mosquitto-"))
-        self.users, self._process = users or {}, None
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.port = free.getsockname()[1]
-        self.address = f"mqtt://127.0.0.1:{self.port}"
+    def __init__(self, *settings, users=None, acl=None, tls=False):
+        super().__init__()
+        self.address, self.users = f"mqtt://127.0.0.1:{self.port}", users or {}
         lines = [f"listener {self.port} 127.0.0.1", f"allow_anonymous {str(not users).lower()}", "set_tcp_nodelay true"]
-        lines += ["persistence true", f"persistence_location {self.folder}/", f"log_dest file {self.folder}/log"]
-        lines += [f"log_type {kind}" for kind in ("error", "warning", "notice", "information", "subscribe")]
+        lines += ["persistence true", f"persistence_location {self.folder}/", *settings]
+        lines += [f"log_type {kind}" for kind in ("error", "warning", "notice", "subscribe")]
         if os.geteuid() == 0:
             lines.append("user root")
         if users:
@@ -48,34 +46,24 @@ class Mosquitto:
         if acl:
             (self.folder / "acl").write_text(acl)
             lines.append(f"acl_file {self.folder}/acl")
-        (self.folder / "conf").write_text("\n".join([*lines, *settings, ""]))
-        (self.folder / "log").touch()
+        (self.folder / "conf").write_text("\n".join([*lines, *(self._tls_listener() if tls else ()), ""]))
 
-    def __enter__(self):
-        self.start()
-        return self
+    def _tls_listener(self):
+        port, self.ca_file, self.key_file = free_port(), self.folder / "cert.pem", self.folder / "key.pem"
+        self.secure_address = f"mqtts://127.0.0.1:{port}"
+        make = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
+        names = ["-subj", "/CN=127.0.0.1", "-addext", "subjectAltName=IP:127.0.0.1", "-days", "2"]
+        subprocess.run([*make, *names, "-keyout", self.key_file, "-out", self.ca_file], check=True, capture_output=True)
+        files = [f"cafile {self.ca_file}", f"certfile {self.ca_file}", f"keyfile {self.key_file}"]
+        return [f"listener {port} 127.0.0.1", *files, "require_certificate true"]
 
-    def __exit__(self, *_):
-        self.stop()
-        shutil.rmtree(self.folder)
+    def command(self):
+        program = shutil.which("mosquitto", path=f"{os.environ['PATH']}:/usr/sbin") or "mosquitto"
+        return [program, "-c", self.folder / "conf"]
 
-    def start(self):
-        program = shutil.which("mosquitto", path=f"{os.environ['PATH']}:/usr/sbin")
-        assert program, "mosquitto is not installed; run apt-get install mosquitto"
-        starts = self.log.count(" running")
-        self._process = subprocess.Popen([program, "-c", self.folder / "conf"], stderr=subprocess.DEVNULL)
-        wait_until(lambda: self.log.count(" running") > starts or self._process.poll() is not None, "the start")
-        assert self._process.poll() is None, self.log
-
-    def stop(self):
-        """End the broker by SIGTERM, so that it saves its sessions."""
-        if self._process is not None:
-            self._process.terminate()
-            self._process.wait()
-
-    def restart(self, *, forget=False):
-        """Stop and start. With `forget`, the broker loses its sessions and retained messages."""
-        self.stop()
+    def restart(self, how=signal.SIGTERM, *, forget=False):
+        """Stop and start. After SIGKILL, or with `forget`, the broker has lost sessions and retained messages."""
+        self.stop(how)
         if forget:
             (self.folder / "mosquitto.db").unlink()
         self.start()
