@@ -30,7 +30,7 @@ class MQTT(MessageSource[T, MQTTServer]):
     """The messages of MQTT topics, from the first start on. `topics` is one filter or a list, with `+` and `#`.
 
     With a store, a message is acknowledged after its checkpoint, and the broker keeps the session for `keep_session`
-    after each end. So a resumed run gets each message with QoS 1 or 2 at least once, as far as the broker has queued it.
+    after each end. So a resumed run gets each message with QoS 1 or 2 at least once, if the broker has queued it.
     A run without a store has a session of its own, which ends with it.
 
     Give `client_id` only if the broker demands a certain one. Two runs with a store must never share it.

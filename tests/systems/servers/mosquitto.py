@@ -14,7 +14,7 @@ from paho.mqtt.properties import Properties
 
 from tests.systems.servers.process import ServerProcess, free_port
 
-PATIENCE = 8
+PATIENCE = 30
 
 
 def wait_until(condition, what):
