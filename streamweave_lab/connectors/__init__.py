@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.files.write.spooled.csv_file import CSVFile
     from streamweave_lab.connectors.kafka.reading.source import Kafka
     from streamweave_lab.connectors.kafka.server import KafkaServer
+    from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic
     from streamweave_lab.connectors.messages.message import Message
     from streamweave_lab.connectors.mqtt.server import MQTTServer
     from streamweave_lab.connectors.mqtt.sink import MQTTTopic
@@ -53,6 +54,7 @@ __all__ = [
     "JSONLinesFile",
     "Kafka",
     "KafkaServer",
+    "KafkaTopic",
     "Lines",
     "Logfmt",
     "MQTTServer",
@@ -87,6 +89,7 @@ _FILES = {
     "files.write.lines.sink": ("JSONLinesFile",),
     "kafka.reading.source": ("Kafka",),
     "kafka.server": ("KafkaServer",),
+    "kafka.writing.sink": ("KafkaTopic",),
     "messages.message": ("Message",),
     "samples.nycflights": ("Flight", "FlightRow", "NYCFlights", "parse_flight"),
     "samples.nycweather": ("NYCWeather", "Weather"),

@@ -49,6 +49,7 @@ FIRST_NAMES: Final = {
     "connectors.hostmetrics:HostReading": "streamweave_lab.connectors.samples.hostmetrics:HostReading",
     "connectors.json_array:JSONArray": "streamweave_lab.connectors.files.read.json_array:JSONArray",
     "connectors.json_lines_file:JSONLinesFile": "streamweave_lab.connectors.files.write.lines.sink:JSONLinesFile",
+    "connectors.kafka.writing.sink:KafkaTopic": "streamweave_lab.connectors.kafka.writing.sink:KafkaTopic",
     "connectors.log_sources:AccessLog": "streamweave_lab.connectors.files.read.log_sources:AccessLog",
     "connectors.log_sources:Logfmt": "streamweave_lab.connectors.files.read.log_sources:Logfmt",
     "connectors.log_sources:Syslog": "streamweave_lab.connectors.files.read.log_sources:Syslog",

@@ -1,0 +1,1 @@
+"""Write to a topic of Kafka, at least once or effectively once."""

@@ -1,0 +1,127 @@
+"""KafkaTopic: the sink that writes to Kafka."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from functools import partial
+from math import inf
+from typing import Any, Literal
+
+from streamweave_lab.config.model import Config
+from streamweave_lab.connectors.base.destination import Destination
+from streamweave_lab.connectors.kafka.server import KafkaServer
+from streamweave_lab.connectors.messages.formats import Format
+from streamweave_lab.connectors.messages.server import ServerArgument
+from streamweave_lab.connectors.messages.sink import MessageSink
+from streamweave_lab.errors import GraphError
+from streamweave_lab.extras import needing
+from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.showing import show
+
+_NAME = re.compile(r"[A-Za-z0-9._-]{1,249}")
+_LOOK_SECONDS = 600.0
+
+
+class KafkaTopic(MessageSink[KafkaServer]):
+    """Writes each item as a message to a topic of Kafka. The topic must exist.
+
+    `server` is an address such as "localhost:9092", a `KafkaServer`, or a function that finds one in your `config`.
+    `format` is "json", "text", "bytes", or a function that returns bytes, such as a schema registry's serializer.
+
+    `key` is a field name or a function. Equal keys go to the same partition, the one that Java's client chooses.
+    `headers` is a dict, or a field name or function that gives one. Keys and the values of headers are written as
+    they are if they are bytes or text, and else as JSON. A `Message` keeps its own key and headers unless you give
+    others; with the value None it is a tombstone.
+
+    With `guarantee="at least once"`, messages are sent at once, and some come twice after a crash. With "effectively
+    once" they are sent in a transaction after their checkpoint; readers need `isolation.level=read_committed`. The
+    transaction also stores how many were written. The names of its id and of the group with that count begin with
+    `prefix`, for your ACLs. A resume fails if the count does not fit the checkpoint; with `on_doubt="repeat"` it goes
+    on, and may write messages twice.
+
+    An item that cannot be encoded, or that the topic refuses, leaves by the port `error`. While the broker is away,
+    the sink holds up its senders and the run says why.
+
+    Raises: GraphError for an invalid argument. The run fails with ServerError for a wrong topic or password.
+    """
+
+    _server_type = KafkaServer
+    _look_at = inf
+
+    def __init__(
+        self,
+        name: str,
+        server: ServerArgument,
+        topic: str,
+        *,
+        key: Callable[[Any], Any] | Names | None = None,
+        headers: Mapping[str, Any] | Callable[[Any], Any] | str | None = None,
+        format: Format = "json",  # noqa: A002 - the field's word
+        guarantee: Literal["at least once", "effectively once"] = "at least once",
+        prefix: str = "streamweave",
+        on_doubt: Literal["fail", "repeat"] = "fail",
+        config: type[Config] | None = None,
+    ) -> None:
+        super().__init__(name, server, config=config, format=format)
+        with needing("KafkaTopic", "kafka"):
+            import confluent_kafka  # noqa: F401 - a missing extra shows here, and not in the run
+        self.topic, self.guarantee, self.prefix, self.on_doubt = topic, guarantee, prefix, on_doubt
+        self._key = self._picker("key", key)
+        self._headers = (
+            partial(_always, dict(headers)) if isinstance(headers, Mapping) else self._picker("headers", headers)
+        )
+        self._check_arguments()
+
+    def _check_arguments(self) -> None:
+        for argument, given in (("topic", self.topic), ("prefix", self.prefix)):
+            if not isinstance(given, str) or not _NAME.fullmatch(given):
+                raise GraphError(
+                    f"{self!r}: {argument} must be a name of letters, digits, '.', '_' and '-', not {show(given)}"
+                )
+        if self.guarantee not in ("at least once", "effectively once"):
+            raise GraphError(
+                f'{self!r}: guarantee must be "at least once" or "effectively once", not {show(self.guarantee)}'
+            )
+        if self.on_doubt not in ("fail", "repeat"):
+            raise GraphError(f'{self!r}: on_doubt must be "fail" or "repeat", not {show(self.on_doubt)}')
+
+    def destination(self) -> Destination:
+        """Return the topic, without connecting."""
+        from streamweave_lab.connectors.kafka.writing.at_least_once import AtLeastOnce
+        from streamweave_lab.connectors.kafka.writing.once import Once
+
+        return Once(self) if self.guarantee == "effectively once" else AtLeastOnce(self)
+
+    def opened(self) -> None:
+        """Make the destination."""
+        super().opened()
+        self._look_later()
+
+    def woken(self, now: float) -> None:
+        """Go on writing. Ask for a checkpoint if the count must be renewed, because a quiet run may take none."""
+        super().woken(now)
+        if now >= self._look_at:
+            self._look_later()
+            if self._is_commit_due():
+                self.ask_for_checkpoint()
+
+    def _look_later(self) -> None:
+        if self._needs_commits(has_store=self._link is not None and self._link.has_store):
+            self._look_at = self.clock.now() + _LOOK_SECONDS
+            self.wake_at(self._look_at)
+
+    def _skips_rows(self) -> bool:
+        return False  # it refuses a checkpoint that is not the newest, or repeats rows
+
+    def _context(self, item: Any) -> Any:
+        from confluent_kafka.serialization import MessageField, SerializationContext
+
+        return SerializationContext(self.topic, MessageField.VALUE)
+
+
+def _always(headers: Mapping[str, Any], _: Any) -> Mapping[str, Any]:
+    return headers
+
+
+__all__ = ["KafkaTopic"]

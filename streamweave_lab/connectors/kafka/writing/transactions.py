@@ -1,0 +1,80 @@
+"""Transactions: a producer that writes rows and their count together, or neither."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
+
+from streamweave_lab.connectors.kafka.clients import PATIENCE
+from streamweave_lab.connectors.kafka.writing.count import Count
+from streamweave_lab.connectors.kafka.writing.producer import TopicProducer
+from streamweave_lab.connectors.kafka.writing.rows import Row, Rules
+
+if TYPE_CHECKING:
+    from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic
+
+_ABORT_SECONDS = 0.5
+
+
+class Transactions(TopicProducer):
+    """`name` is the transactional id, and also the group whose offset for partition 0 of the topic is the count."""
+
+    def __init__(self, sink: KafkaTopic, rules: Rules, name: str) -> None:
+        super().__init__(sink, rules, transactional_id=name)
+        self._group = self._clients.make(
+            Consumer, group_id=name, enable_auto_commit=False, isolation_level="read_committed"
+        )
+        self._is_open = False
+
+    def take_over(self) -> Count | None:
+        """Fence all earlier producers of this name, end their transaction, and return the count that is then stored."""
+        with self._explained():
+            self._producer.init_transactions(PATIENCE)
+            (found,) = self._group.committed([TopicPartition(self._topic, 0)], PATIENCE)
+        if found.error is not None:
+            raise self._error(found.error)
+        return Count.of(found.offset, found.metadata)
+
+    def commit(self, rows: Sequence[Row | None], count: Count) -> str | None:
+        """Write the rows and the count. If the broker refuses a row, write nothing and return the reason.
+
+        Raises: AwayError, after which they may be written or not; ServerError.
+        """
+        with self._explained():
+            self._producer.begin_transaction()
+            self._is_open = True
+            self.send(rows)
+            if refusals := self.wait(PATIENCE):
+                return refusals[0].why
+            offset = TopicPartition(self._topic, 0, count.rows, count.metadata())
+            self._producer.send_offsets_to_transaction([offset], self._group.consumer_group_metadata(), PATIENCE)
+            self._producer.commit_transaction(PATIENCE)
+            self._is_open = False
+        return None
+
+    def close(self) -> None:
+        """Abort what is open, if the broker answers soon: readers of the topic wait for it."""
+        if self._is_open:
+            with suppress(KafkaException):
+                self._producer.abort_transaction(_ABORT_SECONDS)
+        self._group.close()
+        super().close()
+
+    def _hidden_cause(self) -> KafkaError | None:
+        try:
+            self._producer.begin_transaction()  # this fails with the error of the one that is open
+        except KafkaException as error:
+            cause: KafkaError = error.args[0]
+            return cause
+        return None
+
+    @contextmanager
+    def _explained(self) -> Iterator[None]:
+        try:
+            yield
+        except KafkaException as error:
+            self._poll()
+            raise self._error(error.args[0]) from None

@@ -1,0 +1,274 @@
+"""KafkaTopic writes each item as a message, or sends it to the port error, with either guarantee."""
+
+import asyncio
+import threading
+from contextlib import closing
+
+import pytest
+from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, ResourcePatternType, ResourceType
+
+import streamweave_lab as sw
+from streamweave_lab import connectors as c
+from streamweave_lab.connectors.kafka.writing import at_least_once, once
+from streamweave_lab.connectors.kafka.writing.rows import Rules
+from streamweave_lab.errors import GraphError, RunFailedError, ServerError
+from tests.ledger import numbered
+from tests.systems.servers.kafka import KafkaBroker
+
+GUARANTEES = ["at least once", "effectively once"]
+both = pytest.mark.parametrize("guarantee", GUARANTEES)
+
+
+class Shop(sw.Config):
+    kafka: c.KafkaServer
+
+
+@pytest.fixture
+def store(tmp_path):
+    with closing(sw.SqliteStore(tmp_path / "state.db")) as store:
+        yield store
+
+
+@pytest.fixture
+def unknown_rules(monkeypatch):
+    """The sink does not learn what the topic takes, so that the broker must refuse."""
+    for module in (at_least_once, once):
+        monkeypatch.setattr(module, "rules_of", lambda _: Rules())
+
+
+def graph_of(items, server, topic, **options):
+    sink = c.KafkaTopic("out", server, topic, **options)
+    return sw.Graph("g", sw.Replay("items", items) >> sink, sink.error >> sw.Collect("bad"))
+
+
+def secure(kafka, **changes):
+    login = {"address": kafka.secure_address, "user": kafka.user, "password": kafka.password, "ca_file": kafka.ca_file}
+    return c.KafkaServer(**login | changes)
+
+
+def deny(kafka, kind, name, operation):
+    """Let the user do all with a resource but one thing."""
+    bindings = [
+        AclBinding(kind, name, ResourcePatternType.PREFIXED, f"User:{kafka.user}", "*", *what)
+        for what in ((AclOperation.ALL, AclPermissionType.ALLOW), (operation, AclPermissionType.DENY))
+    ]
+    admin = kafka.admin()
+    for done in admin.create_acls(bindings).values():
+        done.result(60)
+
+
+async def until(condition):
+    async with asyncio.timeout(90):
+        while not condition():  # noqa: ASYNC110 - nothing announces it
+            await asyncio.sleep(0.02)
+
+
+KINDS = [{}, {"store": True}, {"store": True, "deterministic": False}, {"shards": 3}]
+
+
+@both
+@pytest.mark.parametrize("options", KINDS, ids=str)
+def test_each_item_is_one_message_or_one_failure(kafka, store, guarantee, options):
+    topic, items = kafka.create_topic(), [*numbered(1500), {"n": float("nan")}, *numbered(1500, 3000)]
+    graph = graph_of(items, kafka.address, topic, guarantee=guarantee)
+    run = graph.run_to_end(**options | ({"store": store} if "store" in options else {}))
+    assert sorted(kafka.read(topic), key=lambda item: item["n"]) == numbered(3000)
+    assert len(run["bad"].items) == 1
+
+
+def test_keys_go_to_the_partitions_that_java_chooses(kafka):
+    # These hashes are in the tests of Kafka's own murmur2.
+    hashes = {"21": -973932308, "foobar": -790332482, "a-little-bit-long-string": -985981536, "abc": 479470107}
+    topic = kafka.create_topic(partitions=7)
+    graph_of([{"id": key} for key in hashes], kafka.address, topic, key="id").run_to_end()
+    found = {message.key().decode(): message.partition() for message in kafka.messages(topic)}
+    assert found == {key: (number & 0x7FFFFFFF) % 7 for key, number in hashes.items()}
+
+
+def test_keys_and_headers_are_bytes_text_or_json(kafka):
+    topic, keys = kafka.create_topic(), [b"\xff", "ä", 7, ("a", 1.5), None]
+    items = [*({"n": n} for n in range(5)), {"n": 9}]
+    run = graph_of(items, kafka.address, topic, key=lambda item: keys[item["n"]], headers={"v": 2}).run_to_end()
+    messages = kafka.messages(topic)
+    assert [each.key() for each in messages] == [b"\xff", "ä".encode(), b"7", b'["a",1.5]', None]
+    assert [each.headers() for each in messages] == [[("v", b"2")]] * 5
+    assert [failure.item for failure in run["bad"].items] == [{"n": 9}]
+
+
+def test_headers_that_are_no_dict_of_names_leave_by_error(kafka):
+    topic, items = kafka.create_topic(), [{"h": {"a": "b", "c": None}}, {"h": ["a"]}, {"h": {1: "b"}}]
+    run = graph_of(items, kafka.address, topic, headers="h").run_to_end()
+    assert [each.headers() for each in kafka.messages(topic)] == [[("a", b"b"), ("c", None)]]
+    assert [str(failure.error) for failure in run["bad"].items] == [
+        "headers= must give a dict of names and values, not a list",
+        "the name of a header must be text, not 1",
+    ]
+
+
+@both
+def test_a_message_keeps_its_key_and_headers_and_may_be_a_tombstone(kafka, store, guarantee):
+    topic = kafka.create_topic()
+    items = [c.Message({"n": 1}, "in", 5, "k", {"h": b"1"}), c.Message(None, "in", 6, b"k"), None]
+    graph_of(items, kafka.address, topic, guarantee=guarantee).run_to_end(store=store)
+    found = [(each.value(), each.key(), each.headers()) for each in kafka.messages(topic)]
+    assert found == [(b'{"n":1}', b"k", [("h", b"1")]), (None, b"k", None), (b"null", None, None)]
+
+
+def test_a_serializer_gets_the_context_that_a_schema_registry_needs(kafka):
+    topic = kafka.create_topic()
+    graph_of([1], kafka.address, topic, format=lambda n, ctx: f"{ctx.topic} {ctx.field.value} {n}").run_to_end()
+    assert [each.value().decode() for each in kafka.messages(topic)] == [f"{topic} value 1"]
+
+
+@both
+def test_a_full_queue_of_the_producer_drops_nothing(kafka, guarantee):
+    limits = {"queue.buffering.max.messages": 50, "queue.buffering.max.kbytes": 4, "linger.ms": 0}
+    topic, items = kafka.create_topic(), [*numbered(500), {"n": "x" * 5000}, *numbered(500, 1000)]
+    run = graph_of(items, c.KafkaServer(address=kafka.address, options=limits), topic, guarantee=guarantee).run_to_end()
+    assert kafka.read(topic) == numbered(1000)
+    assert [failure.item for failure in run["bad"].items] == [items[500]]
+
+
+@both
+def test_what_a_topic_would_refuse_leaves_by_error_and_its_neighbours_keep_their_order(kafka, guarantee):
+    topic = kafka.create_topic(config={"max.message.bytes": "2000", "cleanup.policy": "compact"})
+    items = [*numbered(300), {"n": 1, "text": "x" * 2000}, {"n": None}, {"n": 2, "text": "x" * 1880}, *numbered(300)]
+    run = graph_of(items, kafka.address, topic, key="n", guarantee=guarantee).run_to_end()
+    assert kafka.read(topic) == items[:300] + items[302:]
+    large, keyless = (str(failure.error) for failure in run["bad"].items)
+    assert large.startswith(f"the message needs 2,118 bytes, but topic {topic!r} takes 2,000")
+    assert keyless == f"topic {topic!r} is compacted, so each message needs a key; give one with key="
+
+
+def test_a_topic_that_takes_large_messages_gets_them(kafka):
+    topic = kafka.create_topic(config={"max.message.bytes": "3000000"})
+    graph_of([b"x" * 2_000_000], kafka.address, topic, format="bytes").run_to_end()
+    assert [len(each) for each in kafka.messages(topic)] == [2_000_000]
+
+
+@both
+@pytest.mark.usefixtures("unknown_rules")
+def test_the_rows_that_the_broker_refuses_are_found(kafka, store, guarantee):
+    topic = kafka.create_topic(config={"max.message.bytes": "2000", "cleanup.policy": "compact"})
+    items = [{"k": "a", "n": n} for n in range(6)]
+    items[1]["k"], items[4]["text"] = None, "x" * 2000
+    run = graph_of(items, kafka.address, topic, key="k", guarantee=guarantee).run_to_end(store=store)
+    found = [item["n"] for item in kafka.read(topic)]
+    assert (found if guarantee == "effectively once" else [*dict.fromkeys(found[::-1])][::-1]) == [0, 2, 3, 5]
+    refused = f"the broker has refused the message for topic {topic!r}: "
+    assert [(failure.item["n"], str(failure.error)) for failure in run["bad"].items] == [
+        (1, f"{refused}INVALID_RECORD"),
+        (4, f"{refused}MSG_SIZE_TOO_LARGE"),
+    ]
+
+
+@both
+def test_a_failed_delivery_fails_the_run_and_a_resume_writes_the_rows(kafka, store, guarantee):
+    topic = kafka.create_topic(f"read-only-{guarantee[0]}")
+    deny(kafka, ResourceType.TOPIC, topic, AclOperation.WRITE)
+    with pytest.raises(RunFailedError, match="denies access to the topic"):
+        graph_of(numbered(5), secure(kafka), topic, guarantee=guarantee).run_to_end(store=store)
+    graph_of(numbered(5), kafka.address, topic, guarantee=guarantee).run_to_end(store=store, resume=True)
+    assert kafka.read(topic) == numbered(5)
+
+
+def test_without_the_right_to_see_the_topics_settings_the_sink_writes(kafka):
+    topic = kafka.create_topic("no-settings")
+    deny(kafka, ResourceType.TOPIC, topic, AclOperation.DESCRIBE_CONFIGS)
+    graph_of(numbered(5), secure(kafka), topic).run_to_end()
+    assert kafka.read(topic) == numbered(5)
+
+
+@pytest.mark.parametrize(
+    ("kind", "operation"),
+    [(ResourceType.GROUP, AclOperation.READ), (ResourceType.TRANSACTIONAL_ID, AclOperation.WRITE)],
+)
+def test_a_missing_right_for_transactions_is_named(kafka, kind, operation):
+    prefix = f"denied-{kind.name}"
+    deny(kafka, kind, prefix, operation)
+    graph = graph_of([1], secure(kafka), kafka.create_topic(), guarantee="effectively once", prefix=prefix)
+    with pytest.raises(RunFailedError, match=f"{kind.name}_AUTHORIZATION_FAILED.*begin with the sink's prefix="):
+        graph.run_to_end()
+
+
+@both
+def test_a_missing_topic_fails_the_start_and_is_not_made(kafka, guarantee):
+    with pytest.raises(RunFailedError, match="has no topic 'totlas'") as failed:
+        graph_of([], kafka.address, "totlas", guarantee=guarantee).run_to_end()
+    assert isinstance(failed.value.__cause__, ServerError)
+    assert "totlas" not in kafka.admin().list_topics(timeout=60).topics
+
+
+def test_a_wrong_password_fails_the_start_and_does_not_show(kafka, caplog):
+    graph = graph_of([], secure(kafka, password="wrong-pw-4410"), kafka.create_topic())
+    with pytest.raises(RunFailedError, match="refuses the login") as failed:
+        graph.run_to_end()
+    assert "wrong-pw-4410" not in f"{failed.value} {failed.value.__cause__!r} {graph!r} {caplog.text}"
+
+
+def test_the_server_may_come_from_the_configuration_with_tls_and_a_login(kafka):
+    topic = kafka.create_topic()
+    graph = graph_of([1], lambda shop: shop.kafka, topic, config=Shop, guarantee="effectively once")
+    run = graph.run_to_end(config=Shop(kafka=secure(kafka)))
+    assert kafka.read(topic) == [1]
+    assert kafka.password not in run.status().model_dump_json()
+
+
+@pytest.mark.parametrize(
+    ("options", "said"),
+    [
+        ({"topic": "a b"}, "topic must be a name of letters"),
+        ({"topic": ["a"]}, "topic must be a name of letters"),
+        ({"prefix": ""}, "prefix must be a name of letters"),
+        ({"guarantee": "exactly once"}, 'guarantee must be "at least once" or "effectively once"'),
+        ({"on_doubt": "skip"}, 'on_doubt must be "fail" or "repeat"'),
+        ({"key": 3}, "key= needs a function"),
+    ],
+)
+def test_a_wrong_argument_is_named(options, said):
+    with pytest.raises(GraphError, match=said):
+        c.KafkaTopic("out", "127.0.0.1:1", **{"topic": "t"} | options)
+
+
+@pytest.mark.long
+def test_a_broker_that_is_away_holds_up_senders_and_nothing_is_lost_or_doubled(store):
+    async def main(kafka):
+        topics = [kafka.create_topic(partitions=2) for _ in GUARANTEES]
+        sinks = [c.KafkaTopic(f"out{n}", kafka.address, topics[n], guarantee=GUARANTEES[n]) for n in (0, 1)]
+        paths = [sw.Replay(f"n{n}", range(10**9), every=0.002) >> sinks[n] for n in (0, 1)]
+        kafka.stop()
+        runs = [sw.Graph(f"g{n}", paths[n]).start(store=store) for n in (0, 1)]
+        for _ in ("at the start", "in the middle"):
+            await until(lambda: all("is away" in run.status().model_dump_json() for run in runs))
+            await until(lambda: not any(run.status().ready for run in runs))
+            await asyncio.to_thread(kafka.start)
+            await until(lambda: all(run.status().ready for run in runs))
+            for topic in topics:
+                before = len(await asyncio.to_thread(kafka.read, topic))
+                await until(lambda: len(kafka.read(topic)) > before)  # noqa: B023 - it is called here
+            if _ == "at the start":
+                await asyncio.to_thread(kafka.stop, kill=True)
+                await until(lambda: not any(run.status().ready for run in runs))
+        for n, run in enumerate(runs):
+            await run.drain()
+            assert sorted(kafka.read(topics[n])) == list(range(run.status().node(f"n{n}").items_out))
+
+    with KafkaBroker() as kafka:
+        asyncio.run(main(kafka))
+
+
+@pytest.mark.long
+@both
+def test_a_stop_does_not_wait_for_a_dead_broker_and_counts_what_it_drops(guarantee):
+    async def main(kafka):
+        topic = kafka.create_topic()
+        sink = c.KafkaTopic("out", kafka.address, topic, guarantee=guarantee)
+        run = sw.Graph("g", sw.Replay("n", range(10**9), every=0.002) >> sink).start()
+        await until(lambda: kafka.read(topic))
+        kafka.stop(kill=True)
+        await until(lambda: not run.status().ready)
+        assert (await asyncio.wait_for(run.stop(), 60)).dropped["out"] > 0
+        await until(lambda: "sink out" not in [thread.name for thread in threading.enumerate()])
+
+    with KafkaBroker() as kafka:
+        asyncio.run(main(kafka))
