@@ -62,6 +62,7 @@ def test_what_is_no_duration_is_refused_with_its_place_and_the_remedy(duration, 
 INSTANTS = {"time", "times", "frontier", "now", "when", "instant", "until", "taken_at"}
 OTHER_NUMBERS = {"speed", "share", "shares", "ge", "gt", "le", "lt"}
 NO_DURATIONS = {
+    "HTTP.__init__ start",  # a cursor
     "Retry.__init__ backoff",  # a factor
     "SplitReader.read timeout",  # the package gives it
     "Export.__init__ every",  # the package gives it

@@ -32,12 +32,15 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.samples.nycweather import NYCWeather, Weather
     from streamweave_lab.connectors.sql.postgres.table import PostgresTable
     from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
+    from streamweave_lab.connectors.web.polling.source import HTTP
+    from streamweave_lab.connectors.web.posting.sink import HTTPEndpoint
     from streamweave_lab.connectors.web.push.sse import SSE
     from streamweave_lab.connectors.web.push.websocket import WebSocket, WebSocketOut
     from streamweave_lab.connectors.web.server import WebServer
 
 __all__ = [
     "CSV",
+    "HTTP",
     "MQTT",
     "SSE",
     "XLSX",
@@ -47,6 +50,7 @@ __all__ = [
     "CSVFile",
     "Flight",
     "FlightRow",
+    "HTTPEndpoint",
     "HostMetrics",
     "HostReading",
     "JSONArray",
@@ -104,6 +108,8 @@ _FILES = {
     "web.server": ("WebServer",),
     "web.push.sse": ("SSE",),
     "web.push.websocket": ("WebSocket", "WebSocketOut"),
+    "web.polling.source": ("HTTP",),
+    "web.posting.sink": ("HTTPEndpoint",),
 }
 
 

@@ -64,6 +64,8 @@ FIRST_NAMES: Final = {
     "connectors.sqlite_table:SQLiteTable": "streamweave_lab.connectors.sql.sqlite.table:SQLiteTable",
     "connectors.table_file:TableFile": "streamweave_lab.connectors.files.write.spooled.table_file:TableFile",
     "connectors.weather_rows:Weather": "streamweave_lab.connectors.samples.nycweather:Weather",
+    "connectors.web.polling.source:HTTP": "streamweave_lab.connectors.web.polling.source:HTTP",
+    "connectors.web.posting.sink:HTTPEndpoint": "streamweave_lab.connectors.web.posting.sink:HTTPEndpoint",
     "connectors.web.push.sse:SSE": "streamweave_lab.connectors.web.push.sse:SSE",
     "connectors.web.push.websocket:WebSocket": "streamweave_lab.connectors.web.push.websocket:WebSocket",
     "connectors.web.push.websocket:WebSocketOut": "streamweave_lab.connectors.web.push.websocket:WebSocketOut",

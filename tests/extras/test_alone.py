@@ -158,6 +158,7 @@ NEEDING = [
     ("sw.Map('double', lambda n: 2 * n, workers=1)", "workers"),
     ("sw.connectors.HostMetrics('host')", "host"),
     ("sw.connectors.NYCFlights('flights')", "flights"),
+    ("sw.connectors.HTTP('api', 'http://127.0.0.1')", "web"),
     ("sw.FolderStore('memory://state')", "folders"),
     ("sw.PostgresStore('postgresql://')", "postgres"),
     ("sw.connectors.PostgresTable('table', 'postgresql://', 'rows')", "postgres"),

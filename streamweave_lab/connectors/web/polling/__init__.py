@@ -1,0 +1,1 @@
+"""The source HTTP, which asks a web API again and again."""

@@ -1,0 +1,124 @@
+"""HTTP: a source that polls a web API."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from datetime import date, datetime
+from importlib import import_module
+from math import inf
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from streamweave_lab.config.model import Config
+from streamweave_lab.connectors.base.splits.reader import SplitReader
+from streamweave_lab.connectors.messages.formats import Format
+from streamweave_lab.connectors.messages.server import ServerArgument
+from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource
+from streamweave_lab.connectors.web.polling.cursor import checked_cursor
+from streamweave_lab.connectors.web.server import WebServer
+from streamweave_lab.durations import Duration, seconds_above_zero
+from streamweave_lab.errors import GraphError
+from streamweave_lab.extras import needing
+from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.picking import Names, picker
+from streamweave_lab.graph.names.times import Zone
+
+if TYPE_CHECKING:
+    from streamweave_lab.connectors.web.polling.reader import Poll
+
+T = TypeVar("T")
+
+
+@dataclass
+class Progress:
+    """What outlives a reader. If a poll began anew after each 429, one with many pages might never end."""
+
+    position: Any = None
+    poll: Poll | None = None
+    due: float = -inf
+    has_looked_for_next: bool = False
+
+
+class HTTP(MessageSource[T, WebServer]):
+    """Asks a web API by GET `every` so many seconds, and sends the rows of all its pages.
+
+        HTTP("orders", url, items="rows", cursor="updated", key="id", params=lambda since: {"since": since})
+
+    - `items`: the field or function that gives the rows of a page. By default a page is a list of rows, or one.
+    - `next_page`: the field or function that gives the next address; a function may return parameters instead. By
+      default the Link header is followed.
+    - `cursor`: the field or function of a row that grows, such as its time of change. Rows below the highest of the
+      last poll, or below `start`, are skipped, and so are those at it that were sent. Checkpoints keep it.
+    - `key`: what identifies a row, instead of its whole content. Without a cursor, keys of the last poll are skipped.
+    - `params`: the parameters for the first page, or a function of the cursor that returns them. None is left out.
+    - `follow=False` polls once, and ends.
+
+    With a cursor, a resumed run repeats the poll that was under way, and loses nothing. A row or page that cannot be
+    read leaves by the port `error`; after such a page, the next poll begins at the same cursor.
+    """
+
+    _server_type = WebServer
+
+    def __init__(
+        self,
+        name: str,
+        server: ServerArgument,
+        *,
+        every: Duration = 60,
+        items: Callable[[Any], Iterable[Any] | None] | str | None = None,
+        next_page: Callable[[Any], str | Mapping[str, Any] | None] | str | None = None,
+        cursor: Callable[[Any], Any] | str | None = None,
+        key: Callable[[Any], Any] | Names | None = None,
+        params: Mapping[str, Any] | Callable[[Any], Mapping[str, Any] | None] | None = None,
+        start: float | str | date | None = None,
+        follow: bool = True,
+        config: type[Config] | None = None,
+        format: Format = "json",  # noqa: A002 - the field's word
+        types: Any = None,
+        envelope: bool = False,
+        max_bytes: int = MAX_BYTES,
+        time: Callable[[T], float | datetime] | Names | None = None,
+        zone: Zone | None = None,
+        lag: Duration | None = None,
+        idle_after: Duration | None = None,
+        ahead: Duration | None = None,
+    ) -> None:
+        with needing("HTTP", "web"):
+            import_module("httpx")
+        super().__init__(
+            name, server, config=config, format=format, types=types, envelope=envelope, max_bytes=max_bytes,
+            time=time, zone=zone, lag=lag, idle_after=idle_after, ahead=ahead,
+        )  # fmt: skip
+        self.every, self.follow = seconds_above_zero(self, "every", every), follow
+        self.items, self.key = picker(self, "items", items), picker(self, "key", key)
+        self.cursor = picker(self, "cursor", cursor)
+        if not isinstance(next_page, str):
+            check_function(self, "next_page", next_page)
+        if not isinstance(params, Mapping):
+            check_function(self, "params", params)
+        if cursor is None and start is not None:
+            raise GraphError(f"{self!r}: start= is the first value of a cursor; give cursor= too")
+        try:
+            self.start = None if start is None else checked_cursor(start)
+        except TypeError as error:
+            raise GraphError(f"{self!r}: start= cannot be used: {error}") from None
+        self.next_page, self.params = next_page, params
+        self.guarantee = "at most once" if cursor is None and follow else "at least once"
+
+    def opened(self) -> None:
+        """Begin with a poll."""
+        self._progress = Progress()
+        super().opened()
+
+    def splits(self) -> list[str]:
+        """Return the one split. Its name is not the address, so that the cursor outlasts a move of the API."""
+        return ["pages"]
+
+    def reader(self) -> SplitReader:
+        """Return a reader that continues where the last has stopped."""
+        from streamweave_lab.connectors.web.polling.reader import PollReader
+
+        return PollReader(self, self._progress)
+
+
+__all__ = ["HTTP"]

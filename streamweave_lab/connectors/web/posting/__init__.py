@@ -1,0 +1,1 @@
+"""The sink HTTPEndpoint, which sends batches by POST."""

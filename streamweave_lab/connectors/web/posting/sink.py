@@ -1,0 +1,55 @@
+"""HTTPEndpoint: a sink that sends batches by POST."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import Literal
+
+from streamweave_lab.config.model import Config
+from streamweave_lab.connectors.base.destination import Destination
+from streamweave_lab.connectors.messages.server import ServerArgument
+from streamweave_lab.connectors.messages.sink import MessageSink
+from streamweave_lab.connectors.web.server import WebServer
+from streamweave_lab.errors import GraphError
+from streamweave_lab.extras import needing
+from streamweave_lab.showing import show
+
+
+class HTTPEndpoint(MessageSink[WebServer]):
+    """Sends items by POST, at least once and in their order, as JSON arrays or with `format="jsonl"` as JSON Lines.
+
+    A request has the items that are there, at most `batch`. With `batch=None`, each item is the body of a request.
+
+    While the server is away, the sink waits and repeats the request with the same header Idempotency-Key. After 413 it
+    sends less at a time. After 400 or 422 it sends halves until it has found the refused items, which leave by the port
+    `error`; so the server must store nothing of a request that it refuses.
+    """
+
+    _server_type = WebServer
+
+    def __init__(
+        self,
+        name: str,
+        server: ServerArgument,
+        *,
+        batch: int | None = 500,
+        format: Literal["json", "jsonl"] = "json",  # noqa: A002 - the field's word
+        config: type[Config] | None = None,
+    ) -> None:
+        with needing("HTTPEndpoint", "web"):
+            import_module("httpx")
+        super().__init__(name, server, config=config)
+        if batch is not None and (type(batch) is not int or batch < 1):
+            raise GraphError(f"{self!r}: batch must be a number of items above 0, or None, not {show(batch)}")
+        if format not in ("json", "jsonl"):
+            raise GraphError(f'{self!r}: format must be "json" or "jsonl", not {show(format)}')
+        self.batch, self.as_lines = batch, format == "jsonl"
+
+    def destination(self) -> Destination:
+        """Return the destination of one run."""
+        from streamweave_lab.connectors.web.posting.destination import Posts
+
+        return Posts(self)
+
+
+__all__ = ["HTTPEndpoint"]
