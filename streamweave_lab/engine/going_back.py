@@ -104,11 +104,11 @@ def effects_on(graph: Graph, had: Collection[str], *, on_workers: bool = False) 
 def stuck_before(graph: Graph, sink: Node, had: Collection[str]) -> list[str]:
     """Return the sources before a sink whose items since a savepoint do not come again."""
     sources = [node for name in _upstream(graph, sink) if isinstance(node := graph[name], Source)]
-    return sorted(source.name for source in sources if source.name not in had or not source._goes_back())
+    return sorted(source.name for source in sources if source.name not in had or not source._goes_far_back())
 
 
 def _of_source(source: Source[object], *, is_new: bool) -> Effect:
-    is_harmless = not is_new and source._goes_back()
+    is_harmless = not is_new and source._goes_far_back()
     if is_new:
         said = "is not in the savepoint, and begins anew"
     elif is_harmless:

@@ -73,10 +73,14 @@ def gaps_of(core: Core, resume: Resume) -> Iterator[tuple[str, str, str]]:
         name = state.node.name
         if name not in resume.kept or state.is_complete:
             continue
-        if isinstance(state, SourceRunner) and not resume.is_final and not _comes_again(state, resume):
+        if (
+            isinstance(state, SourceRunner)
+            and (resume.is_older or not resume.is_final)
+            and not _comes_again(state, resume)
+        ):
             said = f"{name} cannot send again the items that came after checkpoint {resume.id}"
             yield "source.not_replayed", name, f"{said}; unless a sink had written them, they are lost"
-        elif isinstance(state, DestinationRunner) and resume.is_older and _skips_rows(state.node):
+        elif isinstance(state, DestinationRunner) and resume.is_older and state.node._skips_rows():
             said = f"{name} keeps the rows from after checkpoint {resume.id}, and skips as many of the next ones"
             yield "sink.rows_skipped", name, f"{said}; that is right only if the same rows come in the same order"
 
@@ -96,12 +100,9 @@ def left_behind(graph: Graph, earlier: Checkpoint | None) -> str:
     return f"the store has checkpoint {earlier.id}, {anew}; to go back, start again with resume={earlier.id}{staying}"
 
 
-def _skips_rows(sink: DestinationSink) -> bool:
-    return sink._counts_rows() and not sink._can_undo
-
-
 def _comes_again(source: SourceRunner, resume: Resume) -> bool:
-    return source.node.name in resume.kept and source.source._goes_back()
+    is_far = resume.is_older or resume.way_back is not None
+    return source.node.name in resume.kept and (source.source._goes_far_back if is_far else source.source._goes_back)()
 
 
 def _sources_of(core: Core, sink: NodeRunner) -> list[SourceRunner]:

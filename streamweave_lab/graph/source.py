@@ -138,6 +138,10 @@ class Source(Node, Outlet[O_co]):
         """Return whether a resumed run gets the items again that came after its checkpoint."""
         return type(self).seek is not Source.seek or type(self).snapshot is not Node.snapshot
 
+    def _goes_far_back(self) -> bool:
+        """Return the same for an older checkpoint or a savepoint. A server may forget what was acknowledged."""
+        return self._goes_back()
+
     def _tail(self) -> Out[O_co]:
         return self.out
 

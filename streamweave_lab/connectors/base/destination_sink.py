@@ -165,6 +165,10 @@ class DestinationSink(Sink[Any], Committing):
         """Return whether a run that is not resumed adds its rows to those of an earlier one."""
         return True
 
+    def _skips_rows(self) -> bool:
+        """Return whether a resume from an older checkpoint skips as many rows as were written since."""
+        return self._counts_rows() and not self._can_undo
+
     def _counts_rows(self) -> bool:
         """Return whether the destination skips a row whose number it has had."""
         return True

@@ -86,6 +86,11 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
                 said = f"{how_many(left, 'message')} had arrived and not entered the graph when the run ended"
                 self.tell("source.gap", f"{self.name}: {said}; its server does not send messages again", "warning")
 
+    def committed(self, state: dict[str, Any]) -> None:
+        """Let the reader acknowledge, unless its server is away: that must not hold up checkpoints or a suspend."""
+        if not self._is_away:
+            super().committed(state)
+
     def _items(self, payloads: Sequence[Payload], origin: OriginOf) -> list[Any]:
         """Return one entry of a chunk for each payload. `origin` describes the message with an index, if needed."""
         return self._decoder.items(payloads, origin)

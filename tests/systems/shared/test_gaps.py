@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.connectors import JSONLinesFile
 from streamweave_lab.errors import GapError, RunFailedError
 from streamweave_lab.testing.loop import run_virtual
 from tests.systems.shared.board import Board, FromBoard, numbers
@@ -50,6 +51,31 @@ def test_a_gap_fails_the_run_and_its_remedy_reads_all_that_is_left(tmp_path):
         run = graph_of(board, on_gap="continue").run_to_end(store=store, resume=True)
     assert run["all"].items == [*first, *range(150, 200)]
     assert [(each.place, each.cause) for each in run.status().losses] == [("in", "input")]
+
+
+def test_going_back_keeps_the_rows_of_messages_that_were_acknowledged_since(tmp_path):
+    class Acknowledged(FromBoard):
+        def _goes_far_back(self):
+            return False
+
+    board, store, path = Board(numbers(5), ends=False), sw.FolderStore(tmp_path / "state"), tmp_path / "out.jsonl"
+    graph = sw.Graph("g", Acknowledged(board, on_gap="continue") >> JSONLinesFile("out", path))
+
+    async def main():
+        run = graph.start(store=store)
+        await asyncio.sleep(1)
+        await run.savepoint("early")
+        board.log = dict(enumerate(numbers(9)))
+        await asyncio.sleep(1)
+        await run.suspend()
+        board.log = {}
+        run = graph.start(store=store, resume="early")
+        await asyncio.sleep(1)
+        await run.suspend()
+        return {each.event: each.message for each in run.events}
+
+    assert "cannot go back" in run_virtual(main())["source.going_back"]
+    assert path.read_text().split() == list("012345678")
 
 
 def test_a_source_that_cannot_go_back_says_how_many_messages_had_arrived_in_vain(tmp_path):

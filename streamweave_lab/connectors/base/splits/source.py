@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, wait
 from datetime import datetime
 from math import inf
+from threading import get_ident
 from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
@@ -115,6 +117,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         self._counting: Future[dict[str, int]] | None = None
         self._count_at = self._retry_at = -inf
         self._failure: BaseException | None = None
+        self._loop_thread, self._told = get_ident(), deque[tuple[str, str, str]]()
         self._calls = ReaderCalls(self, is_direct=isinstance(self.clock, VirtualClock))
         self._steps = self._read(splits, self._calls)
 
@@ -127,6 +130,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             self._link.at_end(lambda: wait([calls.close()], 2 * _TIMEOUT))
         elif (closing := calls.close()) in wait([closing], 2 * _TIMEOUT).done:
             closing.result()
+        self._pass_on_events()
 
     def snapshot(self) -> dict[str, Any]:
         """Return the position of each split after the items that were sent."""
@@ -141,6 +145,18 @@ class SplitSource(InSplits[T], Committing, Divisible):
             self._add(name, marks)
             place = self._places[name]
             place.position, place.skip, place.is_over = position, skip, is_over
+
+    def tell(self, event: str, message: str, level: str = "info") -> None:
+        """Report an event, as every node can. The reader may call this in its thread too."""
+        if self._link is None or self._calls is None or get_ident() == self._loop_thread:
+            super().tell(event, message, level)
+        else:
+            self._told.append((event, message, level))
+            self._link.wake()
+
+    def _pass_on_events(self) -> None:
+        while self._told:
+            super().tell(*self._told.popleft())
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         shards = deal.shards
@@ -162,6 +178,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         return super()._reach()._replace(has_ended=self._is_done)
 
     def _report(self) -> None:
+        self._pass_on_events()
         splits = [each.split for each in self._places.values() if not each.split.has_ended or each.split.items]
         is_known = all(split.backlog is not None or split.has_ended for split in splits)
         if self._splits is None or not is_known or not self._splits.has_looked:
@@ -181,6 +198,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
     def _watch(self) -> None:
         if (calls := self._calls) is None or self._link is None or self._steps is None:
             return
+        self._pass_on_events()
         now = self.clock.now()
         if SYSTEM_CLOCK.now() - calls.busy_since >= self._longest_silence:
             self._is_away = True
