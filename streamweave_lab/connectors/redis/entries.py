@@ -22,6 +22,7 @@ from streamweave_lab.connectors.formats.column_types import RowTypes
 from streamweave_lab.connectors.formats.columns import Spelling
 from streamweave_lab.connectors.formats.guessing import BY_CELL
 from streamweave_lab.connectors.formats.json_rows import ERRORS
+from streamweave_lab.connectors.formats.record_types import fields_of
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.graph.dict_rows import dict_builder
 from streamweave_lab.showing import show
@@ -58,7 +59,8 @@ def entry_of(item: Any) -> Fields:
         if not isinstance(name, str) and (type(name) is not bytes or as_json):
             break
         entry += (name.encode() if isinstance(name, str) else name, text)
-    if not named or len(entry) < 2 * len(named) or "_json" in named or (len(named) == 1 and "_item" in named):
+    is_misread = "_json" in named and bool(as_json or _json_names(*_layout_of(entry or [b"", b""])))
+    if not named or len(entry) < 2 * len(named) or is_misread or (len(named) == 1 and "_item" in named):
         return [_ITEM, to_json_line(item).encode()]
     return [*entry, _JSON, _encode(as_json)] if as_json else entry
 
@@ -106,6 +108,14 @@ def _layout_of(fields: Fields) -> tuple[tuple[bytes, ...], bytes | None]:
     return tuple(fields[::2]), fields[-1] if fields[-2] == _JSON else None
 
 
+def _json_names(names: tuple[bytes, ...], marker: bytes | None) -> set[str]:
+    """Return the names that the last field lists, unless it is a producer's own."""
+    with suppress(*ERRORS):
+        if marker is not None and (listed := set(_decode_names(marker))) <= set(map(_text, names[:-1])):
+            return listed
+    return set()
+
+
 class _Layout:
     """Converts the entries that have the same names, and JSON in the same fields."""
 
@@ -113,10 +123,9 @@ class _Layout:
         if len(set(names)) < len(names):
             raise ValueError("it has the same field more than once, so a dict cannot hold it")
         self._is_item, self._names = names == (_ITEM,), list(map(_text, names))
-        self._as_json: set[str] = {"_item"} if self._is_item else set()
-        with suppress(*ERRORS):  # else the field is a producer's own
-            if marker is not None and (listed := set(_decode_names(marker))) and listed < set(self._names):
-                self._as_json, self._names = listed, self._names[:-1]
+        self._as_json = {"_item"} if self._is_item else _json_names(names, marker)
+        if self._as_json and not self._is_item:
+            self._names.pop()
         self._dicts, self._types = dict_builder(self._names), types
         self._given = {name: kind for name, kind in given.items() if name in self._names}
         self._typed = TypedRows(types, {}, lambda value: value) if self._as_json and isinstance(types, type) else None
@@ -142,7 +151,13 @@ class _Layout:
     def _from_cells(self, named: dict[Any, list[bytes]]) -> list[Any]:
         """Convert texts as those of a CSV file. Each is judged by itself, because a stream has no first rows."""
         if self._cells is None:
-            cells = RowTypes(self._types, list(map(str, named)), Spelling(), given=self._given or None)
+            try:
+                cells = RowTypes(self._types, list(map(str, named)), Spelling(), given=self._given or None)
+            except ValueError:  # its remedy is for files
+                wanted = [field.column for field in fields_of(self._types) if field.required]
+                raise ValueError(
+                    f"it has the fields {show([*named])}, and types= needs each of {wanted} once"
+                ) from None
             cells.restore({place: [BY_CELL, None, None] for place in range(len(named))})
             self._cells = cells
         used, columns = {column.index for column in self._cells.columns}, []

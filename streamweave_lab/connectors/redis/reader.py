@@ -131,13 +131,13 @@ class StreamReader(SplitReader):
         until, name, position = SYSTEM_CLOCK.now() + _COUNTING_SECONDS, stream.name, stream.position
         up_to, between = stream.counted if stream.counted[0] > position.id else (position.id, 0)
         count = max(_FIRST_COUNT, min(stream.most, 4096))
-        while SYSTEM_CLOCK.now() < until:
+        while True:
             [(facts, read)] = self._look({name: [("XREAD", "COUNT", count, "STREAMS", name, text_of(up_to))]})
             entries = read[0][1] if read else []
             up_to, between = id_of(entries[-1][0]) if entries else up_to, between + len(entries)
-            if len(entries) < count:
-                if facts is not None and not facts.begins_after(position.id):  # else the next read finds a gap
-                    stream.position = position._replace(passed=facts.added - between)
+            if len(entries) < count and facts is not None and not facts.begins_after(position.id):
+                stream.position = position._replace(passed=facts.added - between)
+            if len(entries) < count or SYSTEM_CLOCK.now() >= until:
                 break
         stream.counted = up_to, between
 
