@@ -31,6 +31,7 @@ MODULES = (
     "folders",
     "tables",
     "postgres_table",
+    "redis_streams",
     "keys",
     "windows",
 )

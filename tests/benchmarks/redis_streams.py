@@ -48,7 +48,8 @@ def _typed(entries: Entries) -> list[Any]:
     return [Click(each["user"], each["page"], int(each["n"]), float(each["at"])) for _, each in entries]
 
 
-def _payloads(entries: Entries, decode: Callable[[str], Any] = msgspec.json.Decoder().decode) -> list[Any]:
+def _payloads(entries: Entries) -> list[Any]:
+    decode = msgspec.json.Decoder().decode
     return [decode(fields["data"]) for _, fields in entries]
 
 

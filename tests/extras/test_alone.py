@@ -160,6 +160,8 @@ NEEDING = [
     ("sw.connectors.NYCFlights('flights')", "flights"),
     ("sw.connectors.HTTP('api', 'http://127.0.0.1')", "web"),
     ("sw.FolderStore('memory://state')", "folders"),
+    ("sw.connectors.Redis('in', 'localhost', 'clicks')", "redis"),
+    ("sw.connectors.RedisStream('out', 'localhost', 'clicks')", "redis"),
     ("sw.PostgresStore('postgresql://')", "postgres"),
     ("sw.connectors.PostgresTable('table', 'postgresql://', 'rows')", "postgres"),
 ]

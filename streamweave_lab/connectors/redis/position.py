@@ -13,6 +13,8 @@ Id = tuple[int, int]
 
 BEGINNING: Id = (0, 0)
 LARGEST = 2**64 - 1
+_TIMES = range(10**12, 10**13)
+"""The milliseconds of the years 2001 to 2286."""
 
 
 def id_of(text: bytes | str) -> Id:
@@ -29,7 +31,7 @@ def text_of(entry: Id) -> str:
 def seconds_of(text: bytes) -> float | None:
     """Return when an entry was added; None if its producer has chosen an id that is no time, such as 1-0."""
     milliseconds = id_of(text)[0]
-    return milliseconds / 1000 if 10**12 <= milliseconds < 10**13 else None
+    return milliseconds / 1000 if milliseconds in _TIMES else None
 
 
 class Facts(NamedTuple):
@@ -95,13 +97,21 @@ class Position(NamedTuple):
             ahead = facts.length
         passed = None if ahead is None or self.id > facts.last else facts.added - ahead
         gap = self._replacement(facts, checksum, passed)
-        if gap is not None and self.id > facts.last:
-            end = self.end and (facts.last, facts.added)
-            return self._replace(id=facts.last, passed=facts.added, checksum=None, deleted=facts.deleted, end=end), gap
-        gap = gap or self._removal(facts, passed)
+        if gap is not None:
+            # Ids that are times tell which entries are new. Of others, any may be new.
+            after = min(self.id, facts.last) if self.id[0] in _TIMES else BEGINNING
+            anew = self.at_start(facts, None if after == facts.last else after, is_exact=False, follow=not self.end)
+            return anew, gap
+        gap = self._removal(facts, passed)
         if gap is None and passed is None:
             return self, None
         return self._replace(passed=passed, checksum=checksum, deleted=facts.deleted), gap
+
+    def missing_at_end(self) -> str | None:
+        """Return what a bounded read has missed. XDEL of an entry before `deleted` shows only in the count."""
+        if self.end is None or self.passed is None or self.passed >= self.end[1]:
+            return None
+        return f"has lost {self.end[1] - self.passed:,} of the entries up to {text_of(self.end[0])} to XDEL"
 
     def _replacement(self, facts: Facts, checksum: int | None, passed: int | None) -> str | None:
         if self.checksum is None and not self.passed:  # nothing was seen that could be gone

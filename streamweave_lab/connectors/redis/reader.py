@@ -85,12 +85,13 @@ class StreamReader(SplitReader):
         self._is_quiet = True
         for stream, count, (facts, last, read) in zip(streams, counts, self._look(commands), strict=True):
             facts, entries = facts or Facts(), read[0][1] if read else []
-            ahead = len(entries) if len(entries) < count else None
+            before, ahead = stream.position.id, len(entries) if len(entries) < count else None
             stream.position, gap = stream.position.checked(facts, _checksum(last[0]) if last else None, ahead)
             if gap or stream.is_new:
                 stream.is_new, stream.counted = False, (BEGINNING, 0)
-                yield Chunk(stream.name, [], stream.position.saved(), gap=gap and f"the stream {stream.name!r} {gap}")
-            yield self._chunk(stream, facts, entries, count)
+                yield _empty_chunk(stream, gap)
+            if stream.position.id == before:
+                yield from self._chunks(stream, facts, entries, count)
 
     def backlogs(self) -> Mapping[str, int]:
         """See `SplitReader`."""
@@ -101,7 +102,7 @@ class StreamReader(SplitReader):
         """End the connection."""
         self._connection.close()
 
-    def _chunk(self, stream: _Stream, facts: Facts, entries: list[Entry], count: int) -> Chunk:
+    def _chunks(self, stream: _Stream, facts: Facts, entries: list[Entry], count: int) -> Iterator[Chunk]:
         start = stream.position
         if start.end is not None:
             entries = entries[: bisect_right(entries, start.end[0], key=lambda entry: id_of(entry[0]))]
@@ -113,7 +114,9 @@ class StreamReader(SplitReader):
             self._is_quiet, stream.most = False, max(1, min(8 * count, _MOST_BYTES * len(entries) // (size + 1)))
         has_ended = start.end is not None and (len(entries) < count or stream.position.id >= start.end[0])
         backlog = 0 if len(entries) < count or has_ended else self._backlog(stream, facts)
-        return Chunk(
+        if has_ended and (gap := stream.position.missing_at_end()):
+            yield _empty_chunk(_Stream(stream.name, start), gap)
+        yield Chunk(
             stream.name, items, stream.position.saved(), has_ended, backlog, written_at=_written_at(entries),
             position_after=partial(_saved_after, start, entries),
         )  # fmt: skip
@@ -165,6 +168,10 @@ class StreamReader(SplitReader):
         first = info[b"first-entry"] and id_of(info[b"first-entry"][0])
         last, deleted = id_of(info[b"last-generated-id"]), id_of(info[b"max-deleted-entry-id"])
         return Facts(info[b"entries-added"], info[b"length"], first or None, last, deleted)
+
+
+def _empty_chunk(stream: _Stream, gap: str | None) -> Chunk:
+    return Chunk(stream.name, [], stream.position.saved(), gap=gap and f"the stream {stream.name!r} {gap}")
 
 
 def _checksum(entry: Entry) -> int:

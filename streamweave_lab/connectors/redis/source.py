@@ -23,7 +23,7 @@ from streamweave_lab.connectors.redis.entries import EntryValues, Fields, as_dic
 from streamweave_lab.connectors.redis.position import BEGINNING, LARGEST, Id, id_of, seconds_of
 from streamweave_lab.connectors.redis.server import RedisServer, check_field
 from streamweave_lab.durations import Duration
-from streamweave_lab.errors import GraphError, user_failure
+from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, named_time_of, time_function
@@ -135,7 +135,7 @@ class Redis(MessageSource[T, RedisServer]):
         if self.field is not None:
             return self._items_in_field(fields, self.field.encode(), origin), size
         if size <= self.max_bytes:
-            with suppress(*user_failure()):  # the one that fails is found below
+            with suppress(Exception):  # the entry that fails is found below
                 return self._decoder.wrapped(values.of(fields), origin), size
 
         def value_at(place: int) -> Any:

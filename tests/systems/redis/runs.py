@@ -1,7 +1,5 @@
 """What the tests of Redis share."""
 
-import asyncio
-
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 
@@ -24,11 +22,4 @@ def write(server, stream, items, **options):
 
 
 def texts(run, event):
-    return [each.text for each in run.events if each.event == event]
-
-
-async def until(run, condition):
-    async with asyncio.timeout(60):
-        while not condition():
-            assert not run.settled, run.status().reasons
-            await asyncio.sleep(0.01)
+    return [each.message for each in run.events if each.event == event]

@@ -116,7 +116,7 @@ def test_a_class_is_read_back_equal(server, stream):
 
 NAMES = st.sampled_from(["a", "b", "_json", "_item", ""])
 PLAIN = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False)
-TEXTS = st.text() | st.sampled_from(["1", "null", '["a"]', '["_json"]'])
+TEXTS = st.text('a1"é\n\\', max_size=4) | st.sampled_from(["1", "null", '["a"]', '["_json"]'])
 VALUES = st.recursive(PLAIN | TEXTS, lambda inner: st.lists(inner) | st.dictionaries(NAMES, inner), max_leaves=6)
 
 

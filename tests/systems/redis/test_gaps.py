@@ -20,15 +20,15 @@ class Reading:
     def step(self, limit=10):
         reader = self.source.reader()
         reader.add(self.stream, self.position)
-        for self.chunk in reader.read([self.stream], limit, 0):
-            self.position = self.chunk.position
+        for chunk in reader.read([self.stream], limit, 0):
+            self.chunk, self.position = chunk, chunk.position
             self.seen += [item["n"] for item in self.chunk.items]
             self.gaps += filter(None, [self.chunk.gap])
         reader.close()
         return self
 
     def to_end(self):
-        while self.step().chunk.items:
+        while (self.step().chunk.items or self.chunk.gap) and not self.chunk.ended:
             pass
         return self
 
@@ -71,13 +71,14 @@ def test_xdel_of_an_unread_entry_is_reported_once_before_it_is_passed(server, st
     assert (len(reading.to_end().seen), len(reading.gaps)) == (39, 1)
 
 
-def test_what_was_removed_before_the_start_is_no_gap_but_a_later_deletion_before_that_is(server, stream, ids):
+@pytest.mark.parametrize("follow", [True, False])
+def test_what_was_removed_before_the_start_is_no_gap_and_hides_no_later_deletion(server, stream, ids, follow):
     server.client.xtrim(stream, 35, approximate=False)
     server.client.xdel(stream, ids[38])
-    reading = Reading(server, stream).step()
+    reading = Reading(server, stream, follow=follow).step()
     assert (reading.gaps, reading.chunk.backlog) == ([], 24)
     server.client.xdel(stream, ids[20])
-    assert len(reading.step().gaps) == 1
+    server.add(stream, numbers(0 if follow else 100))
     assert (len(reading.to_end().seen), len(reading.gaps)) == (33, 1)
 
 
@@ -107,7 +108,7 @@ def test_a_stream_that_was_made_again_is_a_gap(server, stream, length, has_own_i
 @pytest.mark.parametrize("added_since", [0, 10, 50])
 def test_older_data_is_a_gap_also_if_the_stream_has_grown_since(server, stream, added_since):
     for n in range(20):
-        server.client.xadd(stream, {"n": n}, f"1-{n}")
+        server.client.xadd(stream, {"n": n}, f"1700000000000-{n}")
         if n == 9:
             older = server.client.dump(stream)
     reading = Reading(server, stream).to_end()
@@ -150,14 +151,15 @@ def test_a_chunk_tells_when_its_entries_were_written(server, stream):
 @pytest.mark.parametrize("seed", range(20))
 def test_a_gap_is_reported_if_and_only_if_an_unread_entry_was_removed(server, stream, seed):
     chance, ids = random.Random(seed), server.add(stream, numbers(30))
-    reading = Reading(server, stream).step(1)
+    reading, deleted = Reading(server, stream).step(1), 0
     for _ in range(25):
         ids += server.add(stream, numbers(len(ids), len(ids) + chance.randrange(6)))
         unread, gaps = len(server.client.xrange(stream, f"({ids[reading.seen[-1]]}")), len(reading.gaps)
         if (what := chance.random()) < 0.3:
             server.client.xtrim(stream, chance.randrange(40), approximate=False)
         elif what < 0.6:
-            server.client.xdel(stream, chance.choice(ids[-40:]))
+            deleted = chance.randrange(deleted, len(ids))  # the test above has those that go backwards
+            server.client.xdel(stream, ids[deleted])
         left = len(server.client.xrange(stream, f"({ids[reading.seen[-1]]}"))
         reading.step(limit := chance.randrange(1, 5))
         assert (len(reading.gaps) - gaps, reading.chunk.backlog) == (left < unread, max(0, left - limit))

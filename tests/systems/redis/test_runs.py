@@ -11,8 +11,9 @@ from pydantic import SecretStr
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.errors import RunFailedError, StreamweaveError
-from tests.systems.redis.runs import numbers, read, texts, until, write
+from tests.systems.redis.runs import numbers, read, texts, write
 from tests.systems.servers.redis import RedisProcess
+from tests.systems.shared.board import until
 
 PASSWORD = "p4ss-w0rd-7391"
 
@@ -108,7 +109,7 @@ def test_latest_survives_a_crash_before_the_first_item(server, stream, tmp_path)
 
     async def main():
         run = graph.start(store=(store := sw.SqliteStore(tmp_path / "state.db")))
-        await until(run, lambda: store.latest("latest"))
+        await until(run, lambda: (saved := store.latest("latest")) and saved.epoch)
         await run.stop()
         server.add(stream, numbers(5, 8))
         run = graph.start(store=store, resume=True)
@@ -238,7 +239,10 @@ def test_the_password_of_an_address_is_used_and_never_shown(guarded, form, caplo
     source = c.Redis("in", form.format(password=PASSWORD, **vars(guarded)), "clicks", follow=False)
     run = (graph := sw.Graph("secret", source >> sw.Count("all"))).run_to_end()
     assert run["all"].count == 3
-    assert PASSWORD not in f"{vars(source)} {graph!r} {run.status().model_dump_json()} {run.events} {caplog.text}"
+    assert (
+        PASSWORD
+        not in f"{source!r} {source.server!r} {graph!r} {run.status().model_dump_json()} {run.events} {caplog.text}"
+    )
 
 
 def test_tls_checks_both_ends(guarded):

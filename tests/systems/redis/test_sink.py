@@ -10,9 +10,10 @@ import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.connectors.redis.destination import counts_key
 from streamweave_lab.errors import RunFailedError, ServerError
-from tests.systems.redis.runs import numbers, texts, until, write
+from tests.systems.redis.runs import numbers, texts, write
 from tests.systems.servers.process import free_port
 from tests.systems.servers.redis import RedisProcess
+from tests.systems.shared.board import until
 
 
 def store(address, stream, first, end):
