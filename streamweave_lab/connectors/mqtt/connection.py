@@ -6,6 +6,7 @@ graph it would get a few hundred messages a second. It also cannot stop reading 
 
 from __future__ import annotations
 
+import selectors
 import socket
 import ssl
 from collections.abc import Callable
@@ -13,8 +14,7 @@ from contextlib import suppress
 from io import BytesIO
 from math import inf
 from secrets import token_hex
-from selectors import EVENT_READ, EVENT_WRITE, PollSelector
-from threading import RLock
+from threading import Event, RLock
 from typing import Any
 
 from paho.mqtt.client import Client, MQTTMessage
@@ -38,6 +38,7 @@ _BLOCK = 2**16
 _UNKNOWN_VERSION = 0x84
 _PASSING = {0x80, 0x88, 0x89, 0x97, 0x9F}
 """Why a broker may refuse for a while: no reason given, unavailable, busy, over a quota, too many connections."""
+_Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)  # epoll needs more system calls
 _WOULD_WAIT = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 
@@ -192,9 +193,11 @@ class Connection:
                     self._owed_since = inf
 
     def _wait(self, timeout: float, *, listens: bool) -> None:
-        with PollSelector() as selector:
-            if events := EVENT_READ * listens | EVENT_WRITE * bool(self._buffers.unsent):
-                selector.register(self._socket, events)
+        if not (events := selectors.EVENT_READ * listens | selectors.EVENT_WRITE * bool(self._buffers.unsent)):
+            Event().wait(timeout)
+            return
+        with _Selector() as selector:
+            selector.register(self._socket, events)
             selector.select(timeout)
 
     def _receive(self) -> bool:

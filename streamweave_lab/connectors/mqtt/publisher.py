@@ -83,8 +83,10 @@ class Publisher:
         self._connection = connection = Connection(server, self._client_id)
         connection.client.on_publish = self._on_answer
         if getattr(connection.limits, "MaximumQoS", 1) < 1:
+            self.close()
             raise ServerError(f"the broker {server} allows only QoS 0, so it would not acknowledge any message")
         if self._sink.retain and not getattr(connection.limits, "RetainAvailable", True):
+            self.close()
             raise ServerError(f"the broker {server} does not retain messages; leave out retain=True")
         return connection
 

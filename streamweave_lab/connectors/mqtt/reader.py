@@ -173,13 +173,14 @@ class SessionReader(SplitReader):
             missing = 0 if last is None else (each.packet_id - last - 1) % WINDOW
             goes_back = not self._has_packet and missing > WINDOW // 2  # to what was not acknowledged
             last, self._has_packet = each.packet_id, True
-            if missing and not goes_back and self._is_mosquitto:
+            if missing and not goes_back and self._ids_show_gaps:
                 said = f"the broker {self._server} has left out at least {how_many(missing, 'message')}"
-                yield index, f"{said}, probably because its queue was full (max_queued_messages)"
+                yield index, f"{said}: its queue was full (max_queued_messages), they expired, or another run read them"
 
     @cached_property
-    def _is_mosquitto(self) -> bool:
-        return is_mosquitto(self._server)
+    def _ids_show_gaps(self) -> bool:
+        """With MQTT 3.1.1, Mosquitto also skips an id for a message that fits two filters."""
+        return (self._connection.is_version_5 or len(self._source.topics) == 1) and is_mosquitto(self._server)
 
     def backlogs(self) -> Mapping[str, int]:
         """Return how many messages have arrived and were not read. The broker does not say what it has queued."""

@@ -98,6 +98,9 @@ class MQTT(MessageSource[T, MQTTServer]):
             self._saved_client = saved[0]["client"]
         super().committed(state)
 
+    def _goes_far_back(self) -> bool:
+        return False
+
     def _warn_of_qos_0(self, topic: str) -> None:
         if not self._has_warned:
             self._has_warned = True

@@ -137,6 +137,25 @@ def test_messages_that_a_full_queue_has_dropped_are_a_gap(broker, topic, store):
         assert len(events(run, "source.gap")) == 1
 
 
+@each_version
+def test_overlapping_filters_and_forbidden_topics_are_no_gap(version):
+    acl = "topic t/open\ntopic write t/closed\ntopic read $SYS/#\n"
+    with Mosquitto(acl=acl) as broker, running(reading(at(broker, version), ["t/+", "t/#"])) as run:
+        broker.wait_for_subscriber("t/#")
+        for number, name in enumerate(["t/open", "t/closed", "t/open", "t/open"]):
+            broker.publish(name, [number])
+        until(run, lambda: 3 in run["got"].items)
+        assert set(run["got"].items) == {0, 2, 3}
+
+
+@pytest.mark.long
+def test_packet_ids_that_begin_again_are_no_gap(broker, topic, store):
+    with running(reading(broker.address, topic), store=store) as run:
+        broker.wait_for_subscriber(topic)
+        broker.publish(topic, range(70_000))
+        assert got(run, 70_000) == list(range(70_000))
+
+
 def test_the_packet_ids_of_an_unknown_broker_mean_nothing(store):
     with Mosquitto("max_queued_messages 2", acl="topic t\n") as broker:
         suspended_after_one(broker, "t", reading(broker.address, "t"), store)
@@ -205,6 +224,7 @@ def test_the_session_moves_from_one_loop_to_workers_and_to_other_shards(broker, 
         for turn, where in enumerate([{"workers": 2, "shards": 2}, {}, {"workers": 2, "shards": 5}]):
             run = graph.start(store=store, resume=True, **where)
             try:
+                await run.started()
                 await asyncio.to_thread(broker.wait_for_subscriber, topic)
                 await asyncio.to_thread(broker.publish, topic, range(200 * turn, 200 * turn + 100))
                 await asyncio.to_thread(until, run, lambda turn=turn: len(heard) >= 200 * turn + 100)

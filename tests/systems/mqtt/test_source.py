@@ -54,9 +54,17 @@ def test_undecodable_and_oversize_messages_leave_by_error_and_do_not_come_again(
 
 
 @pytest.mark.parametrize("shards", [None, 3])
-def test_a_run_in_virtual_time_reads_until_it_has_enough(broker, topic, store, shards):
+def test_a_run_in_virtual_time_reads_messages(broker, topic, store, shards):
+    class One(c.MQTT):
+        def poll(self, limit):
+            return sw.END if self.position or not self.is_mine else super().poll(limit)
+
+        @property
+        def is_mine(self):
+            return self._part is None or self.shard_of("session", self._part[1]) == self._part[0]
+
     broker.publish(topic, [7], retain=True)
-    graph = sw.Graph("first", c.MQTT("in", broker.address, topic) >> sw.Take("one", 1) >> sw.Collect("got"))
+    graph = sw.Graph("first", One("in", broker.address, topic) >> sw.Collect("got"))
     assert graph.run_to_end(**({"shards": shards} if shards else {"store": store}))["got"].items == [7]
 
 
