@@ -74,12 +74,20 @@ def flow(status: Status) -> Health:
 def public_reasons(status: Status) -> tuple[str, ...]:
     """Return the reasons for not being ready that may be read without a token.
 
-    The error of a node may quote an item, so this names only the node that failed.
+    The error of a node may quote an item, so this names only the node that failed. The path of a server's URL may be
+    a secret, as that of a webhook is, so it is left out.
     """
     if status.state != "failed":
-        return status.reasons
+        return tuple(_without_paths(reason, status) for reason in status.reasons)
     where = next((f" in node {node.name}" for node in status.nodes if node.state == "failed"), "")
     return (f"failed{where}; GET /status says why, and needs the token",)
+
+
+def _without_paths(reason: str, status: Status) -> str:
+    addresses = {node.server.address for node in status.nodes if node.server is not None}
+    for address in sorted(addresses, key=len, reverse=True):
+        reason = reason.replace(address, "/".join(address.split("/")[:3]))
+    return reason
 
 
 def _culprit(status: Status) -> str:

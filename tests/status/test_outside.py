@@ -20,6 +20,7 @@ from streamweave_lab.jupyter.frames import summary
 from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.status.delivery import weakest
 from streamweave_lab.status.explain import explain
+from streamweave_lab.status.health import public_reasons
 from streamweave_lab.status.lag import MOST_LAGS, limited, longest_wait
 from streamweave_lab.status.outside import SplitLag
 from streamweave_lab.testing.loop import run_virtual
@@ -222,6 +223,12 @@ def test_a_password_is_shown_nowhere_and_an_address_is_not_in_the_metrics() -> N
     assert "sesame" not in everything
     assert "<b>" not in picture(status)
     assert "broker" not in str(samples(status))
+
+
+def test_the_reasons_that_need_no_token_have_no_path_of_a_server() -> None:
+    status = seen(slowly(Feed(Broker([3]), "https://hooks.example/T0/sesame")), after=1)
+    waiting = status.model_copy(update={"reasons": ("logs waits: https://hooks.example/T0/sesame is away",)})
+    assert public_reasons(waiting) == ("logs waits: https://hooks.example is away",)
 
 
 # --- Guarantees ---

@@ -51,7 +51,7 @@ export function serversPanel(store: Store, selection: Selection): Part {
       { title: "Node", width: 100, value: (node) => nodes[node].name },
       { title: "Server", width: 180, value: (node) => end(node)?.server },
       {
-        title: "Is",
+        title: "State",
         hint: "a sink knows this as of its last write",
         width: 100,
         value: (node) => reachText(store, nodes[node].name),

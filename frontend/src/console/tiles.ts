@@ -129,7 +129,8 @@ function inputTile(store: Store): Part {
       const backlogs = sources.map((index) => store.last?.backlog[index] ?? NaN).filter(Number.isFinite);
       const seconds = Math.max(0, ...Object.values(store.summary.behind ?? {}));
       const known = backlogs.length ? `${waiting(sum(backlogs))} outside` : store.over ? "done" : "total unknown";
-      const behind = `${duration(seconds)} behind${backlogs.length ? `, ${count(sum(backlogs))} wait` : ""}`;
+      const items = sum(backlogs) < 1e4 ? count(sum(backlogs)) : rate(sum(backlogs));
+      const behind = `${about(seconds)} behind${backlogs.length ? ` · ${items} wait` : ""}`;
       return set(count(done), done === 1 ? "item" : "items", seconds ? behind : known);
     }
     const share = total ? done / total : 1;
