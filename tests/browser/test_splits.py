@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 
 from tests.browser.axe import findings
 from tests.browser.cells import live, open_tab
+from tests.systems.servers.redis import RedisProcess
 
 if TYPE_CHECKING:
     from tests.browser.lab import Lab
@@ -70,5 +71,44 @@ def test_the_drawer_lists_splits_and_progress_names_the_one_that_holds_the_front
     expect(progress.get_by_text("holds back the event time")).to_have_count(0)
     console.locator(".sw-drawing [data-name='logs']").press("Enter")
     expect(splits.locator("tbody")).to_have_count(20)
+    assert book.problems == []
+    book.shut_down()
+
+
+BEHIND = """
+import asyncio
+
+import streamweave_lab as sw
+from streamweave_lab.connectors import Redis
+
+async def slow(item):
+    return await asyncio.sleep(0.2, item)
+
+clicks = Redis("clicks", ADDRESS, [f"<b>{number}" for number in range(24)])
+run = sw.Graph("site", clicks >> sw.MapAsync("slow", slow, concurrency=1) >> sw.Count("done")).start()
+run
+"""
+
+
+@pytest.mark.long
+def test_the_console_shows_the_lag_of_all_partitions_and_a_server_that_goes_away(lab: Lab) -> None:
+    with RedisProcess(durable=False) as server:
+        for number in range(24):
+            server.add(f"<b>{number}", [{"n": n} for n in range(100)])
+        book = lab.open([BEHIND.replace("ADDRESS", repr(server.address))], height=1100)
+        book.run(0)
+        console = live(book)
+        servers = open_tab(console, "Servers")
+        expect(servers).to_contain_text("reachable")
+        expect(servers).to_contain_text("the run has no store")
+        console.locator(".sw-drawing [data-name='clicks']").press("Enter")
+        expect(console.locator("[data-note='server']")).to_contain_text("behind")
+        lags = console.get_by_role("table", name="Lag of all splits of clicks")
+        expect(lags).to_have_attribute("aria-rowcount", "25")
+        expect(lags).to_contain_text("<b>")
+    expect(servers).to_contain_text("away")
+    expect(console.locator(".sw-drawing [data-name='clicks']")).to_contain_text("server away")
+    assert findings(book.page, ".sw-console") == []
+    book.add("await run.stop()")
     assert book.problems == []
     book.shut_down()

@@ -81,13 +81,15 @@ export function splitsTab(store: Store, source: string, want: Want): Part {
   );
   const [note, rest] = [h("p", { class: "sw-drawer-note" }), h("p", { class: "sw-drawer-note" })];
   const rows: ReturnType<typeof rowOf>[] = [];
-  const every = lagTable(source);
-  setVisible(every.element, false);
+  const below = h("div", {});
+  let every: Table<Lag> | undefined;
   let said = "Asking the run…";
   const say = () => setText(note, store.moment === null ? said : `${said} Splits are shown as they are now.`);
   const hear = ({ splits, lags, problem }: DrawerNews) => {
     if (lags) {
-      setVisible(every.element, lags.length > 0);
+      every ??= lagTable(source);
+      if (!below.firstChild) below.append(every.element);
+      setVisible(below, lags.length > 0);
       every.update(lags);
     }
     if (problem) said = `The splits are not known: ${problem}.`;
@@ -111,5 +113,5 @@ export function splitsTab(store: Store, source: string, want: Want): Part {
     want({ splits: source }, hear);
     say();
   };
-  return { element: h("div", {}, h("div", { class: "sw-splits" }, note, table, rest), every.element), update };
+  return { element: h("div", {}, h("div", { class: "sw-splits" }, note, table, rest), below), update };
 }
