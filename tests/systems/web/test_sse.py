@@ -184,10 +184,13 @@ def test_tls_trusts_only_the_given_certificate(serve, certificate):  # noqa: F81
         read(site)
 
 
-def test_only_one_of_several_shards_listens(serve):
+def test_only_one_of_several_shards_listens_and_decides_the_guarantee(serve):
     site = serve(up_to(50))
     run = graph_of(c.SSE("in", site.address)).run_to_end(shards=3)
     assert (sorted(run["all"].items), len(site.requests)) == (list(range(1, 51)), 2)
+    assert run.status().node("in").delivery.promised == "at least once"
+    run = graph_of(c.SSE("in", serve(in_turn(stream("data: 1\n\n"), END)).address)).run_to_end(shards=3)
+    assert run.status().node("in").delivery.promised == "best effort"
 
 
 @pytest.mark.long
@@ -196,6 +199,7 @@ def test_the_same_graph_runs_on_workers(serve, tmp_path):
         source = c.SSE("in", serve(up_to(3000)).address)
         graph = sw.Graph("g", source >> sw.Count("n"))
         status = await graph.start(workers=2, store=sw.SqliteStore(tmp_path / "state.db")).done()
-        assert status.node("n").items_in == 3000
+        assert status.node("n").items_in == {"in": 3000}
+        assert status.node("n").delivery.guarantee == "at least once"
 
     asyncio.run(main())

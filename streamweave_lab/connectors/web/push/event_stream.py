@@ -31,7 +31,8 @@ class EventStream:
     def __init__(self, source: SSE[Any], inbox: Inbox, position: Any) -> None:
         self._source, self._inbox = source, inbox
         self._has_connected = position is not None
-        self._id, self._counted = position or ("", 0)
+        self._id: str = position[0] if position else ""
+        self._counted: int = position[1] if position else 0
         self._is_first_id = True
 
     def listen(self) -> None:

@@ -70,6 +70,13 @@ class SSE(ListeningSource[T]):
             raise GraphError(f'{self!r}: events= needs types of events, such as ["edit", "new"], not {show(events)}')
         self.events = None if names is None else tuple(sorted(names))
 
+    def opened(self) -> None:
+        """Begin without a connection."""
+        super().opened()
+        part, parts = self._part or (0, 1)
+        if self.shard_of(self.splits()[0], parts) != part:  # this shard reads nothing, so it loses nothing
+            self.guarantee = "at least once"
+
     def restore(self, state: dict[str, Any]) -> None:
         """Continue after the id of a `snapshot`."""
         super().restore(state)
