@@ -190,7 +190,7 @@ def test_only_one_of_several_shards_listens_and_decides_the_guarantee(serve):
     assert (sorted(run["all"].items), len(site.requests)) == (list(range(1, 51)), 2)
     assert run.status().node("in").delivery.promised == "at least once"
     run = graph_of(c.SSE("in", serve(in_turn(stream("data: 1\n\n"), END)).address)).run_to_end(shards=3)
-    assert run.status().node("in").delivery.promised == "best effort"
+    assert run.status().node("in").delivery.promised == "at most once"
 
 
 @pytest.mark.long

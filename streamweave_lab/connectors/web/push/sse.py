@@ -74,8 +74,8 @@ class SSE(ListeningSource[T]):
         """Begin without a connection."""
         super().opened()
         part, parts = self._part or (0, 1)
-        if self.shard_of(self.splits()[0], parts) != part:  # this shard reads nothing, so it loses nothing
-            self.guarantee = "at least once"
+        if self.shard_of(self.splits()[0], parts) != part:  # this shard reads nothing, so it weakens nothing
+            self.guarantee = "effectively once"
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue after the id of a `snapshot`."""
