@@ -1,0 +1,197 @@
+"""The source begins and continues at the right offsets, reports those that are gone, and moves nobody else's."""
+
+import asyncio
+from datetime import UTC, datetime
+
+import pytest
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
+
+import streamweave_lab as sw
+from streamweave_lab.errors import GapError, RunFailedError
+from streamweave_lab.testing.loop import run_virtual
+from tests.systems.kafka.reading import followed, graph_of, has_caught_up, read, said, source_of, spread
+from tests.systems.shared.board import until
+
+
+@pytest.fixture
+def store(tmp_path):
+    return sw.FolderStore(tmp_path)
+
+
+def offsets_of(kafka, group):
+    admin = kafka.admin()
+    answer = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result(60)
+    return {each.partition: each.offset for each in answer.topic_partitions}
+
+
+async def slowly(item):
+    await asyncio.sleep(0.1)
+    return item
+
+
+def slow_graph_of(kafka, topic, **options):
+    source = source_of(kafka, topic, follow=False, **options)
+    return sw.Graph("g", source >> sw.MapAsync("slow", slowly, concurrency=1) >> sw.Collect("all"))
+
+
+def suspended_early(graph, **options):
+    async def main():
+        run = graph.start(**options)
+        while run.status().node("in").position < 5:
+            await asyncio.sleep(0.1)
+        await run.suspend()
+        return run["all"].items
+
+    return run_virtual(main())
+
+
+def test_a_time_starts_each_partition_at_its_first_message_since_then(kafka):
+    topic = kafka.create_topic(partitions=2)
+    for second in (10, 20, 30):
+        kafka.produce(topic, [second], partition=0, timestamp=second * 1000)
+    kafka.produce(topic, [5], partition=1, timestamp=5000)
+    assert read(kafka, topic, start=datetime.fromtimestamp(20, UTC)) == [20, 30]
+    assert read(kafka, topic, start="1970-01-01T00:00:21Z") == [30]
+    assert read(kafka, topic, start=99) == read(kafka, topic, start="latest") == []
+
+
+def test_a_bounded_source_keeps_its_end_over_a_resume_on_another_number_of_shards(kafka, store):
+    topic = spread(kafka, range(300), 3)
+    assert len(suspended_early(slow_graph_of(kafka, topic), store=store)) < 300
+    kafka.grow_topic(topic, 4)
+    for number in range(4):
+        kafka.produce(topic, [-1], partition=number)
+    run = slow_graph_of(kafka, topic).run_to_end(store=store, resume=True, shards=2)
+    assert sorted(run["all"].items) == list(range(300))
+
+
+def test_a_resume_between_offsets_with_holes_repeats_and_skips_nothing(kafka, store):
+    topic = kafka.create_topic()
+    producer = Producer(kafka.settings(transactional_id=topic))
+    producer.init_transactions(60)
+    for first in (0, 2, 4, 6):
+        producer.begin_transaction()
+        for n in range(first, 200 if first == 6 else first + 2):
+            producer.produce(topic, b"%d" % n)
+        producer.commit_transaction(60)
+    followed(graph_of(kafka, topic), 200)  # the broker writes the last marker a moment later
+    sent = len(suspended_early(slow_graph_of(kafka, topic), store=store))
+    assert 6 < sent < 200
+    kafka.delete_before(topic, sent + 3)
+    assert slow_graph_of(kafka, topic).run_to_end(store=store, resume=True)["all"].items == list(range(200))
+
+
+def test_a_new_partition_is_read_from_its_beginning_although_the_start_is_the_latest(kafka, store):
+    topic = spread(kafka, ["old"], 1)
+    graph = graph_of(kafka, topic, start="latest")
+
+    async def main():
+        run = graph.start(store=store)
+        await until(run, lambda: has_caught_up(run))
+        kafka.grow_topic(topic, 2)
+        kafka.produce(topic, ["while running"], partition=1)
+        await until(run, lambda: run["all"].items)
+        await run.suspend()
+
+    asyncio.run(main())
+    kafka.grow_topic(topic, 3)
+    kafka.produce(topic, ["while suspended"], partition=2)
+    assert followed(graph, 2, store=store, resume=True)["all"].items == ["while running", "while suspended"]
+
+
+def test_with_the_latest_a_crash_before_the_first_item_loses_nothing(kafka, store):
+    topic = spread(kafka, ["old", "old"], 2)
+    graph = graph_of(kafka, topic, start="latest")
+
+    async def main():
+        run = graph.start(store=store, checkpoint_every="1h")
+        await until(run, lambda: run.status().checkpoint.committed > 1)
+        await run.stop()
+
+    asyncio.run(main())
+    kafka.produce(topic, ["meanwhile"], partition=1)
+    assert followed(graph, 1, store=store, resume=True)["all"].items == ["meanwhile"]
+
+
+def test_a_saved_offset_that_retention_has_removed_is_a_gap(kafka, store):
+    topic = spread(kafka, range(3), 1)
+    followed(graph_of(kafka, topic), 3, store=store)
+    kafka.produce(topic, range(3, 10))
+    kafka.delete_before(topic, 8)
+    with pytest.raises(RunFailedError, match=f"offsets 3 to 7 of partition 0 of the topic '{topic}' were") as failure:
+        graph_of(kafka, topic).run_to_end(store=store, resume=True)
+    assert isinstance(failure.value.__cause__, GapError)
+
+    run = followed(graph_of(kafka, topic, on_gap="continue"), 5, store=store, resume=True)
+    assert run["all"].items == [0, 1, 2, 8, 9]
+    assert len(said(run, "source.gap")) == 1
+
+
+def test_a_partition_that_retention_has_emptied_ends_and_has_no_backlog(kafka):
+    topic = spread(kafka, range(5), 1)
+    kafka.delete_before(topic, 5)
+    assert read(kafka, topic) == followed(graph_of(kafka, topic), 0)["all"].items == []
+
+
+def test_a_topic_that_was_made_again_is_reported_although_it_has_the_saved_offset(kafka, store):
+    topic = spread(kafka, ["a", "b"], 1)
+    followed(graph_of(kafka, topic), 2, store=store)
+    kafka.delete_topic(topic)
+    kafka.produce(kafka.create_topic(topic), ["x", "y", "z"])
+    with pytest.raises(RunFailedError, match="deleted and made again"):
+        graph_of(kafka, topic).run_to_end(store=store, resume=True)
+    run = followed(graph_of(kafka, topic, on_gap="continue"), 5, store=store, resume=True)
+    assert run["all"].items == ["a", "b", "x", "y", "z"]
+
+
+@pytest.mark.parametrize(("is_made_again", "reason"), [(True, "deleted and made again"), (False, "has no topic")])
+def test_a_topic_that_is_deleted_under_a_run_fails_it(kafka, is_made_again, reason):
+    topic = spread(kafka, ["a"], 1)
+
+    async def main():
+        run = graph_of(kafka, topic).start()
+        await until(run, lambda: run["all"].items)
+        await asyncio.sleep(0)
+        kafka.delete_topic(topic)
+        if is_made_again:
+            kafka.create_topic(topic)
+        with pytest.raises(RunFailedError, match=f"{reason}|has no topic"):
+            await asyncio.wait_for(run.done(), 30)
+
+    asyncio.run(main())
+
+
+def test_looking_at_a_topic_commits_nothing(kafka, store):
+    followed(graph_of(kafka, spread(kafka, range(3), 1)), 3, store=store)
+    assert offsets_of(kafka, "streamweave") == {}
+
+
+def test_a_group_shows_the_offsets_of_checkpoints_and_never_decides_where_to_begin(kafka, store):
+    topic = spread(kafka, range(5), 2)
+    graph = graph_of(kafka, topic, group=topic)
+
+    async def main():
+        run = graph.start(store=store)
+        await until(run, lambda: len(run["all"].items) == 5)
+        await run.checkpoint()
+        await until(run, lambda: offsets_of(kafka, topic) == {0: 3, 1: 2})
+        kafka.produce(topic, [5], partition=1)
+        await until(run, lambda: len(run["all"].items) == 6)
+        assert offsets_of(kafka, topic) == {0: 3, 1: 2}
+        await run.suspend()
+
+    asyncio.run(main())
+    assert offsets_of(kafka, topic) == {0: 3, 1: 3}
+    assert len(read(kafka, topic, group=topic)) == 6
+
+
+def test_the_offsets_of_a_group_that_has_members_are_left_alone(kafka, store):
+    topic = spread(kafka, range(3), 1)
+    with Consumer(kafka.settings(group_id=topic, enable_auto_commit=False, auto_offset_reset="earliest")) as other:
+        other.subscribe([topic])
+        assert other.poll(60) is not None
+        other.commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False)
+        run = followed(graph_of(kafka, topic, group=topic), 3, store=store)
+        assert offsets_of(kafka, topic) == {0: 1}
+    (warning,) = said(run, "source.commit_failed")
+    assert "it has members" in warning
