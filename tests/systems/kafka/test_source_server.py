@@ -111,7 +111,9 @@ def test_a_dead_broker_shows_holds_up_no_end_and_the_run_continues_when_it_is_ba
         topic = spread(kafka, range(4), 2)
         names = ("waits", "stopped", "drained", "suspended")
         lines = [c.Kafka("in", secure(kafka), topic, group=name) >> sw.Collect("all") for name in names]
-        runs = [sw.Graph(n, line).start(store=sw.FolderStore(tmp_path / n)) for n, line in zip(names, lines, strict=True)]
+        runs = [
+            sw.Graph(n, line).start(store=sw.FolderStore(tmp_path / n)) for n, line in zip(names, lines, strict=True)
+        ]
         for run in runs:
             await until(run, lambda run=run: len(run["all"].items) == 4)
         kafka.stop(kill=True)

@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab import connectors as c
 from tests.systems.kafka.reading import source_of, spread
 from tests.systems.shared.board import until
 
@@ -53,6 +54,6 @@ def test_a_partition_that_never_had_a_message_becomes_idle(kafka):
     asyncio.run(main())
 
 
-def test_the_partitions_of_a_topic_are_dealt_evenly_and_by_their_names_alone(kafka):
-    source = source_of(kafka, "orders")
-    assert [source.shard_of(f"orders/{number}", 3) for number in range(6)] == [SHARD]
+def test_the_partitions_of_a_topic_are_dealt_evenly_and_by_their_names_alone():
+    source = c.Kafka("in", "localhost:9092", "orders")
+    assert [source.shard_of(f"orders/{number}", 3) for number in range(6)] == [1, 2, 0, 1, 2, 0]
