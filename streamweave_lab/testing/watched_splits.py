@@ -27,6 +27,9 @@ class _WatchedReader(SplitReader):
     def __init__(self, reader: SplitReader, limit: int) -> None:
         self._reader, self._limit, self._reads = reader, limit, 0
 
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._reader, name)  # a source may ask its reader for more, such as the names of the splits
+
     def add(self, split: str, position: Any) -> None:
         self._reader.add(split, position)
 

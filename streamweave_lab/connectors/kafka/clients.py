@@ -34,7 +34,7 @@ _NO_TOPIC = {"UNKNOWN_TOPIC_OR_PART", "UNKNOWN_TOPIC_ID", "_UNKNOWN_TOPIC", "_UN
 # A broker that goes down during a handshake causes the same codes as one that refuses, so the words must decide.
 _BROKEN_OFF = re.compile(r"Local: (Broker transport failure|Timed out|Broker handle destroyed)|Disconnected")
 _BAD_CERTIFICATE = re.compile(r"certificate|unknown ca", re.IGNORECASE)
-_DETAILS = re.compile(r"^\S+: | \(after \d+ms in state .*")
+_DETAILS = re.compile(r"^\S+: |SASL authentication error: |error:\w+:SSL routines::|(: broker certif| \(after \d).*")
 
 
 class Clients:

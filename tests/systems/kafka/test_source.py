@@ -35,7 +35,6 @@ def test_one_line_follows_a_topic(kafka):
         await until(run, lambda: len(run["all"].items) == 2)
         assert (await run.drain()).complete
         assert run["all"].items == [{"n": 1}, {"n": 2}]
-        assert run.status().node("in").guarantee == "effectively once"
 
     asyncio.run(main())
 

@@ -15,7 +15,7 @@ from tests.systems.shared.board import until
 
 @pytest.fixture
 def store(tmp_path):
-    return sw.FolderStore(tmp_path)
+    return sw.SqliteStore(tmp_path / "state.db")
 
 
 def offsets_of(kafka, group):
@@ -24,20 +24,19 @@ def offsets_of(kafka, group):
     return {each.partition: each.offset for each in answer.topic_partitions}
 
 
-async def slowly(item):
-    await asyncio.sleep(0.1)
-    return item
+def slow_graph_of(kafka, topic, pause=0.1):
+    async def slowly(item):
+        await asyncio.sleep(pause)
+        return item
 
-
-def slow_graph_of(kafka, topic, **options):
-    source = source_of(kafka, topic, follow=False, **options)
+    source = source_of(kafka, topic, follow=False)
     return sw.Graph("g", source >> sw.MapAsync("slow", slowly, concurrency=1) >> sw.Collect("all"))
 
 
 def suspended_early(graph, **options):
     async def main():
         run = graph.start(**options)
-        while run.status().node("in").position < 5:
+        while len(run["all"].items) < 7:  # noqa: ASYNC110 - in virtual time, the broker may take hours
             await asyncio.sleep(0.1)
         await run.suspend()
         return run["all"].items
@@ -61,8 +60,16 @@ def test_a_bounded_source_keeps_its_end_over_a_resume_on_another_number_of_shard
     kafka.grow_topic(topic, 4)
     for number in range(4):
         kafka.produce(topic, [-1], partition=number)
-    run = slow_graph_of(kafka, topic).run_to_end(store=store, resume=True, shards=2)
-    assert sorted(run["all"].items) == list(range(300))
+
+    async def main():
+        run = slow_graph_of(kafka, topic, pause=0).start(store=store, resume=True, workers=2, shards=4)
+        try:
+            await asyncio.wait_for(run.done(), 120)
+            assert sorted(run["all"].items) == list(range(300))
+        finally:
+            await run.stop()
+
+    asyncio.run(main())
 
 
 def test_a_resume_between_offsets_with_holes_repeats_and_skips_nothing(kafka, store):
@@ -118,7 +125,7 @@ def test_a_saved_offset_that_retention_has_removed_is_a_gap(kafka, store):
     followed(graph_of(kafka, topic), 3, store=store)
     kafka.produce(topic, range(3, 10))
     kafka.delete_before(topic, 8)
-    with pytest.raises(RunFailedError, match=f"offsets 3 to 7 of partition 0 of the topic '{topic}' were") as failure:
+    with pytest.raises(RunFailedError, match=f"offsets 3 to 7 of partition 0 of .*{topic}.*on_gap") as failure:
         graph_of(kafka, topic).run_to_end(store=store, resume=True)
     assert isinstance(failure.value.__cause__, GapError)
 
@@ -144,18 +151,17 @@ def test_a_topic_that_was_made_again_is_reported_although_it_has_the_saved_offse
     assert run["all"].items == ["a", "b", "x", "y", "z"]
 
 
-@pytest.mark.parametrize(("is_made_again", "reason"), [(True, "deleted and made again"), (False, "has no topic")])
+@pytest.mark.parametrize(("is_made_again", "reason"), [(True, "made again|has no topic"), (False, "has no topic")])
 def test_a_topic_that_is_deleted_under_a_run_fails_it(kafka, is_made_again, reason):
     topic = spread(kafka, ["a"], 1)
 
     async def main():
         run = graph_of(kafka, topic).start()
         await until(run, lambda: run["all"].items)
-        await asyncio.sleep(0)
         kafka.delete_topic(topic)
         if is_made_again:
             kafka.create_topic(topic)
-        with pytest.raises(RunFailedError, match=f"{reason}|has no topic"):
+        with pytest.raises(RunFailedError, match=reason):
             await asyncio.wait_for(run.done(), 30)
 
     asyncio.run(main())
