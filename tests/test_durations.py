@@ -63,6 +63,7 @@ INSTANTS = {"time", "times", "frontier", "now", "when", "instant", "until", "tak
 OTHER_NUMBERS = {"speed", "share", "shares", "ge", "gt", "le", "lt"}
 NO_DURATIONS = {
     "HTTP.__init__ start",  # a cursor
+    "Kafka.__init__ start",  # a moment
     "Redis.__init__ start",  # a moment
     "Retry.__init__ backoff",  # a factor
     "SplitReader.read timeout",  # the package gives it

@@ -49,6 +49,8 @@ FIRST_NAMES: Final = {
     "connectors.hostmetrics:HostReading": "streamweave_lab.connectors.samples.hostmetrics:HostReading",
     "connectors.json_array:JSONArray": "streamweave_lab.connectors.files.read.json_array:JSONArray",
     "connectors.json_lines_file:JSONLinesFile": "streamweave_lab.connectors.files.write.lines.sink:JSONLinesFile",
+    "connectors.kafka.reading.source:Kafka": "streamweave_lab.connectors.kafka.reading.source:Kafka",
+    "connectors.kafka.server:KafkaServer": "streamweave_lab.connectors.kafka.server:KafkaServer",
     "connectors.kafka.writing.sink:KafkaTopic": "streamweave_lab.connectors.kafka.writing.sink:KafkaTopic",
     "connectors.log_sources:AccessLog": "streamweave_lab.connectors.files.read.log_sources:AccessLog",
     "connectors.log_sources:Logfmt": "streamweave_lab.connectors.files.read.log_sources:Logfmt",

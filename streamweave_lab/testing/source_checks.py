@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 _MOST_WAITS = 5
 """A source that answers with Wait so many times in a row has nothing more for now, such as one that follows a file."""
+_MOST_WAITS_WITH_BACKLOG = 500
+"""The same while it knows of items that are on their way from a server."""
 _MOST_EMPTY_POLLS = 20_000
 """A source that returns so many empty lists in a row should return Wait instead."""
 _POSITIONS = 25
@@ -196,7 +198,7 @@ class _Reading:
 
     def _poll(self, limit: int) -> None:
         waits = empty = 0
-        while self.seen < self.most and waits < _MOST_WAITS:
+        while self.seen < self.most and waits < (_MOST_WAITS_WITH_BACKLOG if self.node.backlog else _MOST_WAITS):
             asked, began = min(limit, self.most - self.seen), SYSTEM_CLOCK.now()
             answer = self.node.poll(asked)
             took = SYSTEM_CLOCK.now() - began

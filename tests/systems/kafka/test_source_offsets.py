@@ -201,3 +201,21 @@ def test_the_offsets_of_a_group_that_has_members_are_left_alone(kafka, store):
         assert offsets_of(kafka, topic) == {0: 1}
     (warning,) = said(run, "source.commit_failed")
     assert "it has members" in warning
+
+
+def test_a_log_that_has_lost_its_end_is_a_gap(kafka):
+    """That needs a replica which has missed messages. Here the checkpoint is ahead instead."""
+    topic = spread(kafka, range(3), 1)
+    source = source_of(kafka, topic)
+    source.opened()
+    reader = source.reader()
+    reader.add(*reader.names(), None)
+    _, topic_id, _ = reader.read([], 10, 0)[0].position
+    reader.remove(f"{topic}/0")
+    reader.add(f"{topic}/0", [9, topic_id, None])
+    while not (gaps := [chunk for chunk in reader.read([f"{topic}/0"], 10, 0.05) if chunk.gap]):
+        pass
+    reader.close()
+    source.closed()
+    assert "cut back from offset 9 or later, and now ends at 3" in gaps[0].gap
+    assert gaps[0].position == [3, topic_id, None]

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from itertools import compress, groupby
 from typing import TYPE_CHECKING, Any
 
-from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
@@ -110,6 +110,10 @@ class KafkaReader(SplitReader):
             if each.topic_id == self._topic_of(each).id:  # else `_gaps` tells where it stands
                 self._news.append(each.empty_chunk())
         self._partitions |= new
+        for topic in {topic for topic, _ in new}:
+            # A consumer that gets a partition before it knows the topic asks for it only a second later.
+            with suppress(KafkaException):
+                self._consumer.list_topics(topic, 1)
 
     def _starts(self, keys: list[Key], ends: Mapping[Key, int]) -> dict[Key, int]:
         """`start` is for the partitions that the first run has found. Later ones are read from their beginning."""
