@@ -39,6 +39,7 @@ def test_one_line_follows_a_topic(kafka):
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_it_keeps_the_promises_of_a_source(kafka):
     topics = [spread(kafka, range(12), 2), spread(kafka, range(12, 15), 1)]
     assert sorted(sw.testing.check_source(lambda: source_of(kafka, topics, follow=False))) == list(range(15))

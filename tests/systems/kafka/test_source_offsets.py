@@ -193,11 +193,20 @@ def test_a_group_shows_the_offsets_of_checkpoints_and_never_decides_where_to_beg
 
 def test_the_offsets_of_a_group_that_has_members_are_left_alone(kafka, store):
     topic = spread(kafka, range(3), 1)
+
+    async def main():
+        run = graph_of(kafka, topic, group=topic).start(store=store)
+        await until(run, lambda: len(run["all"].items) == 3)
+        await run.checkpoint()
+        await until(run, lambda: said(run, "source.commit_failed"))
+        await run.suspend()
+        return run
+
     with Consumer(kafka.settings(group_id=topic, enable_auto_commit=False, auto_offset_reset="earliest")) as other:
         other.subscribe([topic])
         assert other.poll(60) is not None
         other.commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False)
-        run = followed(graph_of(kafka, topic, group=topic), 3, store=store)
+        run = asyncio.run(main())
         assert offsets_of(kafka, topic) == {0: 1}
     (warning,) = said(run, "source.commit_failed")
     assert "it has members" in warning
