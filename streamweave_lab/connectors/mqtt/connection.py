@@ -123,7 +123,7 @@ class Connection:
         client.on_message = lambda _, __, message: self.early.append(message)
         client.on_disconnect = self._on_disconnect
         if (server := self.server).user is not None or server.password is not None:
-            client.username_pw_set(server.user or "", server.password and server.password.get_secret_value())
+            client.username_pw_set(server.user or "", server.password.get_secret_value() if server.password else None)
         wishes = _properties(PacketTypes.CONNECT, ReceiveMaximum=WINDOW, SessionExpiryInterval=keep_for)
         options: dict[str, Any] = {"clean_start": not keep_for, "properties": wishes} if self.is_version_5 else {}
         client.connect(*server._host_and_port, KEEP_ALIVE, **options)
@@ -232,7 +232,7 @@ class Connection:
 
 
 def _properties(packet: int, **values: int) -> Properties:
-    properties = Properties(packet)
+    properties = Properties(packet)  # type: ignore[no-untyped-call]  # paho has no types here
     for name, value in values.items():
         setattr(properties, name, value)
     return properties

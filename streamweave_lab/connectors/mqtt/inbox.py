@@ -50,7 +50,7 @@ class Inbox:
         topic, headers = message.topic, getattr(message.properties, "UserProperty", None)
         size = len(message.payload) + len(topic) + (len(str(headers)) if headers else 0)
         self._bytes_in += size
-        self.waiting.append(Arrival(message.payload, topic, message.mid, SYSTEM_CLOCK.wall(), headers, size))
+        self.waiting.append(Arrival(bytes(message.payload), topic, message.mid, SYSTEM_CLOCK.wall(), headers, size))
 
     def _receive(self) -> None:
         try:
