@@ -34,7 +34,8 @@ class Connection:
 
     def __init__(self, server: RedisServer) -> None:
         self.server = server
-        options: dict[str, Any] = {"socket_timeout": _TIMEOUT, **parse_url(server.address), "protocol": 2}
+        place = parse_url(server.address)  # type: ignore[no-untyped-call]  # redis-py has not annotated it
+        options: dict[str, Any] = {"socket_timeout": _TIMEOUT, **place, "protocol": 2}
         kind = options.pop("connection_class", redis.Connection)
         if kind is redis.SSLConnection:
             server.ssl_context()  # it names a file that cannot be used

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
+from msgspec import msgpack
+
 from streamweave_lab.connectors.base.destination import Pending
 from streamweave_lab.connectors.redis.connection import Connection
 from streamweave_lab.errors import StateError
@@ -15,7 +17,7 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.redis.sink import RedisStream
 
 # Redis serves nobody else while a script runs. These limits keep one to a few milliseconds.
-_MOST_ROWS, _MOST_TEXTS, _MOST_BYTES = 1_000, 16_000, 2**20
+_MOST_ROWS, _MOST_BYTES = 1_000, 2**17
 _MOST_FIELDS = 3_900
 """Lua cannot give more to one command."""
 _LARGEST_ROW = 512 * 2**20
@@ -70,7 +72,7 @@ def counts_key(stream: str) -> str:
 
 
 class StreamDestination:
-    """A row is the list of an entry's names and values, as bytes.
+    """A row is the list of an entry's names and values in MessagePack, which a checkpoint saves much sooner.
 
     The counts have no time to live, because a server that is short of memory may evict such keys.
     """
@@ -81,12 +83,12 @@ class StreamDestination:
         self._sink, self._keys = sink, (2, sink.stream, counts_key(sink.stream))
         self._connection: Connection | None = None
 
-    def row(self, item: Any) -> list[bytes]:
+    def row(self, item: Any) -> bytes:
         """Return an item's entry. Raises: ValueError or TypeError."""
-        row = self._sink._entry(item)
-        if len(row) > 2 * _MOST_FIELDS:
+        fields = self._sink._entry(item)
+        if len(fields) > 2 * _MOST_FIELDS:
             raise ValueError(f"an entry may have {_MOST_FIELDS:,} fields; give field= to write the item into one")
-        if sum(map(len, row)) > _LARGEST_ROW:
+        if len(row := msgpack.encode(fields)) > _LARGEST_ROW:
             raise ValueError("an entry may have 512 MiB; divide the item")
         return row
 
@@ -102,7 +104,7 @@ class StreamDestination:
         sink, first, connection = self._sink, pending.first, self._connected()
         options = sink.max_length or 0, int(sink.on_gap == "continue")
         for rows in _parts(pending.rows):
-            texts = chain.from_iterable((b"%d" % len(row), *row) for row in rows)
+            texts = chain.from_iterable((b"%d" % len(fields), *fields) for fields in map(msgpack.decode, rows))
             found = connection.ask("EVAL", _ADD, *self._keys, pending.writer, first, *options, *texts)
             if found < first:
                 self._report_loss(found, first)
@@ -130,11 +132,11 @@ class StreamDestination:
         sink.tell("sink.gap", f"{said}; the run continues with the next rows", "warning")
 
 
-def _parts(rows: list[list[bytes]]) -> Iterator[list[list[bytes]]]:
+def _parts(rows: list[bytes]) -> Iterator[list[bytes]]:
     """Divide rows among scripts."""
-    start = texts = size = 0
+    start = size = 0
     for end, row in enumerate(rows, 1):
-        texts, size = texts + len(row), size + sum(map(len, row))
-        if end - start == _MOST_ROWS or texts >= _MOST_TEXTS or size >= _MOST_BYTES or end == len(rows):
+        size += len(row)
+        if end - start == _MOST_ROWS or size >= _MOST_BYTES or end == len(rows):
             yield rows[start:end]
-            start, texts, size = end, 0, 0
+            start, size = end, 0

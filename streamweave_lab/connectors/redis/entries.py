@@ -39,10 +39,11 @@ _decode_names = msgspec.json.Decoder(list[str]).decode
 def entry_of(item: Any) -> Fields:
     """Return the entry that is read back as this item. Raises: ValueError or TypeError if JSON cannot hold a value."""
     try:
-        named = row_fields(item)
+        named: dict[Any, Any] = row_fields(item)
     except TypeError:
         named = {}
-    entry, as_json = [], []
+    entry: Fields = []
+    as_json = []
     for name, value in named.items():
         if (kind := type(value)) is str:
             text = value.encode()
@@ -164,7 +165,7 @@ class _Layout:
         for place, (name, each) in enumerate(named.items()):
             known = [b"" if cell == b"null" else cell for cell in each] if name in self._as_json else each
             try:
-                columns.append(list(map(bytes.decode, known)) if place in used else [""] * len(known))
+                columns.append(_decoded(known) if place in used else [""] * len(known))
             except UnicodeDecodeError:
                 raise ValueError(f'the field {name!r} is not UTF-8; give types="text" to get it as bytes') from None
         return self._cells.convert_columns(columns) or [*map(self._cells.convert, zip(*columns, strict=True))]
@@ -179,7 +180,12 @@ def _text(value: bytes) -> Any:
 
 
 def _texts(values: list[bytes]) -> list[Any]:
-    try:
-        return list(map(bytes.decode, values))
-    except UnicodeDecodeError:
-        return list(map(_text, values))
+    with suppress(UnicodeDecodeError):
+        return _decoded(values)
+    return list(map(_text, values))
+
+
+def _decoded(values: list[bytes]) -> list[str]:
+    """Decode all at once, which is quicker. Raises: UnicodeDecodeError."""
+    texts = b"\0".join(values).decode().split("\0")
+    return texts if len(texts) == len(values) else list(map(bytes.decode, values))

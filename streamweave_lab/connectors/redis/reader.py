@@ -6,7 +6,6 @@ from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
@@ -23,8 +22,6 @@ if TYPE_CHECKING:
 Entry = list[Any]
 """An id, and the list of names and values."""
 
-_FIRST_COUNT, _MOST_BYTES = 16, 4 * 2**20
-"""XREAD cannot limit bytes, so the entries so far decide how many are asked for."""
 _COUNTING_SECONDS = 0.1
 
 
@@ -34,8 +31,6 @@ class _Stream:
     position: Position
     is_new: bool = False
     """Whether the source does not know the position yet."""
-    most: int = _FIRST_COUNT
-    """How many entries fit into one answer."""
     counted: tuple[Id, int] = (BEGINNING, 0)
     """While `position.passed` is unknown: an id, and how many entries lie between the position and it."""
 
@@ -77,21 +72,20 @@ class StreamReader(SplitReader):
                 self._connection.ask(
                     "XREAD", "COUNT", 1, "BLOCK", max(1, int(1000 * timeout)), "STREAMS", *splits, *places
                 )
-        counts = [min(limit, each.most) for each in streams]
         commands: dict[str, list[Command]] = {
-            name: [("XRANGE", name, place, place), ("XREAD", "COUNT", count, "STREAMS", name, place)]
-            for name, place, count in zip(splits, places, counts, strict=True)
+            name: [("XRANGE", name, place, place), ("XREAD", "COUNT", limit, "STREAMS", name, place)]
+            for name, place in zip(splits, places, strict=True)
         }
         self._is_quiet = True
-        for stream, count, (facts, last, read) in zip(streams, counts, self._look(commands), strict=True):
+        for stream, (facts, last, read) in zip(streams, self._look(commands), strict=True):
             facts, entries = facts or Facts(), read[0][1] if read else []
-            before, ahead = stream.position.id, len(entries) if len(entries) < count else None
-            stream.position, gap = stream.position.checked(facts, _checksum(last[0]) if last else None, ahead)
+            before, ahead = stream.position.id, len(entries) if len(entries) < limit else None
+            stream.position, gap = stream.position.checked(facts, crc32(b"".join(last[0][1])) if last else None, ahead)
             if gap or stream.is_new:
                 stream.is_new, stream.counted = False, (BEGINNING, 0)
                 yield _empty_chunk(stream, gap)
             if stream.position.id == before:
-                yield from self._chunks(stream, facts, entries, count)
+                yield from self._chunks(stream, facts, entries, limit)
 
     def backlogs(self) -> Mapping[str, int]:
         """See `SplitReader`."""
@@ -102,23 +96,24 @@ class StreamReader(SplitReader):
         """End the connection."""
         self._connection.close()
 
-    def _chunks(self, stream: _Stream, facts: Facts, entries: list[Entry], count: int) -> Iterator[Chunk]:
+    def _chunks(self, stream: _Stream, facts: Facts, entries: list[Entry], limit: int) -> Iterator[Chunk]:
         start = stream.position
         if start.end is not None:
             entries = entries[: bisect_right(entries, start.end[0], key=lambda entry: id_of(entry[0]))]
-        stream.position = _after(start, entries, len(entries))
+        ids, fields = [entry[0] for entry in entries], [entry[1] for entry in entries]
+        contents = list(map(b"".join, fields))  # the chunk keeps these, because the collector need not visit them
+        stream.position, size = _after(start, ids, contents, len(ids)), sum(map(len, contents))
         up_to, between = stream.counted
         stream.counted = up_to, between - len(entries)
-        items, size = self._source._items_of_entries(stream.name, entries, self._values)
-        if entries:
-            self._is_quiet, stream.most = False, max(1, min(8 * count, _MOST_BYTES * len(entries) // (size + 1)))
-        has_ended = start.end is not None and (len(entries) < count or stream.position.id >= start.end[0])
-        backlog = 0 if len(entries) < count or has_ended else self._backlog(stream, facts)
+        items = self._source._items_of_entries(stream.name, ids, fields, size, self._values)
+        self._is_quiet = self._is_quiet and not entries
+        has_ended = start.end is not None and (len(entries) < limit or stream.position.id >= start.end[0])
+        backlog = 0 if len(entries) < limit or has_ended else self._backlog(stream, facts)
         if has_ended and (gap := stream.position.missing_at_end()):
             yield _empty_chunk(_Stream(stream.name, start), gap)
         yield Chunk(
-            stream.name, items, stream.position.saved(), has_ended, backlog, written_at=_written_at(entries),
-            position_after=partial(_saved_after, start, entries),
+            stream.name, items, stream.position.saved(), has_ended, backlog, written_at=_written_at(ids),
+            position_after=lambda sent: _after(start, ids, contents, sent).saved(),
         )  # fmt: skip
 
     def _backlog(self, stream: _Stream, facts: Facts) -> int:
@@ -133,7 +128,7 @@ class StreamReader(SplitReader):
         """Count for a moment, and go on with that next time. No command tells how many entries follow an id."""
         until, name, position = SYSTEM_CLOCK.now() + _COUNTING_SECONDS, stream.name, stream.position
         up_to, between = stream.counted if stream.counted[0] > position.id else (position.id, 0)
-        count = max(_FIRST_COUNT, min(stream.most, 4096))
+        count = self._source._limit_for(1)
         while True:
             [(facts, read)] = self._look({name: [("XREAD", "COUNT", count, "STREAMS", name, text_of(up_to))]})
             entries = read[0][1] if read else []
@@ -174,18 +169,10 @@ def _empty_chunk(stream: _Stream, gap: str | None) -> Chunk:
     return Chunk(stream.name, [], stream.position.saved(), gap=gap and f"the stream {stream.name!r} {gap}")
 
 
-def _checksum(entry: Entry) -> int:
-    return crc32(b" ".join(entry[1]))
+def _after(start: Position, ids: list[bytes], contents: list[bytes], count: int) -> Position:
+    return start.after(count, id_of(ids[count - 1]), crc32(contents[count - 1])) if count else start
 
 
-def _after(start: Position, entries: list[Entry], count: int) -> Position:
-    return start.after(count, id_of(entries[count - 1][0]), _checksum(entries[count - 1])) if count else start
-
-
-def _saved_after(start: Position, entries: list[Entry], count: int) -> list[Any]:
-    return _after(start, entries, count).saved()
-
-
-def _written_at(entries: list[Entry]) -> tuple[float, float] | None:
-    first, last = (seconds_of(entries[n][0]) if entries else None for n in (0, -1))
+def _written_at(ids: list[bytes]) -> tuple[float, float] | None:
+    first, last = (seconds_of(ids[n]) if ids else None for n in (0, -1))
     return None if first is None or last is None else (first, last)

@@ -6,7 +6,6 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime
-from itertools import chain
 from math import floor
 from typing import Any, Literal
 
@@ -124,41 +123,41 @@ class Redis(MessageSource[T, RedisServer]):
             f"or seconds since 1970, not {show(start)}{problem}"
         )
 
-    def _items_of_entries(self, stream: str, entries: list[list[Any]], values: EntryValues) -> tuple[list[Any], int]:
-        """Return the items for entries, which are pairs of an id and fields, and how many bytes they have."""
+    def _items_of_entries(
+        self, stream: str, ids: list[bytes], fields: list[Fields], size: int, values: EntryValues
+    ) -> list[Any]:
+        """Return the items for entries that have `size` bytes together."""
 
         def origin(place: int) -> Origin:
-            return Origin(stream, entries[place][0].decode(), time=seconds_of(entries[place][0]))
+            return Origin(stream, ids[place].decode(), time=seconds_of(ids[place]))
 
-        fields = [entry[1] for entry in entries]
-        size = sum(map(len, chain.from_iterable(fields)))
+        if ids:
+            self._decoder.usual_bytes = max(1, size // len(ids), self._decoder.usual_bytes // 8)
         if self.field is not None:
-            return self._items_in_field(fields, self.field.encode(), origin), size
+            return self._items_in_field(fields, self.field.encode(), origin)
         if size <= self.max_bytes:
             with suppress(Exception):  # the entry that fails is found below
-                return self._decoder.wrapped(values.of(fields), origin), size
+                return self._decoder.wrapped(values.of(fields), origin)
 
         def value_at(place: int) -> Any:
             if (own := sum(map(len, fields[place]))) > self.max_bytes:
                 raise ValueError(f"it has {own:,} bytes; raise max_bytes={self.max_bytes:_} to read it")
             return values.of([fields[place]])[0]
 
-        return self._decoder.one_by_one(list(map(as_dict, fields)), origin, value_at), size
+        return self._decoder.one_by_one(list(map(as_dict, fields)), origin, value_at)
 
     def _items_in_field(self, entries: list[Fields], name: bytes, origin: Callable[[int], Origin]) -> list[Any]:
         with suppress(ValueError):
             payloads = [each[1] if len(each) == 2 and each[0] == name else value_in(each, name) for each in entries]
             return self._items(payloads, origin)
-        items = []
-        for place, fields in enumerate(entries):
-            where = origin(place)
-            try:
-                payload = value_in(fields, name)
-            except ValueError as error:
-                items.append(self._refused(as_dict(fields), ValueError(f"the message of {where}: {error}"), where))
-            else:
-                items += self._items([payload], lambda _, where=where: where)  # type: ignore[misc]  # it has a default
-        return items
+        return [self._item_in_field(fields, name, origin(place)) for place, fields in enumerate(entries)]
+
+    def _item_in_field(self, fields: Fields, name: bytes, origin: Origin) -> Any:
+        try:
+            payload = value_in(fields, name)
+        except ValueError as error:
+            return self._refused(as_dict(fields), ValueError(f"the message of {origin}: {error}"), origin)
+        return self._items([payload], lambda _: origin)[0]
 
 
 __all__ = ["Redis"]

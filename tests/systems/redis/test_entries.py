@@ -24,7 +24,13 @@ class Click:
 
 
 def test_an_entry_is_a_dict_of_its_texts(server, stream):
-    entries = [{"user": "ada", "n": "3"}, {"n": "007", "user": "null"}, {"other": ""}, {"user": "é", "n": b"\xff"}]
+    entries = [
+        {"user": "ada", "n": "3"},
+        {"n": "007", "user": "null"},
+        {"other": ""},
+        {"other": "a\0b"},
+        {"user": "é", "n": b"\xff"},
+    ]
     server.add(stream, entries)
     assert read(server, stream) == (entries, [])
 

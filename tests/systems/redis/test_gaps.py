@@ -131,14 +131,14 @@ def test_the_backlog_is_exact_from_any_start(server, stream, ids):
 
 
 def test_a_long_backlog_is_counted_in_steps(server, stream, monkeypatch):
-    ids = server.add(stream, numbers(600))
+    ids = server.add(stream, numbers(3_000))
     monkeypatch.setattr(reader_module, "_COUNTING_SECONDS", 0)
     reader = Reading(server, stream, start=ids[4]).source.reader()
     reader.add(stream, None)
     backlogs = [[*reader.read([stream], 10, 0)][-1].backlog for _ in range(10)]
     server.add(stream, numbers(7))
-    assert 0 < backlogs[0] < 585
-    assert (backlogs[-1], reader.backlogs()) == (495, {stream: 502})
+    assert 0 < backlogs[0] < 2_985
+    assert (backlogs[-1], reader.backlogs()) == (2_895, {stream: 2_902})
     reader.close()
 
 

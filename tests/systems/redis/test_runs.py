@@ -77,6 +77,12 @@ def test_the_backlogs_of_several_streams_give_no_late_item(server, stream, shard
     assert [minute.value for minute in run["all"].items] == [60] * 60
 
 
+def test_large_entries_are_read_a_few_at_a_time(server, stream):
+    server.add(stream, [{"n": "x" * 2**17}] * 3)
+    source = c.Redis("in", server.address, stream, follow=False)
+    assert sw.Graph("large", source >> sw.Count("all")).run_to_end()["in"]._limit_for(1) <= 128
+
+
 def test_a_missing_stream_or_a_key_of_another_type_fails_at_once(server, stream):
     with pytest.raises(StreamweaveError, match=f"has no stream '{stream}'.*wait_for_streams=True"):
         read(server, stream)
@@ -260,6 +266,7 @@ def test_tls_checks_both_ends(guarded):
     assert count(ca_file=guarded.ca_file, cert_file=guarded.ca_file, key_file=guarded.key_file) == 3
 
 
+@pytest.mark.long
 def test_streams_are_copied_on_real_workers(guarded, tmp_path):
     address, names = guarded.address.replace("//", f"//:{PASSWORD}@"), [f"part-{part}" for part in range(4)]
     for part, name in enumerate(names):
