@@ -126,7 +126,8 @@ class StreamReader(SplitReader):
 
     def _count_ahead(self, stream: _Stream) -> None:
         """Count for a moment, and go on with that next time. No command tells how many entries follow an id."""
-        until, name, position = SYSTEM_CLOCK.now() + _COUNTING_SECONDS, stream.name, stream.position
+        name, position = stream.name, stream.position
+        until = SYSTEM_CLOCK.now() + _COUNTING_SECONDS / len(self._streams)
         up_to, between = stream.counted if stream.counted[0] > position.id else (position.id, 0)
         count = self._source._limit_for(1)
         while True:
