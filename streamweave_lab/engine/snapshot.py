@@ -449,7 +449,7 @@ def _node_status(
         splits=splits,
         on_columns=node.name in run.core.columns.on_columns,
         columns_note=seen.columns_notes.get(node.name),
-        backlog_seconds=splits and longest_wait(splits.lags),
+        backlog_seconds=longest_wait(splits.lags) if splits else None,
         backlog_growth=state.backlog_growth(counts.backlog) if isinstance(state, SplitsRunner) else None,
         server=seen.servers.get(node.name),
         delivery=seen.deliveries.get(node.name),

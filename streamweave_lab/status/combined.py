@@ -215,7 +215,7 @@ def _node(
         columns_note=max((each.columns_note for each in found if each.columns_note), key=len, default=None),
         refusals=merged(refusal for each in found for refusal in each.refusals),
         splits=splits,
-        backlog_seconds=splits and longest_wait(splits.lags),
+        backlog_seconds=longest_wait(splits.lags) if splits else None,
         server=_server(found),
         delivery=delivery,
         **counts,

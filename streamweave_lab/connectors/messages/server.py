@@ -113,6 +113,11 @@ class Served(Generic[S]):
             raise ConfigError(self.name, (f"its server is in a {name}; start the graph with config={name}()",))
         return self._server_now
 
+    @property
+    def _is_reachable(self) -> bool | None:
+        """Whether the server answers; None if that is not known. From any thread."""
+        return None
+
     def configure(self, config: Config) -> None:
         """Find the server for the next connection. Raises: ConfigError."""
         if self.config_type is None or isinstance(self._server, str):
