@@ -15,6 +15,8 @@ from streamweave_lab.connectors.messages.server import Server
 
 _HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 _HEADER_VALUE = re.compile(r"[ -~\t]*")
+_KEY_IN_PATH = re.compile(r"(\w+://[^/]+/(?:[^/]*/)*?)((?=[^/]*\d)(?=[^/]*[A-Za-z])[\w:=-]{20,}(?:/.*)?)")
+"""An address with a long word of letters and digits in its path, as webhooks have."""
 _SHORTEST_KEY = 8
 """A shorter part of a query or header, such as the 100 of limit=100, is not masked by itself."""
 
@@ -22,7 +24,8 @@ _SHORTEST_KEY = 8
 class WebServer(Server):
     """The address of a web API, with a bearer `token`, secret `headers`, or a `user` and `password`.
 
-    They are sent only to the scheme, host and port of the address. Its query may have a key, so it is a secret too.
+    They are sent only to the scheme, host and port of the address. Its query may have a key, so it is a secret too, and
+    so is its path from a part on that looks like a key.
     """
 
     token: SecretStr | None = live(None)
@@ -31,6 +34,8 @@ class WebServer(Server):
     """More headers for each request, such as X-Api-Key."""
     query: SecretStr | None = live(None)
     """What followed the "?" of the address."""
+    path_key: SecretStr | None = live(None)
+    """What follows the address in its path, such as the key of a webhook."""
     timeout: float = Field(60.0, gt=0)
     """After so many seconds without a byte, the server counts as away."""
 
@@ -41,6 +46,8 @@ class WebServer(Server):
         if not isinstance(values, dict) or not isinstance(values.get("address"), str):
             return values
         address, _, query = values["address"].partition("#")[0].partition("?")
+        if keyed := _KEY_IN_PATH.fullmatch(address):
+            address, values = keyed[1], values | {"path_key": keyed[2]}
         return values | {"address": address} | ({"query": query} if query else {})
 
     @model_validator(mode="after")
@@ -62,9 +69,13 @@ class WebServer(Server):
                 raise ValueError(f"the header {name} must be one line of ASCII; look at its value, or at the token")
         return self
 
+    def __str__(self) -> str:
+        return self.address + ("…" if self.path_key else "")
+
     def url(self) -> str:
         """Return the address with its query. Never show it."""
-        return f"{self.address}?{self.query.get_secret_value()}" if self.query else self.address
+        place = self.address + (self.path_key.get_secret_value() if self.path_key else "")
+        return f"{place}?{self.query.get_secret_value()}" if self.query else place
 
     def request_headers(self) -> dict[str, str]:
         """Return the headers for a request to this server, with its credentials. Never show them."""

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from streamweave_lab.config.fields import flatten, leaves
+from streamweave_lab.config.fields import Leaf, flatten, leaves
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.sources import parse_file, variable_of
 from streamweave_lab.config.text import read_text
@@ -36,7 +36,7 @@ def read_config_file(path: Path, kind: type[Config] | None) -> ConfigFile:
     if problems := tuple(filter(None, (_secret_problem(name, given, known) for name in secrets))):
         raise ConfigError(str(path), problems)
     loaded = flatten(kind, dict(iter(kind.load(path, environ=placeholder_secrets(kind)))))
-    if inside := [name for name in secrets if known[name].info.default is None and loaded.get(name)]:
+    if inside := [name for name in secrets if _is_login(known[name]) and loaded.get(name)]:
         remedy = "remove it there, and pass it with --secret"
         raise ConfigError(
             str(path), tuple(f"{name}: is a secret, and this file has it in an address; {remedy}" for name in inside)
@@ -47,6 +47,11 @@ def read_config_file(path: Path, kind: type[Config] | None) -> ConfigFile:
 def placeholder_secrets(kind: type[Config]) -> dict[str, str]:
     """Return a variable with a placeholder for each required secret, because its value is not on this machine."""
     return {variable_of(leaf.name): "not here" for leaf in leaves(kind) if leaf.secret and leaf.info.is_required()}
+
+
+def _is_login(leaf: Leaf) -> bool:
+    """Return whether a field is the password of a server, which may come from its address."""
+    return leaf.name.rpartition(".")[2] == "password" and leaf.info.default is None
 
 
 def _secret_problem(secret: str, given: Mapping[str, Any], known: Container[str]) -> str | None:

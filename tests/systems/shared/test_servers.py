@@ -6,6 +6,7 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
+from streamweave_lab.connectors import WebServer
 from streamweave_lab.connectors.messages.server import Server
 from streamweave_lab.errors import AwayError, ConfigError, GraphError, RunFailedError, ServerError
 from streamweave_lab.state.outages import Outage
@@ -156,3 +157,20 @@ def test_a_checkpoint_waits_for_the_rows_of_an_at_least_once_sink_and_they_do_no
         await run.stop()
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("given", "shown"),
+    [
+        ("https://chat.example/services/T01/B02/a1B2c3D4e5F6g7H8i9J0k1L2", "https://chat.example/services/T01/B02/…"),
+        ("https://chat.example/bot12345:AAE-abcdefghijklmnop/send?to=1", "https://chat.example/…"),
+        (
+            "https://shop.example/v2/orders_of_the_last_seven_days",
+            "https://shop.example/v2/orders_of_the_last_seven_days",
+        ),
+    ],
+)
+def test_a_key_in_the_path_of_a_webhook_is_used_and_not_shown(given, shown):
+    server = WebServer(address=given)
+    assert (server.url(), str(server), server.address) == (given, shown, shown.rstrip("…"))
+    assert server.changed(timeout=1).url() == given
