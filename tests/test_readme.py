@@ -47,7 +47,7 @@ PAGES = sorted(path.relative_to(ROOT).as_posix() for path in (ROOT / "docs").glo
 
 
 WITH_EXAMPLES = (
-    "charts columns connectors csv feeding files formats mermaid operators runs slow-graphs tables "
+    "charts columns connectors csv feeding files formats mermaid operators runs slow-graphs streams tables "
     "time upgrades workers writing-files"
 )
 
