@@ -204,6 +204,7 @@ class HostedShard:
         outgoing.assured, outgoing.reaches = lambda: self._host.orders.assured, self._reaches
         graph = graph_of_shard(self._host.job.plan, self.number, outgoing, blocks, epoch=epoch)
         assert graph is not None  # noqa: S101 - only shards with something to do are started
+        graph._has_temporary_store = self._host.job.has_temporary_store
         writer = ShardWriter(self._log, graph, self.number, epoch, outgoing)
         resumed = partial(resume_of_shard, last, graph, allow_changed=self._host.job.allow_changed)
         self.run = run = open_shard(graph, self.settings.config, writer, resumed, gate=gate, observer=self._host.report)

@@ -60,6 +60,7 @@ class Job:
     resume: bool = False
     """Whether shards open their last commits, unless a moved state was staged for them."""
     allow_changed: bool = False
+    has_temporary_store: bool = False
 
 
 @dataclass(frozen=True)

@@ -49,7 +49,7 @@ def start_on_workers(
     log = ShardLog(_temporary_store() if store is None else store, graph.name)
     beginning = Beginning(log, resume, shards, allow_changed=allow_changed, is_kept=store is not None)
     plan = _planned(graph, beginning, shards)
-    job = Job(plan, config, log.store, checkpoint_every, resume is True, allow_changed)
+    job = Job(plan, config, log.store, checkpoint_every, resume is True, allow_changed, store is None)
     pool = OwnWorkers(workers or 1) if scheduler is None else DaskWorkers(*scheduler)
     coordinator = Coordinator(job, pool, beginning)
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))

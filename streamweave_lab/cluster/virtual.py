@@ -247,6 +247,7 @@ class VirtualShards:
         graph = graph_of_shard(self.plan, shard, outgoing, self.log, epoch=epoch, adapts=self._adapts)
         if graph is None:
             return
+        graph._has_temporary_store = True
         writer = ShardWriter(self.log, graph, shard, epoch, outgoing)
         host, batch = _ShardHost(scheduler_of(loop, loop.clock)), None if self._adapts else _BATCH
         resumed, observer = partial(self._resume, shard), partial(warn_if_unwatched, self.plan.graph.name)

@@ -188,6 +188,7 @@ class Commits:
             ask, wake = partial(self._soon, self._ask), partial(self._soon, partial(self._wake, state.index))
             wait = inf if self._is_shard else _LONGEST_WAIT  # a shard commits at its own pace
             self._links[name] = node._link = Link(ask, wake, outage, has_store, wait, self._at_end)
+            node._link.is_temporary = self._run.graph._has_temporary_store
             hook = hook or (node.committed if needs_commits(node, has_store=has_store) else None)
         if hook is not None:
             self._hooks[name] = hook

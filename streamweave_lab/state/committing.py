@@ -27,6 +27,8 @@ class Link:
     """Has a function called when the run has ended, after the last call of `committed`."""
     has_savepoints: Callable[[], bool] = bool
     """Whether the graph may have a savepoint. A sink then forgets nothing that it needs to take rows back."""
+    is_temporary: bool = False
+    """Whether the store ends with the run, as that of workers that were given none. Only a shard can resume from it."""
 
 
 class Committing:

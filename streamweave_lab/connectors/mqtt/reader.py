@@ -46,6 +46,7 @@ class SessionReader(SplitReader):
     def __init__(self, source: MQTT[Any]) -> None:
         self._source, self._server = source, source.server
         self._has_store = source._link is not None and source._link.has_store
+        self._is_kept = source._link is not None and self._has_store and not source._link.is_temporary
         self._inbox: Inbox | None = None
         self._unacknowledged: deque[tuple[int, int]] = deque()
         """The count and the packet id of each message that was read."""
@@ -58,14 +59,14 @@ class SessionReader(SplitReader):
     def add(self, split: str, position: Position | None) -> None:
         """Connect to the session of a position, or begin one."""
         source, self._split, self._given = self._source, split, position
-        if position is None or position["kept"] != self._has_store:
+        if position is None or position["kept"] != self._is_kept:
             client = source.client_id or new_client_id()
-            if source.client_id and not self._has_store:
+            if source.client_id and not self._is_kept:
                 client += f"-{token_hex(4)}"
             count = position["count"] if position else 0
-            position = {"client": client, "kept": self._has_store, "topics": [], "count": count, "packet": None}
-        keep_for = ceil(source.keep_session) if self._has_store else _LOOK_SECONDS
-        self._connection = Connection(self._server, position["client"], keep_for, must_expire=not self._has_store)
+            position = {"client": client, "kept": self._is_kept, "topics": [], "count": count, "packet": None}
+        keep_for = ceil(source.keep_session) if self._is_kept else _LOOK_SECONDS
+        self._connection = Connection(self._server, position["client"], keep_for, must_expire=not self._is_kept)
         self._position = position
         if not self._connection.has_session:
             self._position, source._is_session_new = position | {"topics": [], "packet": 0}, True

@@ -236,3 +236,19 @@ def test_the_session_moves_from_one_loop_to_workers_and_to_other_shards(broker, 
         asyncio.run(main(heard))
     assert [int(each.payload) for each in heard] == list(range(500))
     assert len(set(broker.subscribers(topic))) == 1
+
+
+@pytest.mark.long
+def test_a_look_on_workers_has_a_session_of_its_own(broker, topic):
+    broker.publish(topic, [1], retain=True)
+
+    async def main():
+        run = reading(broker.address, topic, client_id=topic).start(workers=1, shards=2)
+        try:
+            await run.started()
+            await asyncio.to_thread(broker.wait_for_subscriber, topic)
+        finally:
+            await run.drain()
+
+    asyncio.run(main())
+    assert broker.subscribers(topic) != [topic]
