@@ -12,7 +12,7 @@ from typing import Any
 
 from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.blocks import encode_entries
-from streamweave_lab.cluster.exchange import Outgoing, wake_receives
+from streamweave_lab.cluster.exchange import Outgoing, Send, wake_receives
 from streamweave_lab.cluster.hot_keys import hot_shards, summaries_of
 from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.moving import is_settled
@@ -279,6 +279,9 @@ class VirtualShards:
             if has_news and run.lifecycle.state in (State.RUNNING, State.DRAINING):
                 await run.checkpointer.take("interval")
                 committed = progress
+                for state in run.core.states:  # if its source is quiet, nothing else would make it look
+                    if isinstance(state.node, Send) and state.node._is_unneeded():
+                        state.wake_now()
 
     def _is_over(self) -> bool:
         ended = [run for run in self.runs.values() if run.settled and not _is_stale(run)]

@@ -174,3 +174,8 @@ def test_a_key_in_the_path_of_a_webhook_is_used_and_not_shown(given, shown):
     server = WebServer(address=given)
     assert (server.url(), str(server), server.address) == (given, shown, shown.rstrip("…"))
     assert server.changed(timeout=1).url() == given
+
+
+def test_a_look_at_the_first_items_of_a_quiet_stream_ends_on_shards_too():
+    graph = sw.Graph("look", FromBoard(Board(numbers(2), ends=False)) >> sw.Take("two", 2) >> sw.Collect("seen"))
+    assert graph.run_to_end(shards=3)["seen"].items == [0, 1]
