@@ -6,7 +6,7 @@ import sys
 from pathlib import PurePath
 
 from streamweave_lab.installation import extra_command
-from streamweave_lab.showing import show, show_error
+from streamweave_lab.showing import Advice, show, show_error
 
 
 def user_failure() -> tuple[type[BaseException], ...]:
@@ -167,7 +167,7 @@ class StoreHeldError(StateError):
     """Another run already saves the state of this graph in this store; only one may do so at a time."""
 
 
-class AwayError(StreamweaveError, ConnectionError):
+class AwayError(StreamweaveError, ConnectionError, Advice):
     """A server cannot be reached, or cannot serve now. The run waits, shows this sentence, and tries again.
 
     It waits at least `retry_after` seconds. With `backoff`, the pauses grow to 30 s instead of a quarter of a second.
@@ -178,11 +178,11 @@ class AwayError(StreamweaveError, ConnectionError):
         self.retry_after, self.backoff = retry_after, backoff
 
 
-class ServerError(StreamweaveError):
+class ServerError(StreamweaveError, Advice):
     """A server refuses what waiting does not cure, such as a wrong password, topic or certificate."""
 
 
-class GapError(StreamweaveError):
+class GapError(StreamweaveError, Advice):
     """A source has found that some of its input is gone, for example because it was too old for its server."""
 
 

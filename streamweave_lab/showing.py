@@ -63,8 +63,17 @@ def show_text(value: object, limit: int = LONGEST) -> str:
     return _cut(_called(str, value, limit, _DEEPEST), limit)
 
 
+class Advice:
+    """Marks an error whose text is a sentence of this package that ends in a remedy, so that it is shown whole.
+
+    What it quotes of a server's answer stands in parentheses, because that may have an item.
+    """
+
+
 def show_error(error: BaseException, limit: int = LONGEST_ERROR) -> str:
     """Return the error's `repr`; for an OSError its type and `str` instead, which names the file."""
+    if issubclass(type(error), Advice):
+        return f"{type(error).__name__}: {show_text(error, limit)}"
     if issubclass(type(error), OSError) and type(error).__str__ is OSError.__str__ and len(error.args) > 1:
         return _cut(iter((f"{type(error).__name__}: ", show_text(error, limit))), limit)
     return show(error, limit)
@@ -293,6 +302,7 @@ __all__ = [
     "DATES_END",
     "LONGEST",
     "LONGEST_ERROR",
+    "Advice",
     "error_chain",
     "how_many",
     "instant",

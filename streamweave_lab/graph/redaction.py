@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -17,7 +18,7 @@ from streamweave_lab.errors import (
     WorkerLostError,
     user_failure,
 )
-from streamweave_lab.showing import error_chain, show_briefly, show_error, show_frames, show_traceback
+from streamweave_lab.showing import Advice, error_chain, show_briefly, show_error, show_frames, show_traceback
 
 Redact = Callable[[str, Any], Any]
 """A function `redact(port, item)`, such as `redact("parse.out", row)`, that returns what may be shown of the item."""
@@ -45,10 +46,13 @@ def redact_item(redact: Redact, port: str, item: Any) -> Any:
 def redact_error(redact: Redact, error: BaseException) -> str:
     """Return the error's `repr` or, if the graph has its own `redact`, only its type: the text may quote an item.
 
-    Always shown are the system's own texts about files and connections, and the errors in `QUOTE_NO_ITEM`.
+    Always shown are the system's own texts about files and connections, the errors in `QUOTE_NO_ITEM`, and an
+    `Advice` without what it quotes.
     """
     if redact is show_item or isinstance(error, QUOTE_NO_ITEM):
         return show_error(error)
+    if isinstance(error, Advice):
+        return re.sub(r" \(.*\)", "", show_error(error), flags=re.DOTALL)
     text = "<not shown: the graph redacts>"
     if isinstance(error, OSError) and error.errno is not None:
         text = repr(os.strerror(error.errno))

@@ -72,18 +72,26 @@ def test_the_password_comes_from_the_environment_and_a_new_one_counts_from_the_n
 def test_a_refusal_fails_at_once_whatever_caused_it_and_does_not_show_the_password(is_source):
     async def main():
         board, address = Board(), "x://ada:s3cret@host"
-        board.error = ServerError("the password s3cret is wrong")
+        board.error = ServerError(f"the server says {'no ' * 100}and the password s3cret isn't right")
         board.error.__cause__ = ConnectionResetError()
         line = (
             FromBoard(board, address) >> sw.Count("n") if is_source else sw.Replay("a", [1]) >> ToBoard(board, address)
         )
         run = sw.Graph("g", line).start()
-        with pytest.raises(RunFailedError, match="is wrong") as failure:
+        with pytest.raises(RunFailedError, match="isn't right") as failure:
             await run.done()
         assert "s3cret" not in f"{failure.value} {run.status().model_dump_json()} {run.explain()}"
         assert board.calls == 1
 
     asyncio.run(main())
+
+
+def test_a_graph_that_redacts_shows_the_remedy_and_not_what_the_server_has_quoted():
+    board = Board()
+    board.error = ServerError("the shop answered 403 (Ada (7) may not order); check the token")
+    graph = sw.Graph("g", FromBoard(board) >> sw.Count("n"), redact=lambda port, item: "hidden")
+    with pytest.raises(RunFailedError, match="the shop answered 403; check the token"):
+        graph.run_to_end()
 
 
 def test_a_server_that_asks_for_a_pause_gets_it_and_the_run_says_so_at_once():
