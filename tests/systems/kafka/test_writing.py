@@ -9,6 +9,7 @@ from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, R
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
+from streamweave_lab.connectors.base.driver import common as driver
 from streamweave_lab.connectors.kafka.writing import at_least_once, once
 from streamweave_lab.connectors.kafka.writing.rows import Rules
 from streamweave_lab.errors import GraphError, RunFailedError, ServerError
@@ -230,45 +231,62 @@ def test_a_wrong_argument_is_named(options, said):
         c.KafkaTopic("out", "127.0.0.1:1", **{"topic": "t"} | options)
 
 
+def endless(kafka, guarantee):
+    """Return a graph that counts for ever, and its topic."""
+    topic = kafka.create_topic(partitions=2)
+    sink = c.KafkaTopic("out", kafka.address, topic, guarantee=guarantee)
+    return sw.Graph(topic, sw.Replay("n", range(10**9), every=0.002) >> sink), topic
+
+
+def waits(run):
+    return not run.status().ready and any("is away" in reason for reason in run.status().reasons)
+
+
+async def more_in(kafka, topic):
+    before = len(await asyncio.to_thread(kafka.read, topic))
+    async with asyncio.timeout(90):
+        while len(await asyncio.to_thread(kafka.read, topic)) == before:
+            pass
+
+
 @pytest.mark.long
-def test_a_broker_that_is_away_holds_up_senders_and_nothing_is_lost_or_doubled(store):
+def test_a_broker_that_is_away_makes_the_run_wait_and_nothing_is_lost_or_doubled(store):
     async def main(kafka):
-        topics = [kafka.create_topic(partitions=2) for _ in GUARANTEES]
-        sinks = [c.KafkaTopic(f"out{n}", kafka.address, topics[n], guarantee=GUARANTEES[n]) for n in (0, 1)]
-        paths = [sw.Replay(f"n{n}", range(10**9), every=0.002) >> sinks[n] for n in (0, 1)]
+        graphs = [endless(kafka, guarantee) for guarantee in GUARANTEES]
         kafka.stop()
-        runs = [sw.Graph(f"g{n}", paths[n]).start(store=store) for n in (0, 1)]
-        for _ in ("at the start", "in the middle"):
-            await until(lambda: all("is away" in run.status().model_dump_json() for run in runs))
-            await until(lambda: not any(run.status().ready for run in runs))
+        runs = {topic: graph.start(store=store) for graph, topic in graphs}
+        for is_first in (True, False):
+            await until(lambda: all(map(waits, runs.values())))
             await asyncio.to_thread(kafka.start)
-            await until(lambda: all(run.status().ready for run in runs))
-            for topic in topics:
-                before = len(await asyncio.to_thread(kafka.read, topic))
-                await until(lambda: len(kafka.read(topic)) > before)  # noqa: B023 - it is called here
-            if _ == "at the start":
+            await until(lambda: all(run.status().ready for run in runs.values()))
+            for topic in runs:
+                await more_in(kafka, topic)
+            if is_first:
                 await asyncio.to_thread(kafka.stop, kill=True)
-                await until(lambda: not any(run.status().ready for run in runs))
-        for n, run in enumerate(runs):
+        for topic, run in runs.items():
             await run.drain()
-            assert sorted(kafka.read(topics[n])) == list(range(run.status().node(f"n{n}").items_out))
+            assert sorted(kafka.read(topic)) == list(range(run.status().node("n").items_out["out"]))
 
     with KafkaBroker() as kafka:
         asyncio.run(main(kafka))
 
 
 @pytest.mark.long
-@both
-def test_a_stop_does_not_wait_for_a_dead_broker_and_counts_what_it_drops(guarantee):
+def test_a_dead_broker_holds_up_senders_and_a_stop_does_not_wait_for_it(monkeypatch):
     async def main(kafka):
-        topic = kafka.create_topic()
-        sink = c.KafkaTopic("out", kafka.address, topic, guarantee=guarantee)
-        run = sw.Graph("g", sw.Replay("n", range(10**9), every=0.002) >> sink).start()
-        await until(lambda: kafka.read(topic))
+        graphs = [endless(kafka, guarantee) for guarantee in GUARANTEES]
+        runs = [graph.start() for graph, _ in graphs]
+        for _, topic in graphs:
+            await more_in(kafka, topic)
         kafka.stop(kill=True)
-        await until(lambda: not run.status().ready)
-        assert (await asyncio.wait_for(run.stop(), 60)).dropped["out"] > 0
+        await until(lambda: all(map(waits, runs)))
+        for run in runs:
+            sent = run.status().node("out").items_in
+            await asyncio.sleep(0.5)
+            assert run.status().node("out").items_in == sent
+            assert (await asyncio.wait_for(run.stop(), 60)).dropped["out"] > 0
         await until(lambda: "sink out" not in [thread.name for thread in threading.enumerate()])
 
+    monkeypatch.setattr(driver, "MOST_KEPT", 100)
     with KafkaBroker() as kafka:
         asyncio.run(main(kafka))

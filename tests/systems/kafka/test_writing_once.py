@@ -211,6 +211,7 @@ def test_a_resume_from_an_older_checkpoint_is_refused_and_the_remedy_skips_nothi
         graph().run_to_end(store=store, resume=1)
     run = graph(on_doubt="repeat").run_to_end(store=store, resume=1)
     assert "sink.count_changed" in events(run)
+    assert "sink.rows_skipped" not in events(run)
     assert kafka.read(topic) == [0, 1, 2] * 2
 
 
