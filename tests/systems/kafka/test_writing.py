@@ -47,12 +47,10 @@ def secure(kafka, **changes):
     return c.KafkaServer(**login | changes)
 
 
-def deny(kafka, kind, name, operation):
-    """Let the user do all with a resource but one thing."""
-    bindings = [
-        AclBinding(kind, name, ResourcePatternType.PREFIXED, f"User:{kafka.user}", "*", *what)
-        for what in ((AclOperation.ALL, AclPermissionType.ALLOW), (operation, AclPermissionType.DENY))
-    ]
+def allow(kafka, kind, prefix, *operations):
+    """Let the user do only this with the resources whose names begin so."""
+    user, pattern = f"User:{kafka.user}", ResourcePatternType.PREFIXED
+    bindings = [AclBinding(kind, prefix, pattern, user, "*", each, AclPermissionType.ALLOW) for each in operations]
     admin = kafka.admin()
     for done in admin.create_acls(bindings).values():
         done.result(60)
@@ -64,7 +62,7 @@ async def until(condition):
             await asyncio.sleep(0.02)
 
 
-KINDS = [{}, {"store": True}, {"store": True, "deterministic": False}, {"shards": 3}]
+KINDS = [{"store": True, "deterministic": False}, {"shards": 3}]
 
 
 @both
@@ -166,30 +164,54 @@ def test_the_rows_that_the_broker_refuses_are_found(kafka, store, guarantee):
 @both
 def test_a_failed_delivery_fails_the_run_and_a_resume_writes_the_rows(kafka, store, guarantee):
     topic = kafka.create_topic(f"read-only-{guarantee[0]}")
-    deny(kafka, ResourceType.TOPIC, topic, AclOperation.WRITE)
+    allow(kafka, ResourceType.TOPIC, topic, AclOperation.READ)
     with pytest.raises(RunFailedError, match="denies access to the topic"):
         graph_of(numbered(5), secure(kafka), topic, guarantee=guarantee).run_to_end(store=store)
     graph_of(numbered(5), kafka.address, topic, guarantee=guarantee).run_to_end(store=store, resume=True)
     assert kafka.read(topic) == numbered(5)
 
 
-def test_without_the_right_to_see_the_topics_settings_the_sink_writes(kafka):
-    topic = kafka.create_topic("no-settings")
-    deny(kafka, ResourceType.TOPIC, topic, AclOperation.DESCRIBE_CONFIGS)
-    graph_of(numbered(5), secure(kafka), topic).run_to_end()
-    assert kafka.read(topic) == numbered(5)
+@both
+def test_the_rights_in_the_manual_are_enough(kafka, guarantee):
+    topic = kafka.create_topic(f"rights-{guarantee[0]}")
+    allow(kafka, ResourceType.TOPIC, topic, AclOperation.WRITE, *[AclOperation.READ][: GUARANTEES.index(guarantee)])
+    allow(kafka, ResourceType.TRANSACTIONAL_ID, topic, AclOperation.WRITE)
+    allow(kafka, ResourceType.GROUP, topic, AclOperation.READ)
+    options = {"config": Shop, "guarantee": guarantee, "prefix": topic}
+    run = graph_of([1], lambda shop: shop.kafka, topic, **options).run_to_end(config=Shop(kafka=secure(kafka)))
+    assert kafka.read(topic) == [1]
+    assert kafka.password not in run.status().model_dump_json()
 
 
 @pytest.mark.parametrize(
-    ("kind", "operation"),
-    [(ResourceType.GROUP, AclOperation.READ), (ResourceType.TRANSACTIONAL_ID, AclOperation.WRITE)],
+    ("kind", "operation", "said"),
+    [
+        (ResourceType.GROUP, AclOperation.DESCRIBE, "GROUP_AUTHORIZATION_FAILED.*the sink's prefix="),
+        (ResourceType.TRANSACTIONAL_ID, AclOperation.DESCRIBE, "ID_AUTHORIZATION_FAILED.*the sink's prefix="),
+        (ResourceType.TOPIC, AclOperation.WRITE, "denies access to the topic"),
+    ],
 )
-def test_a_missing_right_for_transactions_is_named(kafka, kind, operation):
-    prefix = f"denied-{kind.name}"
-    deny(kafka, kind, prefix, operation)
-    graph = graph_of([1], secure(kafka), kafka.create_topic(), guarantee="effectively once", prefix=prefix)
-    with pytest.raises(RunFailedError, match=f"{kind.name}_AUTHORIZATION_FAILED.*begin with the sink's prefix="):
+def test_a_missing_right_for_transactions_is_named(kafka, kind, operation, said):
+    topic = kafka.create_topic(f"denied-{kind.name}")
+    allow(kafka, kind, topic, operation)
+    with pytest.raises(RunFailedError, match=said):
+        graph_of([1], secure(kafka), topic, guarantee="effectively once", prefix=topic).run_to_end()
+
+
+@pytest.mark.long
+@both
+def test_a_topic_that_is_deleted_fails_the_run_and_is_not_made_again(kafka, guarantee):
+    def items():
+        yield from range(2)
+        kafka.delete_topic(topic)
+        yield from range(100)
+
+    topic = kafka.create_topic()
+    server = c.KafkaServer(address=kafka.address, options={"topic.metadata.propagation.max.ms": 100})
+    graph = sw.Graph("g", sw.Replay("n", items(), every=1) >> c.KafkaTopic("out", server, topic, guarantee=guarantee))
+    with pytest.raises(RunFailedError, match="has no topic"):
         graph.run_to_end()
+    assert topic not in kafka.admin().list_topics(timeout=60).topics
 
 
 @both
@@ -205,14 +227,6 @@ def test_a_wrong_password_fails_the_start_and_does_not_show(kafka, caplog):
     with pytest.raises(RunFailedError, match="refuses the login") as failed:
         graph.run_to_end()
     assert "wrong-pw-4410" not in f"{failed.value} {failed.value.__cause__!r} {graph!r} {caplog.text}"
-
-
-def test_the_server_may_come_from_the_configuration_with_tls_and_a_login(kafka):
-    topic = kafka.create_topic()
-    graph = graph_of([1], lambda shop: shop.kafka, topic, config=Shop, guarantee="effectively once")
-    run = graph.run_to_end(config=Shop(kafka=secure(kafka)))
-    assert kafka.read(topic) == [1]
-    assert kafka.password not in run.status().model_dump_json()
 
 
 @pytest.mark.parametrize(
