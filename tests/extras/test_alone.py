@@ -160,6 +160,7 @@ NEEDING = [
     ("sw.connectors.NYCFlights('flights')", "flights"),
     ("sw.connectors.HTTP('api', 'http://127.0.0.1')", "web"),
     ("sw.FolderStore('memory://state')", "folders"),
+    ("sw.connectors.KafkaTopic('out', 'localhost:9092', 'totals')", "kafka"),
     ("sw.connectors.Redis('in', 'localhost', 'clicks')", "redis"),
     ("sw.connectors.RedisStream('out', 'localhost', 'clicks')", "redis"),
     ("sw.PostgresStore('postgresql://')", "postgres"),
