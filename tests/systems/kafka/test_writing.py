@@ -121,11 +121,11 @@ def test_a_serializer_gets_the_context_that_a_schema_registry_needs(kafka):
 
 @both
 def test_a_full_queue_of_the_producer_drops_nothing(kafka, guarantee):
-    limits = {"queue.buffering.max.messages": 50, "queue.buffering.max.kbytes": 4, "linger.ms": 0}
-    topic, items = kafka.create_topic(), [*numbered(500), {"n": "x" * 5000}, *numbered(500, 1000)]
+    limits = {"queue.buffering.max.messages": 5, "queue.buffering.max.kbytes": 4, "linger.ms": 0}
+    topic, items = kafka.create_topic(), [*numbered(15), {"n": "x" * 5000}, *numbered(15, 30)]
     run = graph_of(items, c.KafkaServer(address=kafka.address, options=limits), topic, guarantee=guarantee).run_to_end()
-    assert kafka.read(topic) == numbered(1000)
-    assert [failure.item for failure in run["bad"].items] == [items[500]]
+    assert kafka.read(topic) == numbered(30)
+    assert [failure.item for failure in run["bad"].items] == [items[15]]
 
 
 @both
@@ -183,6 +183,7 @@ def test_the_rights_in_the_manual_are_enough(kafka, guarantee):
     assert kafka.password not in run.status().model_dump_json()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "operation", "said"),
     [

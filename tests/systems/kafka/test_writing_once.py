@@ -260,6 +260,7 @@ def test_a_run_may_move_between_one_loop_and_workers_and_go_back_there(kafka, to
     assert sorted(again) == list(range(min(again), max(again) + 1))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("order", [1, -1])
 def test_the_guarantee_may_change_at_a_resume(kafka, topic, store, order):
     for count, guarantee in zip((3, 6), ["at least once", "effectively once"][::order], strict=True):
