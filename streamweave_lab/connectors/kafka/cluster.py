@@ -8,13 +8,15 @@ from typing import Literal, NamedTuple
 from confluent_kafka import ConsumerGroupTopicPartitions, IsolationLevel, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
-from streamweave_lab.connectors.kafka.clients import PATIENCE, Clients
+from streamweave_lab.connectors.kafka.clients import Clients
 
 Key = tuple[str, int]
 """A topic, and the number of one of its partitions."""
 Start = Literal["earliest", "latest"] | float
 """A place in a partition. A number is a time, in seconds since 1970."""
 
+_PATIENCE = 5.0
+"""Seconds to wait for an answer. A run reports the second failure, so a silent broker shows after twice as long."""
 _COMMIT_PATIENCE = 2.0
 """Seconds for which a checkpoint waits for a group's coordinator."""
 
@@ -35,7 +37,7 @@ class Cluster:
 
     def topics(self, names: Iterable[str]) -> dict[str, Topic]:
         """Describe topics. One that is missing is an error."""
-        asked = self._admin.describe_topics(TopicCollection(list(names)), request_timeout=PATIENCE)
+        asked = self._admin.describe_topics(TopicCollection(list(names)), request_timeout=_PATIENCE)
         found = {name: self._clients.result(self._admin, answer, name) for name, answer in asked.items()}
         return {name: Topic(str(each.topic_id), len(each.partitions)) for name, each in found.items()}
 
@@ -48,7 +50,7 @@ class Cluster:
         if not (wanted := {TopicPartition(*key): spec for key in keys}):
             return {}
         level = IsolationLevel.READ_COMMITTED
-        asked = self._admin.list_offsets(wanted, isolation_level=level, request_timeout=PATIENCE)
+        asked = self._admin.list_offsets(wanted, isolation_level=level, request_timeout=_PATIENCE)
         # No topic is named, so an unknown partition counts as away: a broker may not have heard of a new one yet.
         return {
             (each.topic, each.partition): self._clients.result(self._admin, answer).offset

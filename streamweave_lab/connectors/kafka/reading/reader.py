@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from itertools import compress, groupby
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
@@ -158,20 +158,22 @@ class KafkaReader(SplitReader):
         first = self._consumer.poll(timeout) if timeout else None
         messages = ([] if first is None else [first]) + self._consumer.consume(_AT_ONCE, 0)
         self._clients.check()
-        begin, errors = 0, list(map(Message.error, messages))
-        for place, error in compress(enumerate(errors), errors):
+        begin = 0
+        for place in compress(range(len(messages)), map(Message.error, messages)):
             self._hold(messages[begin:place])
-            self._note(error, messages[place])
+            self._note(messages[place])
             begin = place + 1
         self._hold(messages[begin:])
 
     def _hold(self, messages: list[Message]) -> None:
         for topic, of_topic in groupby(messages, Message.topic):
             for number, run in groupby(of_topic, Message.partition):
-                if (partition := self._partitions.get((topic, number))) is not None:
+                if (partition := self._partitions.get((topic or "", number or 0))) is not None:
                     partition.hold(list(run))
 
-    def _note(self, error: KafkaError, event: Message) -> None:
+    def _note(self, event: Message) -> None:
+        """Act on what the consumer gives instead of a message."""
+        error = cast("KafkaError", event.error())
         partition = self._partitions.get((event.topic() or "", event.partition() or 0))
         if error.code() == KafkaError._PARTITION_EOF:
             if partition is not None:

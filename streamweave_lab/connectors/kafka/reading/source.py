@@ -125,7 +125,8 @@ class Kafka(MessageSource[T, KafkaServer]):
             self.tell("source.commit_failed", f"{said}; the run does not depend on them", "warning")
 
     def _checked_topics(self, topics: str | Iterable[str]) -> tuple[str, ...]:
-        names = [topics] if isinstance(topics, str | bytes) or not isinstance(topics, Iterable) else list(topics)
+        is_list = isinstance(topics, Iterable) and not isinstance(topics, str | bytes)
+        names: list[Any] = list(topics) if is_list else [topics]
         for name in names or [names]:
             if not isinstance(name, str) or not _TOPIC.fullmatch(name):
                 raise GraphError(
