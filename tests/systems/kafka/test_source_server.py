@@ -5,12 +5,14 @@ import logging
 import signal
 
 import pytest
+from confluent_kafka import KafkaError
 from confluent_kafka.admin import AclBinding
 from pydantic import ValidationError
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
-from streamweave_lab.errors import RunFailedError, ServerError
+from streamweave_lab.connectors.kafka.clients import Clients
+from streamweave_lab.errors import AwayError, RunFailedError, ServerError
 from tests.systems.kafka.reading import graph_of, read, said, spread
 from tests.systems.servers.kafka import KafkaBroker
 from tests.systems.shared.board import until
@@ -89,6 +91,12 @@ def test_a_topic_that_the_user_may_not_read_fails_at_once(kafka):
 def test_an_option_that_would_break_a_guarantee_is_refused_with_the_remedy(option):
     with pytest.raises(ValidationError, match=f"'{option}' cannot be set: "):
         c.KafkaServer(address="localhost:9092", options={option: "x"})
+
+
+@pytest.mark.parametrize("name", ["_NOENT", "LEADER_NOT_AVAILABLE", "NOT_LEADER_FOR_PARTITION", "_UNKNOWN_PARTITION"])
+def test_a_broker_that_has_just_started_and_leads_no_partition_yet_is_only_away(name):
+    clients = Clients(c.KafkaServer(address="localhost:9092"))
+    assert isinstance(clients.error(KafkaError(getattr(KafkaError, name))), AwayError)
 
 
 def is_away(run):
