@@ -36,7 +36,7 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
     """How often a message takes effect if a run resumes from a checkpoint."""
 
     _lives_in_real_time = _may_refuse = True
-    _longest_silence = 10.0
+    _longest_silence, _longest_acknowledging = 10.0, 3.0
 
     def __init__(
         self,

@@ -41,6 +41,9 @@ class Reader(sw.SplitReader):
     def add(self, split, position):
         self.at = position or 0
 
+    def acknowledge(self, positions):
+        self.board.answer()
+
     def backlogs(self):
         self.board.answer()
         return {"log": len(self._left())}

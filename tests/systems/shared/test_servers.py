@@ -144,6 +144,22 @@ def test_a_server_that_says_nothing_makes_the_run_not_ready_and_does_not_hold_up
     asyncio.run(main())
 
 
+def test_a_server_that_says_nothing_does_not_hold_up_a_suspend(monkeypatch, tmp_path):
+    monkeypatch.setattr(FromBoard, "_longest_acknowledging", 0.1)
+
+    async def main():
+        board = Board(numbers(3), ends=False)
+        run = sw.Graph("g", FromBoard(board) >> sw.Count("n")).start(store=sw.FolderStore(tmp_path))
+        await until(run, lambda: run["n"].count == 3)
+        board.is_free.clear()
+        try:
+            assert (await run.suspend(timeout=8)).committed
+        finally:
+            board.is_free.set()
+
+    asyncio.run(main())
+
+
 def test_a_checkpoint_waits_for_the_rows_of_an_at_least_once_sink_and_they_do_not_wait_for_it(tmp_path):
     async def main():
         board, queue = Board(), sw.Queue("in")

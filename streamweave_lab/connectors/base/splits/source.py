@@ -64,6 +64,8 @@ class SplitSource(InSplits[T], Committing, Divisible):
     """Whether chunks may have a `Refused` in the place of an item."""
     _longest_silence = inf
     """After how many seconds a call of the reader that has not returned counts as an outage."""
+    _longest_acknowledging: float | None = None
+    """For how many seconds a commit waits for the reader to acknowledge; None: until it has."""
 
     def __init__(
         self,
@@ -169,7 +171,9 @@ class SplitSource(InSplits[T], Committing, Divisible):
         """Let the reader acknowledge the positions of a durable checkpoint."""
         positions = {name: saved[0] for name, saved in state["splits"].items() if saved[0] is not None}
         if self._calls is not None and self._calls.acknowledges and positions:
-            self._calls.acknowledge(positions).result()
+            acknowledged = self._calls.acknowledge(positions)
+            if wait([acknowledged], self._longest_acknowledging).done:
+                acknowledged.result()
 
     def _has_backlog(self) -> bool:
         return self._is_away or super()._has_backlog() or any(each.split.backlog for each in self._places.values())
