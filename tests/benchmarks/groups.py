@@ -32,11 +32,14 @@ MODULES = (
     "tables",
     "postgres_table",
     "redis_streams",
+    "kafka",
+    "kafka_window",
+    "backlog",
     "keys",
     "windows",
 )
 NAMES = (*throughput.CONTENDERS, *MODULES)
-ONCE = ("browser", "files_memory", "folders", "large_state", "slow_graphs")
+ONCE = ("backlog", "browser", "files_memory", "folders", "large_state", "slow_graphs")
 """These take minutes, and are measured once however many rounds are asked for."""
 
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from math import inf
 from pathlib import Path
+from time import perf_counter, process_time
 from typing import Any
 
 import bytewax.operators as op
+import msgspec
 from bytewax.connectors.files import CSVSource
 from bytewax.dataflow import Dataflow
 from bytewax.operators import windowing
@@ -116,6 +118,40 @@ def sensors(path: Path) -> Any:
     windower = windowing.TumblingWindower(length=timedelta(minutes=5), align_to=EPOCH)
     stats = windowing.fold_window("stats", s, clock, windower, lambda: (0.0, -inf, 0), step, merge, ordered=False)
     return _run(flow, op.map("flat", stats.down, flat), True)
+
+
+def minutes(address: str, source: str, sink: str) -> dict[str, float]:
+    """The job of `kafka_window`. Return the seconds since the first message."""
+    from bytewax.connectors.kafka import KafkaSink, KafkaSinkMessage, KafkaSource
+
+    began: list[float] = []
+    decode = msgspec.json.Decoder().decode
+
+    def keyed(messages: list[Any]) -> list[tuple[str, dict[str, Any]]]:
+        if not began:
+            began.extend((perf_counter(), process_time()))
+        return [((reading := decode(message.value))["sensor"], reading) for message in messages]
+
+    def step(seen: tuple[int, int], reading: dict[str, Any]) -> tuple[int, int]:
+        return seen[0] + reading["value"], seen[1] + 1
+
+    def merge(one: tuple[int, int], other: tuple[int, int]) -> tuple[int, int]:
+        return one[0] + other[0], one[1] + other[1]
+
+    def flat(pair: Any) -> Any:
+        sensor, (window, (total, n)) = pair
+        row = {"sensor": sensor, "start": EPOCH.timestamp() + 60 * window, "total": total, "n": n}
+        return KafkaSinkMessage(sensor.encode(), msgspec.json.encode(row))
+
+    flow = Dataflow("minutes")
+    topic = KafkaSource([address], [source], tail=False, add_config={"fetch.queue.backoff.ms": "10"})
+    s = op.flat_map_batch("keyed", op.input("in", flow, topic), keyed)
+    clock = windowing.EventClock(lambda row: datetime.fromtimestamp(row["at"], UTC), timedelta(), lambda: EPOCH)
+    windower = windowing.TumblingWindower(length=timedelta(minutes=1), align_to=EPOCH)
+    sums = windowing.fold_window("sums", s, clock, windower, lambda: (0, 0), step, merge, ordered=False)
+    op.output("out", op.map("flat", sums.down, flat), KafkaSink([address], sink))
+    run_main(flow)
+    return {"wall": perf_counter() - began[0], "processor": process_time() - began[1]}
 
 
 def as_given(workload: str, items: Any) -> Any:
