@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from math import inf
 
+from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS
 from streamweave_lab.cluster.shards import exchange_name
-from streamweave_lab.cluster.spread import SpreadPlan
+from streamweave_lab.cluster.spread import EdgePlan, SpreadPlan
 from streamweave_lab.graph.shape import split_port
 from streamweave_lab.status.document import EdgeStatus, Status
 
@@ -20,7 +21,7 @@ _TRUST_PASSED, _TRUST_UNREACHED = 1000, 30
 
 
 def assured_items(plan: SpreadPlan, status: Status) -> dict[str, int]:
-    """Return by edge between shards how many items the nodes after it work off in `_SECONDS`, as far as is known."""
+    """Return by edge between shards each sender's share of what the later nodes work off in `_SECONDS`, if known."""
     if not plan.exchanged:
         return {}
     outs: dict[str, list[EdgeStatus]] = {}
@@ -37,5 +38,28 @@ def assured_items(plan: SpreadPlan, status: Status) -> dict[str, int]:
             after = takes[split_port(edge.target)[0]]
             items = min(items, after * done / edge.sent if edge.sent else inf if after else _TRUST_UNREACHED * done)
         takes[node.name] = items
-    edges = (each.edge for each in plan.exchanged)
-    return {exchange_name(edge): int(min(takes[edge.target.node.name], _MOST)) for edge in edges}
+    senders = _senders(plan, status)
+    return {
+        exchange_name(edge): int(min(max(takes[edge.target.node.name], FEWEST_ITEMS), _MOST))
+        // senders[edge.source.node.name]
+        for edge in (each.edge for each in plan.exchanged)
+    }
+
+
+def _senders(plan: SpreadPlan, status: Status) -> dict[str, int]:
+    """Return by node on how many shards it can have items. A source with one split has them on one.
+
+    With a sixteenth of the allowance, that shard would send single items, which look slow and keep the allowance low.
+    """
+    ins: dict[str, list[EdgePlan]] = {}
+    for each in plan.edges:
+        ins.setdefault(each.edge.target.node.name, []).append(each)
+    found: dict[str, int] = {}
+    for node in status.nodes:
+        shards, edges = len(plan.places[node.name]), ins.get(node.name, ())
+        if node.splits is not None:
+            shards = min(shards, sum(node.splits.counts.values()) or shards)
+        elif edges and all(each.how == "local" for each in edges):
+            shards = min(shards, sum(found[each.edge.source.node.name] for each in edges))
+        found[node.name] = shards
+    return found

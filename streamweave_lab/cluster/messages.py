@@ -101,7 +101,7 @@ class Orders:
     config: bytes = field(default=b"", repr=False)
     verify: float = 0.0
     assured: Mapping[str, int] = field(default_factory=dict)
-    """By edge between shards: how many items may safely be on their way."""
+    """By edge between shards: how many items each sender may safely have on their way."""
     is_begun: bool = False
     """Whether every shard was prepared, and the store has made way for this run."""
     reaches: Reaches = field(default_factory=dict)

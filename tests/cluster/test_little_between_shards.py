@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.exchange.flow import Allowance, Passage
 from streamweave_lab.cluster.spread import plan_spread
-from streamweave_lab.cluster.virtual import VirtualShards
+from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
 from streamweave_lab.testing.loop import run_virtual
 from tests.planted import spend
 
@@ -55,6 +56,37 @@ def test_a_drain_behind_a_step_of_five_items_a_second_takes_at_most_five_seconds
     arrived, drain = drained_after(seconds, sw.Graph("slow", path))
     assert drain <= 5
     assert seconds < 30 or arrived >= 0.8 * 5 * seconds
+
+
+class Counting(sw.SplitReader):
+    def add(self, split: str, position: Any) -> None:
+        self.at = position or 0
+
+    def read(self, splits: Any, limit: int, timeout: float) -> list[sw.Chunk]:
+        self.at += limit
+        return [sw.Chunk("only", list(range(self.at - limit, self.at)), self.at)]
+
+
+class OneSplit(sw.SplitSource[int]):
+    def splits(self) -> list[str]:
+        return ["only"]
+
+    def reader(self) -> Counting:
+        return Counting()
+
+
+def test_a_source_with_one_split_does_not_share_its_allowance_with_shards_that_have_none() -> None:
+    async def assured(source: sw.Source[int]) -> int:
+        steps = WAYS["spread evenly"](source >> sw.Map("same", int)) >> sw.MapAsync("slow", slowly, concurrency=1)
+        shards = VirtualShards(plan := plan_spread(sw.Graph("slow", steps >> sw.Count("end")), 8), adapts=True)
+        running = asyncio.create_task(shards.run())
+        await asyncio.sleep(4)
+        [items] = assured_items(plan, ShardedRun(plan, shards.runs).status()).values()
+        await asyncio.gather(*(run.drain() for run in shards.runs.values()))
+        await running
+        return items
+
+    assert run_virtual(assured(OneSplit("n"))) >= 0.7 * run_virtual(assured(sw.Replay("n", range(10**12))))
 
 
 def test_a_shard_that_was_taken_over_measures_its_nodes_anew() -> None:

@@ -9,6 +9,8 @@ from typing import NamedTuple
 
 MOST_IN_FLIGHT = 400_000
 """Items. This limits the memory of a sender, however fast its receivers are."""
+FEWEST_ITEMS = 12
+"""The senders of an edge begin with so many items on their way, and may always have as many."""
 
 
 class _Departure(NamedTuple):

@@ -50,7 +50,7 @@ class Outgoing:
         self.later_edges: set[str] = set()
         """The edges after them. Their `readings` must have the blocks of all senders."""
         self.assured: Callable[[], Mapping[str, int]] = dict
-        """Returns by edge how many items all senders together may have on their way, in view of the nodes' speed."""
+        """Returns by edge how many items a sender may have on their way, in view of the nodes' speed."""
         self.reaches: Callable[[], Reaches] = dict
         """Returns how far the shards have come with the splits of their sources."""
         self.is_full = False

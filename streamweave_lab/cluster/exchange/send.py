@@ -7,7 +7,7 @@ from math import ceil, inf, isfinite
 from typing import Any, NamedTuple
 
 from streamweave_lab.cluster.blocks import End, Entry
-from streamweave_lab.cluster.exchange.flow import MOST_IN_FLIGHT, Allowance, Passage
+from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, MOST_IN_FLIGHT, Allowance, Passage
 from streamweave_lab.cluster.exchange.outgoing import NOTHING_SENT, Outgoing
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.node import Sink
@@ -21,8 +21,6 @@ _FLIGHT_COMMITS = 3
 _BLOCKS_IN_FLIGHT = 5
 """Only whole blocks count as read. With a single one, receivers would run out of work before their sender goes on."""
 _SMALL_BLOCK = 64
-_FEWEST_ITEMS = 12
-"""The senders of an edge begin with so many items on their way, and may always have as many."""
 _HOP_SHARE = 0.5
 """A Passage waits for the last receiver on each edge. For each, items may be on their way longer by this share."""
 _MOST_UNPUBLISHED = 1000
@@ -72,7 +70,7 @@ class Send(Sink[Any]):
         """Begin with empty blocks."""
         self._number = self._saved = self._gathered = self._sent = 0
         route = self._route
-        least = ceil((route.capacity or _FEWEST_ITEMS) / route.senders)
+        least = ceil((route.capacity or FEWEST_ITEMS) / route.senders)
         self._allowance = Allowance(least, by_passage=route.capacity is None)
         self._passage = Passage(route.later_hops) if route.capacity is None else None
         self._learned_from: tuple[object, float] | None = None
@@ -229,7 +227,7 @@ class Send(Sink[Any]):
         outgoing, now, in_flight = self._outgoing, self.clock.now(), self._in_flight()
         self._allowance.learn(now, self._sent - in_flight, self._flight_seconds())
         if self._route.capacity is None:
-            self._allowance.assure(outgoing.assured().get(self.edge, 0) // self._route.senders)
+            self._allowance.assure(outgoing.assured().get(self.edge, 0))
         is_too_much = (
             self._unread() >= max(MOST_IN_FLIGHT, self._route.capacity or 0)
             or outgoing.unpublished(self.edge) >= _MOST_UNPUBLISHED
