@@ -25,7 +25,7 @@ class Outside:
 
     def servers(self, run: Execution) -> dict[str, ServerStatus]:
         """Return the server of each node that has one, by its name."""
-        return {
+        found = {
             state.node.name: ServerStatus(
                 show_text(run.secrets.hide(str(node._server_now))),
                 None if state.ended or run.lifecycle.over else node._is_reachable,
@@ -33,6 +33,12 @@ class Outside:
             for state, node in self._served
             if node._server_now is not None  # it may be in a configuration that the node has not got yet
         }
+        away = {each.address for each in found.values() if each.is_reachable is False}
+        for state, _ in self._served if away else ():
+            server = found.get(state.node.name)
+            if server and server.is_reachable and server.address in away and isinstance(state.node, Sink):
+                found[state.node.name] = ServerStatus(server.address)  # its last write may be long ago
+        return found
 
     def deliveries(self, run: Execution) -> dict[str, Delivery]:
         """Return the Delivery of each source and sink, by its name."""

@@ -604,7 +604,9 @@ def slow_barrier(status: Status) -> str | None:
     awaited = status.awaited
     if awaited is None or awaited.seconds < LONG_SECONDS:
         return None
-    by = f"{', '.join(awaited.nodes)}, not yet at its barrier" if awaited.nodes else "the store"
+    waiting = {reason.partition(" waits: ")[0] for reason in status.reasons}
+    writers = ", ".join(node.name for node in status.nodes if node.role == "sink" and node.name in waiting)
+    by = f"{', '.join(awaited.nodes)}, not yet at its barrier" if awaited.nodes else writers or "the store"
     return f"{BARRIER_NAMES[awaited.purpose]} waits for {by}"
 
 

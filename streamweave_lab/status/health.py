@@ -11,10 +11,21 @@ from streamweave_lab.status.ending import ENDED
 SILENT = 60.0
 """After this many seconds without a heartbeat of the event loop only a restart helps."""
 
-GAINED = frozenset({"run.started", "run.resumed", "loop.stalled"})
+_WAITERS = ("source", "sink", "store")
+
+GAINED = frozenset({"run.started", "run.resumed", "loop.stalled", *(f"{each}.continued" for each in _WAITERS)})
 """Events at which a run became ready. "loop.stalled" is reported when the stall is over."""
 
-LOST = frozenset({"run.draining", "run.paused", "run.failed", "run.stopped", "run.drained"})
+LOST = frozenset(
+    {
+        "run.draining",
+        "run.paused",
+        "run.failed",
+        "run.stopped",
+        "run.drained",
+        *(f"{each}.waiting" for each in _WAITERS),
+    }
+)
 """Events at which a run stopped being ready."""
 
 REMEMBERED = 200

@@ -23,7 +23,10 @@ class Origin(NamedTuple):
 
 
 class Message(NamedTuple):
-    """An item of a source with `envelope=True`. A field that its system does not have is None."""
+    """An item of a source with `envelope=True`. A field that its system does not have is None.
+
+    A name such as that of `time="at"` or `sw.mean("temp")` means a field of `value`, unless it is one of these.
+    """
 
     value: Any
     """The decoded content; None if there is none, as in a tombstone of Kafka."""
@@ -36,6 +39,8 @@ class Message(NamedTuple):
     time: float | None = None
     """When it was written, or else received, in seconds since 1970."""
     partition: int | None = None
+
+    _is_envelope = True  # type: ignore[misc]  # Python allows a constant here
 
 
 __all__ = ["Message", "Origin"]

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from datetime import datetime
+from math import inf
 from typing import Any, Generic, Literal, TypeVar
+from warnings import warn
 
+from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.config.model import Config
 from streamweave_lab.connectors.base.splits.source import SplitSource
 from streamweave_lab.connectors.formats.record_types import check_types
@@ -25,6 +29,8 @@ OnGap = Literal["fail", "continue"]
 
 MAX_BYTES = 16 * 2**20
 """How large a message may be, unless `max_bytes` is given."""
+_ENDLESS_AFTER = 15.0
+"""Seconds after which a caller who waits for the end of an endless source is warned."""
 _BYTES_AT_ONCE = 16 * 2**20
 """About how much is asked for in one read, of all splits together."""
 
@@ -35,6 +41,8 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
     guarantee: str = "at least once"
     """How often a message takes effect if a run resumes from a checkpoint."""
 
+    _can_be_bounded = False
+    """Whether it takes `follow=False`."""
     _lives_in_real_time = _may_refuse = True
     _longest_silence, _longest_acknowledging = 10.0, 3.0
 
@@ -74,6 +82,8 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
         """Begin without a connection. The reader makes one in its thread."""
         types = self.types if isinstance(self.types, type) else None
         self._decoder = Decoder(self.format, types, self._context, envelope=self.envelope, max_bytes=self.max_bytes)
+        is_awaited = self._is_endless and self._link is not None and isinstance(self.clock, VirtualClock)
+        self._warn_at = SYSTEM_CLOCK.now() + _ENDLESS_AFTER if is_awaited else inf
         super().opened()
 
     def closed(self) -> None:
@@ -114,6 +124,18 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
 
     def _limit_for(self, splits: int) -> int:
         return max(1, min(super()._limit_for(splits), _BYTES_AT_ONCE // splits // self._decoder.usual_bytes))
+
+    @property
+    def _is_endless(self) -> bool:
+        return self.follow or not self._can_be_bounded
+
+    def _report(self) -> None:
+        super()._report()
+        if SYSTEM_CLOCK.now() >= self._warn_at and not self._is_away:
+            self._warn_at, bounded = inf, "give follow=False, " if self._can_be_bounded else ""
+            said = f"run_to_end() waits for the end of {self.name}, which has none"
+            with suppress(RuntimeWarning):  # not an event, because such a run has no console
+                warn(f"{said}; {bounded}put a Take behind it, or use start()", RuntimeWarning, stacklevel=1)
 
     def _goes_back(self) -> bool:
         return self.guarantee != "at most once"

@@ -47,7 +47,7 @@ class Redis(MessageSource[T, RedisServer]):
 
     guarantee = "effectively once"
 
-    _server_type = RedisServer
+    _server_type, _can_be_bounded = RedisServer, True
 
     def __init__(
         self,

@@ -77,17 +77,28 @@ def _field(item: Any, name: str) -> Any:
     except AttributeError as error:
         if error.name not in (name, None):  # a property has failed
             raise
-        raise KeyError(name) from None
+        return _field_within(item, name)
     if type(value) is BuiltinMethodType or type(value) is MethodType:  # such as "count" of a tuple
-        raise KeyError(name)
+        return _field_within(item, name)
     return value
 
 
+def _field_within(item: Any, name: str) -> Any:
+    """Return the field of the value that an envelope has. Raises: KeyError."""
+    if getattr(type(item), "_is_envelope", False) is not True:
+        raise KeyError(name) from None
+    return _field(item.value, name)
+
+
 def _no_field(item: Any, name: str) -> NoSuchFieldError:
+    nearest = nearest_names(name, _names_in(item))
+    return NoSuchFieldError(f"the {type(item).__name__} has no field {show(name, 80)}; {nearest}")
+
+
+def _names_in(item: Any) -> list[str]:
     kind: type = type(item)
     if _has_keys(kind):
-        known = [each for each in islice(item.keys(), _MOST_SEARCHED) if isinstance(each, str)]
-    else:
-        public = (each for each in dir(item) if not each.startswith("_"))
-        known = [] if kind.__module__ == "builtins" else [n for n in public if not callable(getattr(kind, n, None))]
-    return NoSuchFieldError(f"the {kind.__name__} has no field {show(name, 80)}; {nearest_names(name, known)}")
+        return [each for each in islice(item.keys(), _MOST_SEARCHED) if isinstance(each, str)]
+    public = (each for each in dir(item) if not each.startswith("_"))
+    own = [] if kind.__module__ == "builtins" else [n for n in public if not callable(getattr(kind, n, None))]
+    return _names_in(item.value) + own if getattr(kind, "_is_envelope", False) is True else own

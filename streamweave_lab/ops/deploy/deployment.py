@@ -128,7 +128,7 @@ def deployment_of(
     offered = [] if config_class is None else [*_secrets_of_servers(config_class)]
     secrets = tuple(name for name, leaf in known.items() if leaf.secret and (name in logins or name not in offered))
     served = {name.rpartition(".")[0] for name in secrets}
-    is_live = any(isinstance(node, MessageSource) and node.follow for node in graph)
+    is_live = any(isinstance(node, MessageSource) and node._is_endless for node in graph)
     raise_problems(graph.name, [
         *(_no_secret(name, known) for name in logins if name not in secrets),
         *(_ambiguous_file(secret) for secret in secrets if f"{secret}_file" in known),

@@ -49,6 +49,12 @@ class AsDict(TypedDict):
     at: datetime
 
 
+@dataclass
+class AsCounted:
+    at: int
+    count: int
+
+
 AT = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 
 
@@ -97,6 +103,16 @@ def test_payloads_may_be_text_or_bytes(how, wanted):
 def test_an_envelope_has_the_place_of_a_message_also_of_an_empty_or_bad_one():
     good, (bad,) = read([b"1", None, b"x"], envelope=True)
     assert (good, bad.item) == ([Message(1, "log", 0), Message(None, "log", 1)], Message(b"x", "log", 2))
+
+
+@pytest.mark.parametrize("types", [None, AsCounted])
+def test_names_reach_the_fields_of_an_envelope_and_those_of_its_value(types):
+    payloads = [b'{"at": %d, "count": 2}' % at for at in (0, 1, 70)]
+    minutes = sw.Window("minutes", sw.sum("count"), sw.Tumbling(seconds=60), key="topic")
+    source = FromBoard(Board(payloads), envelope=True, types=types, time="at")
+    run = sw.Graph("g", source >> minutes >> sw.Collect("all")).run_to_end()
+    assert [(each.key, each.value) for each in run["all"].items] == [("log", 4), ("log", 2)]
+    assert "did you mean 'count'" in str(read(payloads, envelope=True, types=types, time="cont")[1][0].error)
 
 
 def test_a_function_gets_a_second_argument_only_if_it_asks_for_one():

@@ -10,6 +10,7 @@ from streamweave_lab.connectors import WebServer
 from streamweave_lab.connectors.messages.server import Server
 from streamweave_lab.errors import AwayError, ConfigError, GraphError, RunFailedError, ServerError
 from streamweave_lab.state.outages import Outage
+from streamweave_lab.status.health import ready
 from streamweave_lab.testing.loop import run_virtual
 from tests.systems.shared.board import Board, FromBoard, ToBoard, numbers, until
 
@@ -198,6 +199,28 @@ def test_a_key_in_the_path_of_a_webhook_is_used_and_not_shown(given, shown):
     server = WebServer(address=given)
     assert (server.url(), str(server), server.address) == (given, shown, shown.rstrip("…"))
     assert server.changed(timeout=1).url() == given
+
+
+def test_a_caller_who_waits_for_the_end_of_an_endless_source_is_told(monkeypatch):
+    monkeypatch.setattr("streamweave_lab.connectors.messages.source._ENDLESS_AFTER", 0)
+    with pytest.warns(RuntimeWarning, match="which has none; put a Take behind it"):
+        sw.Graph("g", FromBoard(Board(numbers(1))) >> sw.Count("n")).run_to_end()
+
+
+def test_an_idle_sink_does_not_call_a_server_reachable_that_its_source_misses():
+    async def main():
+        board = Board(ends=False)
+        run = sw.Graph("g", FromBoard(board) >> ToBoard(board)).start()
+        await asyncio.sleep(60)
+        board.error = AwayError("nobody answers")
+        await asyncio.sleep(5)
+        status = run.status()
+        await run.stop()
+        return status
+
+    status = run_virtual(main())
+    assert [node.server.is_reachable for node in status.nodes] == [False, None]
+    assert ready(status).since >= 60
 
 
 def test_a_look_at_the_first_items_of_a_quiet_stream_ends_on_shards_too():

@@ -44,7 +44,7 @@ class Kafka(MessageSource[T, KafkaServer]):
 
     guarantee = "effectively once"
 
-    _server_type = KafkaServer
+    _server_type, _can_be_bounded = KafkaServer, True
 
     def __init__(
         self,

@@ -57,7 +57,7 @@ class HTTP(MessageSource[T, WebServer]):
     read leaves by the port `error`; after such a page, the next poll begins at the same cursor.
     """
 
-    _server_type = WebServer
+    _server_type, _can_be_bounded = WebServer, True
 
     def __init__(
         self,
