@@ -15,6 +15,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+from streamweave_lab.cluster.spread import DEFAULT_SHARDS
 from tests.systems.kills.scene import play
 from tests.systems.kills.traffic import SYSTEMS
 
@@ -23,13 +24,17 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.systems.kills", description=__doc__)
     parser.add_argument("system", choices=SYSTEMS, help="`kafka` writes effectively once")
     parser.add_argument("where", choices=("loop", "workers"))
+    parser.add_argument("--shards", type=int, default=DEFAULT_SHARDS, help="of the two workers; fewer need less time")
     parser.add_argument("--kills", type=int, default=20)
     parser.add_argument("--restarts", type=int, default=5, help="of the server")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6))
     asked = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that no process is left behind
-    folder, workers = Path(tempfile.mkdtemp(prefix="streamweave-kills-")), 2 if asked.where == "workers" else 0
-    found = play(asked.system, workers, folder, seed=asked.seed, kills=asked.kills, restarts=asked.restarts)
+    folder, shards = (
+        Path(tempfile.mkdtemp(prefix="streamweave-kills-")),
+        asked.shards if asked.where == "workers" else 0,
+    )
+    found = play(asked.system, shards, folder, seed=asked.seed, kills=asked.kills, restarts=asked.restarts)
     if found.breaks(SYSTEMS[asked.system].promise):
         return 1
     shutil.rmtree(folder)

@@ -1,6 +1,7 @@
-"""The program that is killed: `python -m tests.systems.kills.job SYSTEM ADDRESS FOLDER WORKERS`.
+"""The program that is killed: `python -m tests.systems.kills.job SYSTEM ADDRESS FOLDER SHARDS`.
 
-It has a store and default settings. SIGUSR1 asks for a checkpoint, and SIGTERM for a drain.
+It has a store and default settings, and runs on two workers unless SHARDS is 0.
+SIGUSR1 asks for a checkpoint, and SIGTERM for a drain.
 """
 
 from __future__ import annotations
@@ -49,9 +50,9 @@ async def _tell(run: Any, folder: Path) -> None:
         await asyncio.sleep(0.5)
 
 
-async def main(graph: sw.Graph, folder: Path, workers: int) -> None:
+async def main(graph: sw.Graph, folder: Path, shards: int) -> None:
     store = sw.SqliteStore(folder / "state.db")
-    run = graph.start(store=store, resume=True, **({"workers": workers} if workers else {}))
+    run = graph.start(store=store, resume=True, **({"workers": 2, "shards": shards} if shards else {}))
     loop, tasks = asyncio.get_running_loop(), [asyncio.create_task(_tell(run, folder))]
     loop.add_signal_handler(signal.SIGUSR1, lambda: tasks.append(asyncio.ensure_future(run.checkpoint())))
     loop.add_signal_handler(signal.SIGTERM, lambda: tasks.append(asyncio.ensure_future(run.drain())))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 import sys
 from collections import Counter
@@ -33,8 +34,8 @@ class Job:
 
     process: psutil.Popen
 
-    def __init__(self, system: str, address: str, folder: Path, workers: int) -> None:
-        self._command = [sys.executable, "-m", "tests.systems.kills.job", system, address, str(folder), str(workers)]
+    def __init__(self, system: str, address: str, folder: Path, shards: int) -> None:
+        self._command = [sys.executable, "-m", "tests.systems.kills.job", system, address, str(folder), str(shards)]
         self._folder = folder
         self._family: set[psutil.Process] = set()
 
@@ -162,23 +163,26 @@ class Scene:
             sleep(0.05)
 
 
-def plan(kills: int, restarts: int, workers: int, chance: Random) -> list[str]:
-    kinds = ["kill_worker", "kill_run", "kill_worker", "kill_starter", "kill_worker"] if workers else ["kill_run"]
+def plan(kills: int, restarts: int, shards: int, chance: Random) -> list[str]:
+    kinds = ["kill_worker", "kill_run", "kill_worker", "kill_starter", "kill_worker"] if shards else ["kill_run"]
     faults = [kinds[number % len(kinds)] for number in range(kills)] + ["restart_server"] * restarts
     chance.shuffle(faults)
     return faults
 
 
-def play(system: str, workers: int, folder: Path, *, seed: int, kills: int = 20, restarts: int = 5) -> Damage:
-    """Cause the faults in random order, print what happens, and return what is wrong in the output."""
+def play(system: str, shards: int, folder: Path, *, seed: int, kills: int = 20, restarts: int = 5) -> Damage:
+    """Cause the faults in random order, print what happens, and return what is wrong. 0 shards mean one loop."""
     chance, began = Random(seed), monotonic()
-    faults = plan(kills, restarts, workers, chance)
-    name = f"{system} on {f'{workers} workers' if workers else 'one loop'}"
+    faults = plan(kills, restarts, shards, chance)
+    name = f"{system} on {f'two workers with {shards} shards' if shards else 'one loop'}"
     say(f"{name}: seed {seed}, in {folder}")
-    with SYSTEMS[system].traffic().flowing() as traffic, Job(system, traffic.server.address, folder, workers) as job:
+    with SYSTEMS[system].traffic().flowing() as traffic, Job(system, traffic.server.address, folder, shards) as job:
         scene = Scene(job, traffic, chance)
-        hit = scene.play(faults)
-        scene.finish()
+        try:
+            hit = scene.play(faults)
+            scene.finish()
+        finally:
+            shutil.copy(traffic.server.folder / "log", folder / "server.log")
         found = damage(traffic.output(), traffic.acknowledged, traffic.tried)
     say(f"{name}: {dict(Counter(faults))} in {monotonic() - began:.0f} s; the job was {dict(hit)}")
     say(f"{name}: of {len(traffic.acknowledged):,} acknowledged messages ({traffic.tried:,} tried): {found}")

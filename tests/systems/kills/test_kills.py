@@ -31,10 +31,10 @@ def test_a_message_that_was_not_acknowledged_may_have_a_row_or_none():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("workers", [0, 2])
+@pytest.mark.parametrize("shards", [0, 16])
 @pytest.mark.parametrize("system", SYSTEMS)
-def test_twenty_kills_and_five_restarts_of_the_server_keep_the_guarantee(system, workers, tmp_path):
-    found, promise = play(system, workers, tmp_path, seed=1), SYSTEMS[system].promise
+def test_twenty_kills_and_five_restarts_of_the_server_keep_the_guarantee(system, shards, tmp_path):
+    found, promise = play(system, shards, tmp_path, seed=1), SYSTEMS[system].promise
     assert not found.breaks(promise)
-    if promise != "once" and not workers:
+    if promise != "once" and not shards:
         assert found.doubled, "no kill came between a write and a checkpoint, so the kills prove little"

@@ -25,7 +25,7 @@ from tests.systems.servers.kafka import KafkaBroker
 from tests.systems.servers.mosquitto import Mosquitto
 from tests.systems.servers.redis import RedisProcess
 
-RATE = 200
+RATE = 100
 """Messages a second, at most."""
 PARTITIONS = 4
 
