@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import sys
 import threading
 from collections.abc import AsyncGenerator, Callable, Sequence
@@ -16,32 +15,8 @@ from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.engine.core.async_node import AsyncRunner
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.interfaces import Fact
+from streamweave_lab.graph.collector import Thresholds, collect_as_before, collect_less_often
 from streamweave_lab.status.document import LoopStatus
-
-YOUNG_OBJECTS = 20_000
-"""How many new objects Python may make between two garbage collections while a run works.
-
-The default is 700 (2,000 from Python 3.12 on). In most nodes a batch of 4,096 items makes more than that, and nearly
-all of them live until the batch has left the graph. Scanning them repeatedly can take a third of a job's time.
-"""
-
-Thresholds = tuple[int, int, int]
-
-
-def collect_less_often() -> Thresholds | None:
-    """Raise the threshold, unless it is higher or the user has turned the collector off. Return the old thresholds."""
-    before = gc.get_threshold()
-    if not 0 < before[0] < YOUNG_OBJECTS or not gc.isenabled():
-        return None
-    gc.set_threshold(YOUNG_OBJECTS, before[1], before[2])
-    return before
-
-
-def collect_as_before(before: Thresholds | None) -> None:
-    """Restore the thresholds that `collect_less_often` returned, unless they were changed since."""
-    if before is not None and gc.get_threshold()[0] == YOUNG_OBJECTS:
-        gc.set_threshold(*before)
-
 
 SLICE_SECONDS = 0.002
 TURNS_BETWEEN, KERNEL_TURNS_BETWEEN = 2, 5

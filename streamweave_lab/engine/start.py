@@ -30,7 +30,7 @@ from streamweave_lab.engine.core.opening import close_early, open_early
 from streamweave_lab.engine.early_results import EarlyResults
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.loop import collect_as_before, collect_less_often, in_kernel, monitor_of, scheduler_of
+from streamweave_lab.engine.loop import in_kernel, monitor_of, scheduler_of
 from streamweave_lab.engine.losses import warn_if_unwatched
 from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.parts import Resume
@@ -38,6 +38,7 @@ from streamweave_lab.engine.queue import join_queues
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import StateError, StoreHeldError, StreamweaveError, user_failure
+from streamweave_lab.graph.collector import collect_as_before, collect_less_often
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import AsyncSource
 from streamweave_lab.showing import show_text

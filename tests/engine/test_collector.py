@@ -6,6 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.graph.collector import YOUNG_OBJECTS, collect_as_before, collect_less_often, collecting_less_often
 
 
 @pytest.fixture(autouse=True)
@@ -39,3 +40,12 @@ def test_a_threshold_that_a_function_sets_stays() -> None:
     tune = sw.ForEach("tune", lambda _: gc.set_threshold(1_234, 5, 5))
     sw.Graph("g", sw.Replay("n", [1]) >> tune).run_to_end()
     assert gc.get_threshold() == (1_234, 5, 5)
+
+
+def test_a_reading_thread_keeps_the_threshold_raised_when_the_loop_rests_and_then_restores_it():
+    usual = gc.get_threshold()
+    of_the_loop = collect_less_often()
+    with collecting_less_often():
+        collect_as_before(of_the_loop)
+        assert gc.get_threshold()[0] == YOUNG_OBJECTS
+    assert gc.get_threshold() == usual

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -14,6 +14,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.own_thread import OwnThread
 from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.collector import collecting_less_often
 from streamweave_lab.showing import show
 from streamweave_lab.state.outcome import outcome_of
 
@@ -24,6 +25,7 @@ T = TypeVar("T")
 
 MOST_SPLITS = 10_000
 """How many splits a source may list. A checkpoint has the positions of all of them."""
+_MANY_ITEMS = 256
 
 
 class ReaderCalls:
@@ -43,6 +45,8 @@ class ReaderCalls:
         self._positions: dict[str, Any] = {}
         """Where each split continues after the chunks that were returned."""
         self._returned = Counter[str]()
+        self._is_busy = False
+        """Whether the last read has returned many items."""
 
     def names(self) -> Future[list[str]]:
         """Ask for the names of all splits."""
@@ -129,15 +133,19 @@ class ReaderCalls:
             del self._returned[name]
         self._positions = dict(positions)
         reader = self._reading()
-        answer = reader.read(wanted, limit, timeout) if wanted else ()
-        if isinstance(answer, Chunk) or not isinstance(answer, Iterable):
-            raise TypeError(f"{type(reader).__name__}.read must yield chunks or return a list, not {show(answer)}")
-        chunks = [self._checked(chunk, type(reader).__name__) for chunk in answer]
+        with collecting_less_often() if self._is_busy else nullcontext():
+            chunks = self._chunks_of(reader.read(wanted, limit, timeout) if wanted else (), type(reader).__name__)
+        self._is_busy = sum(len(chunk.items) for chunk in chunks) >= _MANY_ITEMS
         for chunk in chunks:
             self._returned[chunk.split] += len(chunk.items)
             if chunk.position is not None:
                 self._positions[chunk.split] = chunk.position
         return chunks
+
+    def _chunks_of(self, answer: Iterable[Chunk], kind: str) -> list[Chunk]:
+        if isinstance(answer, Chunk) or not isinstance(answer, Iterable):
+            raise TypeError(f"{kind}.read must yield chunks or return a list, not {show(answer)}")
+        return [self._checked(chunk, kind) for chunk in answer]
 
     def _checked(self, chunk: Chunk, kind: str) -> Chunk:
         if not isinstance(chunk, Chunk) or not isinstance(chunk.items, list):

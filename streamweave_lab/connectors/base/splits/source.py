@@ -35,8 +35,8 @@ _LONGEST_LISTENING = 1.0
 """At most so many seconds between two reads count towards `idle_after`. A longer gap was a pause or backpressure."""
 _COUNT_EVERY = 1.0
 """Seconds between two questions for the backlogs."""
-_READ_AT_ONCE, _FEWEST, _MOST = 8192, 16, 1024
-"""How many items are asked for: of all splits together, and of each at least and at most."""
+_FEWEST, _FULL_SPLITS = 16, 8
+"""The fewest items to ask of a split; and up to how many splits each is asked for the most."""
 
 
 class SplitSource(InSplits[T], Committing, Divisible):
@@ -60,6 +60,8 @@ class SplitSource(InSplits[T], Committing, Divisible):
     _is_watched = True
     _lives_in_real_time = False
     """Whether a read may wait for its server in a run in virtual time too."""
+    _most_read = 1024
+    """The most items to ask of a split in one read."""
     _may_refuse = False
     """Whether chunks may have a `Refused` in the place of an item."""
     _longest_silence = inf
@@ -302,7 +304,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
 
     def _limit_for(self, splits: int) -> int:
         """Return how many items to ask of each of so many splits."""
-        return min(_MOST, max(_FEWEST, _READ_AT_ONCE // splits))
+        return min(self._most_read, max(_FEWEST, _FULL_SPLITS * self._most_read // splits))
 
     def _result_of(self, future: Future[R]) -> Steps[R]:
         if (link := self._link) is not None and not future.done():

@@ -77,7 +77,7 @@ class KafkaReader(SplitReader):
         chunks, self._news = [*self._news, *self._gaps()], []
         names, deadline = set(splits), SYSTEM_CLOCK.now() + (0 if chunks else timeout)
         wanted = [each for each in self._partitions.values() if each.name in names]
-        if any(len(each.held) < limit for each in wanted):
+        if not any(each.held for each in wanted):  # messages that are held for long keep the garbage collector busy
             self._receive(0)
         while not (ready := [each for each in wanted if each.fetched > each.offset]):
             if (left := deadline - SYSTEM_CLOCK.now()) <= 0:

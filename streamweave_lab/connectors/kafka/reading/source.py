@@ -45,6 +45,7 @@ class Kafka(MessageSource[T, KafkaServer]):
     guarantee = "effectively once"
 
     _server_type, _can_be_bounded = KafkaServer, True
+    _most_read = 4096  # the client gives long runs of one partition, and each read costs two changes of thread
 
     def __init__(
         self,
