@@ -1,20 +1,17 @@
 """Redis and RedisStream in a run in real time, against bare loops on redis-py.
 
-The loops use XREAD with COUNT, and XADD in pipelines, and make the same items and entries. Times are CPU time of this
-process and the server together, because a bare loop waits while the server works.
+The loops use XREAD with COUNT, and XADD in pipelines, and make the same items and entries. Processor time is that of
+this process and the server together, because a bare loop waits while the server works.
 """
 
 from __future__ import annotations
 
-import asyncio
 import gc
 import json
 import sys
 from collections.abc import Callable
 from functools import partial
-from pathlib import Path
-from tempfile import TemporaryDirectory
-from time import process_time
+from time import perf_counter, process_time
 from typing import Any
 
 import msgspec
@@ -23,11 +20,11 @@ import redis
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from tests.benchmarks.report import Result, alone, answer, median, sized, told
+from tests.benchmarks.streams import BAR, whole_run
 from tests.systems.servers.redis import RedisProcess
 
 ENTRIES = sized(200_000, quick=50_000)
 GROUP = f"Redis streams, {ENTRIES:,} entries of 4 fields: speed of a whole run / speed of a bare loop on redis-py"
-BAR = 0.85
 AT_ONCE = 1_000
 
 Entries = list[tuple[Any, dict[Any, Any]]]
@@ -70,24 +67,18 @@ def _bare_write(address: str, items: list[dict[str, Any]]) -> None:
             pipeline.execute()
 
 
-def _run(flow: Any, *, has_store: bool = False) -> None:
-    async def main(store: sw.SqliteStore | None) -> None:
-        await sw.Graph("redis", flow).start(store=store).done()
+def _seconds(server: RedisProcess, work: Callable[[], None]) -> tuple[float, float]:
+    """Return wall time and processor time."""
 
-    with TemporaryDirectory() as folder:
-        asyncio.run(main(sw.SqliteStore(Path(folder, "state.db")) if has_store else None))
-
-
-def _seconds(server: RedisProcess, work: Callable[[], None]) -> float:
     def now() -> float:
         used = server.client.info("cpu")
         return process_time() + used["used_cpu_sys"] + used["used_cpu_user"]
 
     server.client.delete("out")
     gc.collect()
-    began = now()
+    wall, processor = perf_counter(), now()
     work()
-    return now() - began
+    return perf_counter() - wall, now() - processor
 
 
 def measured(rounds: int) -> dict[str, float]:
@@ -101,9 +92,9 @@ def measured(rounds: int) -> dict[str, float]:
 
         def reading(stream: str, decode: Callable[[Entries], list[Any]], **options: Any) -> list[Callable[[], None]]:
             flow = c.Redis("in", server.address, stream, follow=False, **options) >> sw.Count("all")
-            return [partial(_bare_read, server.address, stream, decode), partial(_run, flow)]
+            return [partial(_bare_read, server.address, stream, decode), partial(whole_run, flow)]
 
-        writing = partial(_run, sw.Replay("in", items) >> c.RedisStream("out", server.address, "out"))
+        writing = partial(whole_run, sw.Replay("in", items) >> c.RedisStream("out", server.address, "out"))
         bare_write = partial(_bare_write, server.address, items)
         cases = {
             "Redis / XREAD": reading("fields", _texts),
@@ -112,10 +103,12 @@ def measured(rounds: int) -> dict[str, float]:
             "RedisStream / XADD": [bare_write, writing],
             "RedisStream with a store / XADD": [bare_write, partial(writing, has_store=True)],
         }
-        return {
-            name: median([_seconds(server, bare) / _seconds(server, run) for _ in range(rounds)])
-            for name, (bare, run) in cases.items()
-        }
+        ratios = {}
+        for name, (bare, run) in cases.items():
+            pairs = [(_seconds(server, bare), _seconds(server, run)) for _ in range(rounds)]
+            for kind, what in enumerate((name, f"{name}, by processor time")):
+                ratios[what] = median([loop[kind] / ours[kind] for loop, ours in pairs])
+        return ratios
 
 
 def measure(rounds: int) -> list[Result]:

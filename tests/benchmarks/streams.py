@@ -1,4 +1,4 @@
-"""What the benchmarks of Kafka and Redis share: their messages, a whole run, and the comparison with a bare loop."""
+"""What the benchmarks of live systems share: messages, a whole run, and the comparison with a bare loop."""
 
 from __future__ import annotations
 
