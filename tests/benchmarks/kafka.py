@@ -3,8 +3,8 @@
 The reading loop assigns all partitions, takes 500 messages a call, looks at the error of each, decodes its value
 with msgspec, and counts. It has the short `fetch.queue.backoff.ms` without which it would pause for seconds.
 
-The writing loop encodes with msgspec, gives each message a key, and flushes once at the end. Its producer is
-idempotent and reports only failed deliveries. The transactional loop commits every 100,000 messages.
+The writing loop encodes with msgspec, gives each message a key, polls every 500 messages, and flushes at the end. Its
+producer is idempotent and reports only failures. The transactional loop commits every 100,000 messages.
 
 Times include connecting, and for our nodes the start and the end of the run.
 """
@@ -27,7 +27,7 @@ from tests.systems.servers.kafka import KafkaBroker
 MESSAGES = sized(1_000_000, quick=200_000)
 PARTITIONS = 4
 BATCH = 500
-"""Of 500, 2,000 and 10,000 this is the fastest, because it never starts the garbage collector."""
+"""Of 500, 2,000 and 10,000 this reads fastest, because it never starts the garbage collector."""
 TRANSACTION = 100_000
 READS = {"Kafka": "a bare loop", "Kafka with a store": "a bare loop"}
 WRITES = {
@@ -79,13 +79,15 @@ def bare_write(broker: KafkaBroker, topic: str, items: Items, *, transactions: b
 
 def _produce(producer: Producer, topic: str, items: Items) -> None:
     encode, produce = msgspec.json.Encoder().encode, producer.produce
-    for item in items:
-        while True:
-            try:
-                produce(topic, encode(item), item["sensor"])
-                break
-            except BufferError:
-                producer.poll(0.005)
+    for first in range(0, len(items), BATCH):
+        for item in items[first : first + BATCH]:
+            while True:
+                try:
+                    produce(topic, encode(item), item["sensor"])
+                    break
+                except BufferError:
+                    producer.poll(0.005)
+        producer.poll(0)
 
 
 def _write(broker: KafkaBroker, topic: str, items: Items, *, has_store: bool = False, **options: Any) -> None:
