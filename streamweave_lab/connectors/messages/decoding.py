@@ -31,6 +31,7 @@ class Decoder:
         self._how, self._types, self._envelope, self._max_bytes = how, types, envelope, max_bytes
         self._context = context if callable(how) and takes_context(how) else None
         self._json = JSONRows(types, {})
+        self.has_refused = False
         self.usual_bytes = _FIRST_GUESS
         """About how large the recent messages were."""
 
@@ -51,6 +52,7 @@ class Decoder:
 
     def refused(self, raw: Any, error: Exception, origin: Origin) -> Refused:
         """Return what stands for a message that leaves by the port `error`."""
+        self.has_refused = True
         return Refused(Message(raw, *origin) if self._envelope else raw, error)
 
     @cached_property

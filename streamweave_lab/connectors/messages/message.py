@@ -40,7 +40,9 @@ class Message(NamedTuple):
     """When it was written, or else received, in seconds since 1970."""
     partition: int | None = None
 
-    _is_envelope = True  # type: ignore[misc]  # Python allows a constant here
+    def _inner(self) -> Any:
+        """Return where names look for the fields that a Message does not have."""
+        return self.value
 
 
 __all__ = ["Message", "Origin"]

@@ -43,7 +43,7 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
 
     _can_be_bounded = False
     """Whether it takes `follow=False`."""
-    _lives_in_real_time = _may_refuse = True
+    _lives_in_real_time = True
     _longest_silence, _longest_acknowledging = 10.0, 3.0
 
     def __init__(
@@ -136,6 +136,9 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
             said = f"run_to_end() waits for the end of {self.name}, which has none"
             with suppress(RuntimeWarning):  # not an event, because such a run has no console
                 warn(f"{said}; {bounded}put a Take behind it, or use start()", RuntimeWarning, stacklevel=1)
+
+    def _may_refuse(self) -> bool:
+        return self._decoder.has_refused
 
     def _goes_back(self) -> bool:
         return self.guarantee != "at most once"

@@ -85,9 +85,13 @@ def _field(item: Any, name: str) -> Any:
 
 def _field_within(item: Any, name: str) -> Any:
     """Return the field of the value that an envelope has. Raises: KeyError."""
-    if getattr(type(item), "_is_envelope", False) is not True:
+    if not _is_envelope(item):
         raise KeyError(name) from None
-    return _field(item.value, name)
+    return _field(item._inner(), name)
+
+
+def _is_envelope(item: Any) -> bool:
+    return isinstance(item, tuple) and hasattr(type(item), "_inner")
 
 
 def _no_field(item: Any, name: str) -> NoSuchFieldError:
@@ -101,4 +105,4 @@ def _names_in(item: Any) -> list[str]:
         return [each for each in islice(item.keys(), _MOST_SEARCHED) if isinstance(each, str)]
     public = (each for each in dir(item) if not each.startswith("_"))
     own = [] if kind.__module__ == "builtins" else [n for n in public if not callable(getattr(kind, n, None))]
-    return _names_in(item.value) + own if getattr(kind, "_is_envelope", False) is True else own
+    return _names_in(item._inner()) + own if _is_envelope(item) else own

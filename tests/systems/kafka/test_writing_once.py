@@ -103,7 +103,7 @@ def test_a_write_that_is_repeated_adds_nothing(kafka, topic, process, rows):
 
 
 def test_a_resume_ends_the_open_transaction_of_a_killed_process(kafka, topic, sink, process, rows):
-    killed = Transactions(sink(), Rules(), f"streamweave-{topic}")
+    killed = Transactions(sink(), Rules(), f"streamweave-{topic}", patience=60)
     with closing(killed):
         killed.take_over()
         killed._producer.begin_transaction()

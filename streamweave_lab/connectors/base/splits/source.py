@@ -62,8 +62,6 @@ class SplitSource(InSplits[T], Committing, Divisible):
     """Whether a read may wait for its server in a run in virtual time too."""
     _most_read = 1024
     """The most items to ask of a split in one read."""
-    _may_refuse = False
-    """Whether chunks may have a `Refused` in the place of an item."""
     _longest_silence = inf
     """After how many seconds a call of the reader that has not returned counts as an outage."""
     _longest_acknowledging: float | None = None
@@ -245,6 +243,10 @@ class SplitSource(InSplits[T], Committing, Divisible):
             for place in self._places.values():
                 self._renew(place.split)
 
+    def _may_refuse(self) -> bool:
+        """Return whether the chunks so far may have a `Refused` in the place of an item."""
+        return False
+
     def _note_beginning(self) -> None:
         """Note that a reader has said where a split begins, before its first item."""
 
@@ -352,7 +354,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             place, backlog = self._places[chunk.split], chunk.backlog
             if place.position is None and chunk.position is not None and not chunk.items:
                 self._note_beginning()
-            place.take(chunk, may_refuse=self._may_refuse)
+            place.take(chunk, may_refuse=self._may_refuse())
             split = place.split
             if backlog is None and split.backlog is not None and self._calls and self._calls.knows_backlogs:
                 backlog = max(0, split.backlog - len(chunk.items))

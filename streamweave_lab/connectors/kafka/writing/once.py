@@ -12,6 +12,7 @@ from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.destination import Pending, Written
+from streamweave_lab.connectors.kafka.clients import PATIENCE
 from streamweave_lab.connectors.kafka.writing.count import UNKNOWN, Count
 from streamweave_lab.connectors.kafka.writing.producer import rules_of
 from streamweave_lab.connectors.kafka.writing.rows import TopicRows
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 
 RENEW_SECONDS = 3600.0
 """The count is written at least so often, because a broker forgets offsets after 7 days by default."""
+_MOST_PATIENCE = 64.0
 
 
 class Once(TopicRows):
@@ -41,6 +43,8 @@ class Once(TopicRows):
         self._process, self._resumed_end = uuid4().hex, 0
         """A count beyond that end must be by this process: earlier ones write only the rows of the checkpoint."""
         self._renew_at = -inf
+        self._patience = PATIENCE
+        """Seconds for each step. They grow, because each attempt begins anew and a slow broker would outlast all."""
 
     def check(self) -> None:
         """Raise ServerError unless the topic can be used."""
@@ -67,7 +71,9 @@ class Once(TopicRows):
             self._write(pending)
         except BaseException:
             self.close()
+            self._patience = min(2 * self._patience, _MOST_PATIENCE)
             raise
+        self._patience = PATIENCE
         numbers = range(pending.first, pending.end)
         return Written({n: self._refusal(why) for n, why in self._count.refused.items() if n in numbers})
 
@@ -107,7 +113,8 @@ class Once(TopicRows):
         if self._transactions is None:
             if not self._is_checked:  # this finishes the work of a former writer
                 self.check()
-            self._transactions = Transactions(self._sink, self._rules, f"{self._sink.prefix}-{self._writer}")
+            name = f"{self._sink.prefix}-{self._writer}"
+            self._transactions = Transactions(self._sink, self._rules, name, self._patience)
             self._count = self._fitted(self._transactions.take_over(), pending)
         return self._transactions
 

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
-from streamweave_lab.connectors.kafka.clients import PATIENCE
 from streamweave_lab.connectors.kafka.writing.count import Count
 from streamweave_lab.connectors.kafka.writing.producer import TopicProducer
 from streamweave_lab.connectors.kafka.writing.rows import Row, Rules
@@ -22,18 +21,19 @@ _ABORT_SECONDS = 0.5
 class Transactions(TopicProducer):
     """`name` is the transactional id, and also the group whose offset for partition 0 of the topic is the count."""
 
-    def __init__(self, sink: KafkaTopic, rules: Rules, name: str) -> None:
+    def __init__(self, sink: KafkaTopic, rules: Rules, name: str, patience: float) -> None:
         super().__init__(sink, rules, transactional_id=name)
         self._group = self._clients.make(
             Consumer, group_id=name, enable_auto_commit=False, isolation_level="read_committed"
         )
-        self._is_open = False
+        self._is_open, self._patience = False, patience
 
     def take_over(self) -> Count | None:
         """Fence all earlier producers of this name, end their transaction, and return the count that is then stored."""
-        with self._explained():
-            self._producer.init_transactions(PATIENCE)
-            (found,) = self._group.committed([TopicPartition(self._topic, 0)], PATIENCE)
+        with self._explained("ending earlier transactions"):
+            self._producer.init_transactions(self._patience)
+        with self._explained("reading the count"):
+            (found,) = self._group.committed([TopicPartition(self._topic, 0)], self._patience)
         if found.error is not None:
             raise self._error(found.error)
         return Count.of(found.offset, found.metadata)
@@ -43,15 +43,16 @@ class Transactions(TopicProducer):
 
         Raises: AwayError, after which they may be written or not; ServerError.
         """
-        with self._explained():
+        with self._explained("sending messages"):
             self._producer.begin_transaction()
             self._is_open = True
             self.send(rows)
-            if refusals := self.wait(PATIENCE):
+            if refusals := self.wait(self._patience):
                 return refusals[0].why
+        with self._explained("committing"):
             offset = TopicPartition(self._topic, 0, count.rows, count.metadata())
-            self._producer.send_offsets_to_transaction([offset], self._group.consumer_group_metadata(), PATIENCE)
-            self._producer.commit_transaction(PATIENCE)
+            self._producer.send_offsets_to_transaction([offset], self._group.consumer_group_metadata(), self._patience)
+            self._producer.commit_transaction(self._patience)
             self._is_open = False
         return None
 
@@ -72,9 +73,12 @@ class Transactions(TopicProducer):
         return None
 
     @contextmanager
-    def _explained(self) -> Iterator[None]:
+    def _explained(self, step: str) -> Iterator[None]:
         try:
             yield
         except KafkaException as error:
             self._poll()
+            if error.args[0].code() == KafkaError._TIMED_OUT:
+                self._clients.check()
+                raise self._clients.away(f"{step} has taken more than {self._patience:g} s") from None
             raise self._error(error.args[0]) from None
