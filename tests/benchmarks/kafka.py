@@ -6,11 +6,14 @@ with msgspec, and counts. It has the short `fetch.queue.backoff.ms` without whic
 The writing loop encodes with msgspec, gives each message a key, polls every 500 messages, and flushes at the end. Its
 producer is idempotent and reports only failures. The transactional loop commits every 100,000 messages.
 
+Both are also measured with the module `json` in the place of msgspec, as most programs are written.
+
 Times include connecting, and for our nodes the start and the end of the run.
 """
 
 from __future__ import annotations
 
+import json
 import sys
 from functools import partial
 from typing import Any
@@ -29,6 +32,7 @@ PARTITIONS = 4
 BATCH = 500
 """Of 500, 2,000 and 10,000 this reads fastest, because it never starts the garbage collector."""
 TRANSACTION = 100_000
+WITH_JSON = "a bare loop with json"
 READS = {"Kafka": "a bare loop", "Kafka with a store": "a bare loop"}
 WRITES = {
     "KafkaTopic": "a bare loop",
@@ -37,13 +41,14 @@ WRITES = {
 }
 
 Items = list[dict[str, Any]]
+_DECODE, _ENCODE = msgspec.json.Decoder().decode, msgspec.json.Encoder().encode
 
 
-def _bare_read(broker: KafkaBroker, topic: str) -> int:
+def _bare_read(broker: KafkaBroker, topic: str, decode: Any = _DECODE) -> int:
     consumer = Consumer(broker.settings(group_id="bare", enable_auto_commit=False, fetch_queue_backoff_ms=10))
     consumer.list_topics(topic, 60)  # or the client may wait a second for its timer
     consumer.assign([TopicPartition(topic, number, OFFSET_BEGINNING) for number in range(PARTITIONS)])
-    decode, count = msgspec.json.Decoder().decode, 0
+    count = 0
     while count < MESSAGES:
         for message in consumer.consume(min(BATCH, MESSAGES - count), 0.1):
             if message.error() is not None:
@@ -59,7 +64,9 @@ def _read(broker: KafkaBroker, topic: str, *, has_store: bool = False) -> int:
     return whole_run(path, has_store=has_store)["all"].count
 
 
-def bare_write(broker: KafkaBroker, topic: str, items: Items, *, transactions: bool = False) -> None:
+def bare_write(
+    broker: KafkaBroker, topic: str, items: Items, *, transactions: bool = False, encode: Any = _ENCODE
+) -> None:
     failures: list[object] = []
     settings = broker.settings(enable_idempotence=True, partitioner="murmur2_random", delivery_report_only_error=True)
     settings["on_delivery"] = lambda error, _: failures.append(error)
@@ -69,16 +76,16 @@ def bare_write(broker: KafkaBroker, topic: str, items: Items, *, transactions: b
         producer.init_transactions(60)
         for first in range(0, len(items), TRANSACTION):
             producer.begin_transaction()
-            _produce(producer, topic, items[first : first + TRANSACTION])
+            _produce(producer, topic, items[first : first + TRANSACTION], encode)
             producer.commit_transaction(60)
     else:
-        _produce(producer, topic, items)
+        _produce(producer, topic, items, encode)
     assert producer.flush(60) == 0
     assert not failures, failures[0]
 
 
-def _produce(producer: Producer, topic: str, items: Items) -> None:
-    encode, produce = msgspec.json.Encoder().encode, producer.produce
+def _produce(producer: Producer, topic: str, items: Items, encode: Any) -> None:
+    produce = producer.produce
     for first in range(0, len(items), BATCH):
         for item in items[first : first + BATCH]:
             while True:
@@ -102,6 +109,7 @@ def _reads(broker: KafkaBroker, rounds: int) -> Seconds:
     topic = broker.create_topic(partitions=PARTITIONS)
     bare_write(broker, topic, list(readings(MESSAGES)))
     ways = {"a bare loop": _bare_read, "Kafka": _read, "Kafka with a store": partial(_read, has_store=True)}
+    ways[WITH_JSON] = partial(_bare_read, decode=json.loads)
     return in_turns({name: partial(way, broker, topic) for name, way in ways.items()}, rounds, check)
 
 
@@ -114,6 +122,7 @@ def _writes(broker: KafkaBroker, rounds: int) -> Seconds:
     topics, items = [broker.create_topic(partitions=PARTITIONS)], list(readings(MESSAGES))
     ways = {
         "a bare loop": bare_write,
+        WITH_JSON: partial(bare_write, encode=json.dumps),
         "KafkaTopic": _write,
         "KafkaTopic with a store": partial(_write, has_store=True),
         "a bare loop with transactions": partial(bare_write, transactions=True),
