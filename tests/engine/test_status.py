@@ -36,7 +36,9 @@ def test_a_status_has_every_field_of_every_part_in_its_order_and_its_type() -> N
     status = ended_run().status()
     for part in (status, *status.nodes, *status.edges, status.loop):
         assert list(vars(part)) == list(type(part).model_fields)
-        assert type(part).model_validate(part.model_dump(), strict=True).model_dump_json() == part.model_dump_json()
+        text = part.model_dump_json()
+        assert type(part).model_validate(vars(part), strict=True).model_dump_json() == text
+        assert type(part).model_validate_json(text, strict=True).model_dump_json() == text
 
 
 def test_a_status_cannot_be_changed() -> None:

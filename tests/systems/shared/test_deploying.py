@@ -53,6 +53,8 @@ def deploy(*options):
             "shop.toml",
             "--to",
             "units",
+            "--executable",
+            "/opt/shop/bin/streamweave-lab",
             "--working-directory",
             "/srv",
             *options,
