@@ -3,6 +3,7 @@
 import asyncio
 import json
 from contextlib import closing
+from threading import Event
 from types import SimpleNamespace
 
 import pytest
@@ -112,6 +113,33 @@ def test_a_resume_ends_the_open_transaction_of_a_killed_process(kafka, topic, si
         process(rows(0, 3)).write(rows(0, 3))
         assert kafka.read(topic) == [0, 1, 2]
     assert len(kafka.messages(topic, isolation="read_uncommitted")) == 5
+
+
+def test_a_call_that_ignores_its_timeout_is_left_behind_and_its_rows_are_written_once(kafka, topic, process, rows):
+    class Hanging:
+        def __init__(self, producer):
+            self.producer = producer
+
+        def __getattr__(self, name):
+            return getattr(self.producer, name)
+
+        def __len__(self):
+            return len(self.producer)
+
+        def send_offsets_to_transaction(self, *_):  # as librdkafka's does if the broker goes down meanwhile
+            is_over.wait()
+
+    is_over, destination = Event(), process()
+    destination.write(rows(0, 2))
+    transactions = destination._transactions
+    transactions._producer, transactions._patience = Hanging(transactions._producer), 2
+    try:
+        with pytest.raises(AwayError, match="committing has taken more than 2 s"):
+            destination.write(rows(2, 4))
+        destination.write(rows(2, 4))
+    finally:
+        is_over.set()
+    assert kafka.read(topic) == [0, 1, 2, 3]
 
 
 def test_a_stale_process_that_fences_the_new_one_only_delays_it(kafka, topic, process, rows, capfd):

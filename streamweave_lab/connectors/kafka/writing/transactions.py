@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import wait
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
+from streamweave_lab.connectors.base.own_thread import OwnThread
 from streamweave_lab.connectors.kafka.writing.count import Count
 from streamweave_lab.connectors.kafka.writing.producer import TopicProducer
 from streamweave_lab.connectors.kafka.writing.rows import Row, Rules
@@ -16,6 +19,8 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic
 
 _ABORT_SECONDS = 0.5
+_OVERDUE = 2.0
+"""Seconds by which a call of the client may exceed its timeout."""
 
 
 class Transactions(TopicProducer):
@@ -27,11 +32,12 @@ class Transactions(TopicProducer):
             Consumer, group_id=name, enable_auto_commit=False, isolation_level="read_committed"
         )
         self._is_open, self._patience = False, patience
+        self._thread = OwnThread(f"transactions of {sink.name}")
 
     def take_over(self) -> Count | None:
         """Fence all earlier producers of this name, end their transaction, and return the count that is then stored."""
         with self._explained("ending earlier transactions"):
-            self._producer.init_transactions(self._patience)
+            self._in_time(self._producer.init_transactions)
         with self._explained("reading the count"):
             (found,) = self._group.committed([TopicPartition(self._topic, 0)], self._patience)
         if found.error is not None:
@@ -51,8 +57,9 @@ class Transactions(TopicProducer):
                 return refusals[0].why
         with self._explained("committing"):
             offset = TopicPartition(self._topic, 0, count.rows, count.metadata())
-            self._producer.send_offsets_to_transaction([offset], self._group.consumer_group_metadata(), self._patience)
-            self._producer.commit_transaction(self._patience)
+            group = self._group.consumer_group_metadata()
+            self._in_time(partial(self._producer.send_offsets_to_transaction, [offset], group))
+            self._in_time(self._producer.commit_transaction)
             self._is_open = False
         return None
 
@@ -61,8 +68,21 @@ class Transactions(TopicProducer):
         if self._is_open:
             with suppress(KafkaException):
                 self._producer.abort_transaction(_ABORT_SECONDS)
+        self._thread.release()
         self._group.close()
         super().close()
+
+    def _in_time(self, call: Callable[[float], object]) -> None:
+        """Make a call that takes a timeout. Raises: KafkaException, also if the call does not keep to it.
+
+        If the broker goes down during `send_offsets_to_transaction`, librdkafka may never return. Its producer is then
+        left behind. That cannot commit anything: nobody asks it to, and the next producer fences it.
+        """
+        answer = self._thread.submit(partial(call, self._patience))
+        if not wait([answer], self._patience + _OVERDUE).done:
+            self._is_open = False  # an abort might not return either
+            raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
+        answer.result()
 
     def _hidden_cause(self) -> KafkaError | None:
         try:
