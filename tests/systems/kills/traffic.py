@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from random import Random
 from threading import Event
-from time import sleep
+from time import monotonic, sleep
 from typing import Any
 
 import redis
@@ -106,9 +106,14 @@ class KafkaTraffic(Traffic):
         for topic in (IN, OUT):
             self.server.create_topic(topic, PARTITIONS)
         self._producer = Producer(self.server.settings(enable_idempotence=True))
+        self._offsets = dict.fromkeys(range(PARTITIONS), OFFSET_BEGINNING)
+        self._watch()
+        undo.callback(lambda: self._consumer.close())
+
+    def _watch(self) -> None:
         self._consumer = Consumer(self.server.settings(group_id="watch", enable_auto_commit=False))
-        undo.callback(self._consumer.close)
-        self._consumer.assign([TopicPartition(OUT, number, OFFSET_BEGINNING) for number in range(PARTITIONS)])
+        self._consumer.assign([TopicPartition(OUT, *each) for each in self._offsets.items()])
+        self._heard_at = monotonic()
 
     def write(self, n: int) -> None:
         def delivered(error: object, _: object) -> None:
@@ -119,7 +124,13 @@ class KafkaTraffic(Traffic):
         self._producer.poll(0)
 
     def read(self) -> list[Row]:
-        return [json.loads(each.value()) for each in self._consumer.consume(10_000, 0.05) if not each.error()]
+        if found := [each for each in self._consumer.consume(10_000, 0.05) if not each.error()]:
+            self._offsets |= {each.partition(): each.offset() + 1 for each in found}
+            self._heard_at = monotonic()
+        elif monotonic() > self._heard_at + 20:  # a consumer may stay silent after its broker's restart
+            self._consumer.close()
+            self._watch()
+        return [json.loads(each.value()) for each in found]
 
     def stop_server(self, chance: Random) -> None:
         self.server.stop(kill=chance.random() < 0.5)
