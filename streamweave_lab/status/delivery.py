@@ -19,7 +19,7 @@ _NAMES = {
 """By whether items may be lost, and whether they may be repeated."""
 _RISKS = {name: risks for risks, name in _NAMES.items()} | {"exactly once": (False, False)}
 _OWN_WORDS = (False, True)
-"""A guarantee that is none of these counts as the default of a sink, "at least once"."""
+"""Any other guarantee counts as a sink's default, "at least once"."""
 
 
 class _Cause(NamedTuple):

@@ -22,7 +22,7 @@ _COMMIT_PATIENCE = 2.0
 
 
 class Topic(NamedTuple):
-    """What a cluster says about a topic."""
+    """A topic, as its cluster describes it."""
 
     id: str
     """A topic that was deleted and made again has another."""

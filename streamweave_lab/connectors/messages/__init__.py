@@ -1,1 +1,1 @@
-"""What the connectors of live systems share: their servers, and messages as items."""
+"""The shared parts of live connectors: servers, and messages as items."""

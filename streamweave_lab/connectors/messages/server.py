@@ -87,7 +87,7 @@ class Served(Generic[S]):
     _server_type: type[S]
     _server_now: S | None = None
     _drawn_secrets: object = None
-    """What has secrets that the run must hide, beside those of its configuration."""
+    """The node's arguments that have secrets. The run hides these too."""
 
     def _set_server(self, server: ServerArgument, config: type[Config] | None) -> None:
         """Check and keep the arguments. Raises: GraphError."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import is_dataclass
 from itertools import chain
@@ -16,7 +15,6 @@ from streamweave_lab.connectors.base.json_values import to_json_line
 from streamweave_lab.connectors.messages.formats import Format, check_format, takes_context
 from streamweave_lab.connectors.messages.message import Message
 from streamweave_lab.connectors.messages.server import S, Served, ServerArgument
-from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.plain_values import PLAIN_TYPES
 
 _encode = msgspec.json.Encoder().encode
@@ -54,13 +52,9 @@ class MessageSink(Served[S], DestinationSink):
 
     @property
     def _is_reachable(self) -> bool | None:
-        """What the last check or write has found; None before the first. From any thread."""
+        """Whether the last check or write reached the server; None before the first. From any thread."""
         driver = getattr(self, "_driver", None)
         return False if self._is_away else (driver is not None and driver._is_started) or None
-
-    def _picker(self, argument: str, pick: Callable[[Any], Any] | Names | None) -> Callable[[Any], Any] | None:
-        """Return the function for an argument such as `key=`, which may name a field. Raises: GraphError."""
-        return picker(self, argument, pick)
 
     def _context(self, item: Any) -> Any:
         """Return the second argument for a `format` function that takes one."""

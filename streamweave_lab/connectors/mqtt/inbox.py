@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from paho.mqtt.client import MQTTMessage
 
 MOST_MESSAGES, MOST_BYTES = WINDOW, 64 * 2**20
-"""What an inbox holds. The window of MQTT is not enough: it counts neither bytes nor messages with QoS 0."""
+"""The limits of an inbox. MQTT's window is not enough, because it counts neither bytes nor messages with QoS 0."""
 
 _TURN = 0.02
 

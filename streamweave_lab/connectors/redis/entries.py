@@ -172,7 +172,7 @@ class _Layout:
 
 
 def _text(value: bytes) -> Any:
-    """Return a text, or the bytes if they are none."""
+    """Return the bytes as text, or unchanged if they are not UTF-8."""
     try:
         return value.decode()
     except UnicodeDecodeError:

@@ -29,13 +29,13 @@ def text_of(entry: Id) -> str:
 
 
 def seconds_of(text: bytes) -> float | None:
-    """Return when an entry was added; None if its producer has chosen an id that is no time, such as 1-0."""
+    """Return when an entry was added; None if its id is not a time, such as 1-0."""
     milliseconds = id_of(text)[0]
     return milliseconds / 1000 if milliseconds in _TIMES else None
 
 
 class Facts(NamedTuple):
-    """What XINFO says of a stream. The defaults are those of one that does not exist."""
+    """The answer of XINFO. The defaults describe a stream that does not exist."""
 
     added: int = 0
     length: int = 0

@@ -47,9 +47,9 @@ class Answer:
     def __init__(self, response: httpx.Response, url: httpx.URL, who: str, server: WebServer) -> None:
         self.status, self.headers = response.status_code, response.headers
         self.url = url
-        """What has answered, after all redirects. Its query may be secret."""
+        """The address that has answered, after all redirects. Its query may be secret."""
         self.who = who
-        """What to call the server in a message."""
+        """The server's name in messages."""
         self._response, self._server = response, server
 
     def __enter__(self) -> Self:

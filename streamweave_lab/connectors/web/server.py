@@ -33,9 +33,9 @@ class WebServer(Server):
     headers: dict[str, SecretStr] = Field(default_factory=dict)
     """More headers for each request, such as X-Api-Key."""
     query: SecretStr | None = live(None)
-    """What followed the "?" of the address."""
+    """The part of the address after its "?"."""
     path_key: SecretStr | None = live(None)
-    """What follows the address in its path, such as the key of a webhook."""
+    """The secret end of the address's path, such as the key of a webhook."""
     timeout: float = Field(60.0, gt=0)
     """After so many seconds without a byte, the server counts as away."""
 

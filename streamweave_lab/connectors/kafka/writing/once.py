@@ -39,7 +39,7 @@ class Once(TopicRows):
         self._resumed: Pending | None = None
         """The rows of the checkpoint, until the count is known to fit them."""
         self._count = Count(0, {})
-        """What the broker has. Nobody else can change it without fencing the producer."""
+        """The count that the broker has. Nobody else can change it without fencing the producer."""
         self._process, self._resumed_end = uuid4().hex, 0
         """A count beyond that end must be by this process: earlier ones write only the rows of the checkpoint."""
         self._renew_at = -inf

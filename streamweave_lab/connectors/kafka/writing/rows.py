@@ -24,7 +24,7 @@ _HEADER_FRAMING = 10
 
 
 class Rules(NamedTuple):
-    """What a topic takes. The defaults are for one that does not tell."""
+    """The limits of a topic. The defaults apply if its settings cannot be read."""
 
     max_bytes: int = 1_000_000
     needs_key: bool = False

@@ -16,7 +16,7 @@ from streamweave_lab.connectors.messages.server import ServerArgument
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.showing import show
 
 _NAME = re.compile(r"[A-Za-z0-9._-]{1,249}")
@@ -67,9 +67,9 @@ class KafkaTopic(MessageSink[KafkaServer]):
         with needing("KafkaTopic", "kafka"):
             import confluent_kafka  # noqa: F401 - a missing extra shows here, and not in the run
         self.topic, self.guarantee, self.prefix, self.on_doubt = topic, guarantee, prefix, on_doubt
-        self._key = self._picker("key", key)
+        self._key = picker(self, "key", key)
         self._headers = (
-            partial(_always, dict(headers)) if isinstance(headers, Mapping) else self._picker("headers", headers)
+            partial(_always, dict(headers)) if isinstance(headers, Mapping) else picker(self, "headers", headers)
         )
         self._check_arguments()
 

@@ -31,7 +31,7 @@ T = TypeVar("T")
 
 @dataclass
 class Progress:
-    """What outlives a reader. If a poll began anew after each 429, one with many pages might never end."""
+    """The state that outlives a reader. If a poll began anew after each 429, one with many pages might never end."""
 
     position: Any = None
     poll: Poll | None = None

@@ -10,7 +10,7 @@ _LONGEST_FIELD = 4096
 
 
 class ServerEvent(NamedTuple):
-    """What an empty line has ended."""
+    """One event. An empty line ends it."""
 
     data: bytes | None
     """None if there was only an id. Unlike a browser, we leave bad UTF-8 as it is, so that it is noticed."""

@@ -61,7 +61,7 @@ def connected(server: WebServer, greetings: Sequence[str | bytes], **options: An
             raise
         except (OSError, ValueError, WebSocketException) as error:
             raise _failure(server, error) from None
-        with suppress(ConnectionClosed):  # whoever uses it next finds out why
+        with suppress(ConnectionClosed):  # the next call reports why it is closed
             for greeting in greetings:
                 connection.send(greeting)
         yield connection
