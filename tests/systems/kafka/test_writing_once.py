@@ -7,7 +7,7 @@ from threading import Event
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
@@ -132,13 +132,38 @@ def test_a_call_that_ignores_its_timeout_is_left_behind_and_its_rows_are_written
     is_over, destination = Event(), process()
     destination.write(rows(0, 2))
     transactions = destination._transactions
-    transactions._producer, transactions._patience = Hanging(transactions._producer), 2
+    transactions._producer, transactions.patience = Hanging(transactions._producer), 2
     try:
         with pytest.raises(AwayError, match="committing has taken more than 2 s"):
             destination.write(rows(2, 4))
         destination.write(rows(2, 4))
     finally:
         is_over.set()
+    assert kafka.read(topic) == [0, 1, 2, 3]
+
+
+def test_the_long_patience_from_an_outage_ends_with_the_first_quick_commit(process, rows):
+    destination = process()
+    destination._patience = 64.0
+    destination.write(rows(0, 2))
+    assert destination._transactions.patience < 64
+
+
+def test_a_transaction_that_hangs_on_the_count_is_named_and_the_sink_goes_on_after_its_abort(
+    kafka, topic, process, rows
+):
+    process().write(rows(0, 2))
+    hanging = Producer(kafka.settings(transactional_id=f"hanging-{topic}"))  # no fencing ends it, as none ends those
+    hanging.init_transactions(60)
+    hanging.begin_transaction()
+    with closing(Consumer(kafka.settings(group_id=f"streamweave-{topic}"))) as group:
+        hanging.send_offsets_to_transaction([TopicPartition(topic, 0, 4)], group.consumer_group_metadata(), 60)
+    destination = process(rows(2, 4))
+    destination._patience = 3.0
+    with pytest.raises(AwayError, match=rf"not ended a transaction in the group 'streamweave-{topic}'.*find-hanging"):
+        destination.write(rows(2, 4))
+    hanging.abort_transaction(60)
+    destination.write(rows(2, 4))
     assert kafka.read(topic) == [0, 1, 2, 3]
 
 

@@ -44,7 +44,10 @@ class Once(TopicRows):
         """A count beyond that end must be by this process: earlier ones write only the rows of the checkpoint."""
         self._renew_at = -inf
         self._patience = PATIENCE
-        """Seconds for each step. They grow, because each attempt begins anew and a slow broker would outlast all."""
+        """Seconds for each step. They grow, because each attempt begins anew and a slow broker would outlast all.
+
+        A commit that is quick brings them back, or a client that hangs in the next outage would be waited for as long.
+        """
 
     def check(self) -> None:
         """Raise ServerError unless the topic can be used."""
@@ -73,7 +76,6 @@ class Once(TopicRows):
             self.close()
             self._patience = min(2 * self._patience, _MOST_PATIENCE)
             raise
-        self._patience = PATIENCE
         numbers = range(pending.first, pending.end)
         return Written({n: self._refusal(why) for n, why in self._count.refused.items() if n in numbers})
 
@@ -96,9 +98,11 @@ class Once(TopicRows):
             for number in found.keys() & range(start, end) if found else ():
                 rows[number - start] = None
             refused = {number: why for number, why in self._count.refused.items() if number >= pending.first}
-            count = Count(end, refused | found, self._process)
+            count, began = Count(end, refused | found, self._process), SYSTEM_CLOCK.now()
             if (why := transactions.commit(rows, count)) is None:
-                self._count, self._resumed, self._renew_at = count, None, SYSTEM_CLOCK.now() + RENEW_SECONDS
+                now = SYSTEM_CLOCK.now()
+                self._count, self._resumed, self._renew_at = count, None, now + RENEW_SECONDS
+                transactions.patience = self._patience = min(max(PATIENCE, 2 * (now - began)), _MOST_PATIENCE)
                 continue
             self.close()  # a producer that has aborted may go on with wrong sequence numbers
             suspects = [number for number, row in enumerate(rows, start) if row is not None]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import wait
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -14,6 +14,7 @@ from streamweave_lab.connectors.base.own_thread import OwnThread
 from streamweave_lab.connectors.kafka.writing.count import Count
 from streamweave_lab.connectors.kafka.writing.producer import TopicProducer
 from streamweave_lab.connectors.kafka.writing.rows import Row, Rules
+from streamweave_lab.errors import AwayError
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic
@@ -28,10 +29,8 @@ class Transactions(TopicProducer):
 
     def __init__(self, sink: KafkaTopic, rules: Rules, name: str, patience: float) -> None:
         super().__init__(sink, rules, transactional_id=name)
-        self._group = self._clients.make(
-            Consumer, group_id=name, enable_auto_commit=False, isolation_level="read_committed"
-        )
-        self._is_open, self._patience = False, patience
+        self._name, self._is_open, self.patience = name, False, patience
+        self._group = self._consumer("read_committed")
         self._thread = OwnThread(f"transactions of {sink.name}")
 
     def take_over(self) -> Count | None:
@@ -39,7 +38,7 @@ class Transactions(TopicProducer):
         with self._explained("ending earlier transactions"):
             self._in_time(self._producer.init_transactions)
         with self._explained("reading the count"):
-            (found,) = self._group.committed([TopicPartition(self._topic, 0)], self._patience)
+            found = self._stored_count()
         if found.error is not None:
             raise self._error(found.error)
         return Count.of(found.offset, found.metadata)
@@ -53,7 +52,7 @@ class Transactions(TopicProducer):
             self._producer.begin_transaction()
             self._is_open = True
             self.send(rows)
-            if refusals := self.wait(self._patience):
+            if refusals := self.wait(self.patience):
                 return refusals[0].why
         with self._explained("committing"):
             offset = TopicPartition(self._topic, 0, count.rows, count.metadata())
@@ -72,14 +71,39 @@ class Transactions(TopicProducer):
         self._group.close()
         super().close()
 
+    def _consumer(self, isolation: str) -> Consumer:
+        return self._clients.make(Consumer, group_id=self._name, enable_auto_commit=False, isolation_level=isolation)
+
+    def _stored_count(self) -> TopicPartition:
+        """Wait until no transaction holds the count. Raises: KafkaException; AwayError if one hangs in the broker.
+
+        Such a transaction may be committed in some partitions, so only a person can decide how to end it.
+        """
+        place = [TopicPartition(self._topic, 0)]
+        try:
+            return self._group.committed(place, self.patience)[0]
+        except KafkaException as error:
+            if error.args[0].code() != KafkaError._TIMED_OUT:
+                raise
+        with closing(self._consumer("read_uncommitted")) as regardless:
+            regardless.committed(place, _OVERDUE)  # if this fails too, the broker does not answer at all
+        with suppress(KafkaException):  # it may have come back just now
+            return self._group.committed(place, _OVERDUE)[0]
+        raise AwayError(
+            f"Kafka at {self.server} has not ended a transaction in the group {self._name!r}, which keeps the count "
+            f"of written rows; if this lasts, find it with `kafka-transactions.sh find-hanging`, and abort it in all "
+            f"its partitions (Kafka 4.3.0 to 4.4.0 can leave one when a broker goes down: KAFKA-20734)"
+        )
+
     def _in_time(self, call: Callable[[float], object]) -> None:
         """Make a call that takes a timeout. Raises: KafkaException, also if the call does not keep to it.
 
-        If the broker goes down during `send_offsets_to_transaction`, librdkafka may never return. Its producer is then
-        left behind. That cannot commit anything: nobody asks it to, and the next producer fences it.
+        If the broker goes down during `send_offsets_to_transaction`, librdkafka may never return
+        (confluentinc/librdkafka#5511). Its producer is then left behind. That cannot commit anything: nobody asks it
+        to, and the next producer fences it.
         """
-        answer = self._thread.submit(partial(call, self._patience))
-        if not wait([answer], self._patience + _OVERDUE).done:
+        answer = self._thread.submit(partial(call, self.patience))
+        if not wait([answer], self.patience + _OVERDUE).done:
             self._is_open = False  # an abort might not return either
             raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
         answer.result()
@@ -100,5 +124,5 @@ class Transactions(TopicProducer):
             self._poll()
             if error.args[0].code() == KafkaError._TIMED_OUT:
                 self._clients.check()
-                raise self._clients.away(f"{step} has taken more than {self._patience:g} s") from None
+                raise self._clients.away(f"{step} has taken more than {self.patience:g} s") from None
             raise self._error(error.args[0]) from None
