@@ -24,7 +24,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from tests.benchmarks.report import Result, alone, answer, sized, told
-from tests.benchmarks.streams import Seconds, compared, in_turns, readings, whole_run
+from tests.benchmarks.streams import Seconds, compared, in_turns, ratios, readings, whole_run
 from tests.systems.servers.kafka import KafkaBroker
 
 MESSAGES = sized(1_000_000, quick=200_000)
@@ -137,7 +137,8 @@ def measure(rounds: int) -> list[Result]:
     for task, pairs in (("reading", READS), ("writing", WRITES)):
         told(f"kafka: {task}")
         group = f"Kafka: {task} {MESSAGES:,} JSON messages in {PARTITIONS} partitions"
-        results += compared(group, alone("kafka", task, rounds), pairs, MESSAGES)
+        results += compared(group, seconds := alone("kafka", task, rounds), pairs, MESSAGES)
+        results += ratios(group, seconds, dict.fromkeys(pairs, WITH_JSON), "the loop with json")
     return results
 
 

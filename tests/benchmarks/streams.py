@@ -56,13 +56,19 @@ def in_turns(ways: dict[str, Way], rounds: int, check: Callable[[Any], None]) ->
 
 def compared(group: str, seconds: Seconds, pairs: dict[str, str], messages: int) -> list[Result]:
     """Return the rate of each way, and its share of the rate of the bare loop that `pairs` names for it."""
-    results = [
+    rates = [
         Result(group, name, messages / median([wall for wall, _ in each]) / 1000, "k/s", at_least=True, noise=None)
         for name, each in seconds.items()
     ]
+    return rates + ratios(group, seconds, pairs, "the loop")
+
+
+def ratios(group: str, seconds: Seconds, pairs: dict[str, str], called: str) -> list[Result]:
+    """Return only the shares. `called` stands for the bare loop in their names."""
+    results = []
     for ours, bare in pairs.items():
         rounds = list(zip(seconds[bare], seconds[ours], strict=True))
         wall, processor = (median([one[kind] / other[kind] for one, other in rounds]) for kind in (0, 1))
-        results.append(Result(group, f"{ours} / the loop", wall, "×", BAR, at_least=True))
-        results.append(Result(group, f"{ours} / the loop, by processor time", processor, "×", at_least=True))
+        results.append(Result(group, f"{ours} / {called}", wall, "×", BAR, at_least=True))
+        results.append(Result(group, f"{ours} / {called}, by processor time", processor, "×", at_least=True))
     return results
