@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Literal, NamedTuple
 
-from confluent_kafka import ConsumerGroupTopicPartitions, IsolationLevel, TopicCollection, TopicPartition
+from confluent_kafka import (
+    OFFSET_INVALID,
+    ConsumerGroupTopicPartitions,
+    IsolationLevel,
+    TopicCollection,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient, OffsetSpec  # type: ignore[attr-defined]  # it has no __all__
 
 from streamweave_lab.connectors.kafka.clients import Clients
@@ -52,10 +58,13 @@ class Cluster:
         level = IsolationLevel.READ_COMMITTED
         asked = self._admin.list_offsets(wanted, isolation_level=level, request_timeout=_PATIENCE)
         # No topic is named, so an unknown partition counts as away: a broker may not have heard of a new one yet.
-        return {
+        found = {
             (each.topic, each.partition): self._clients.result(self._admin, answer).offset
             for each, answer in asked.items()
         }
+        if OFFSET_INVALID in found.values():  # librdkafka gives this, and no error, if the connection breaks meanwhile
+            raise self._clients.away()
+        return found
 
     def commit(self, group: str, offsets: Mapping[Key, int]) -> str | None:
         """Set the offsets of a group without members. Return why that was refused, if it was."""

@@ -3,6 +3,8 @@
 import asyncio
 import logging
 import signal
+from contextlib import closing
+from threading import Timer
 
 import pytest
 from confluent_kafka import KafkaError
@@ -12,6 +14,7 @@ from pydantic import ValidationError
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.connectors.kafka.clients import Clients
+from streamweave_lab.connectors.kafka.cluster import Cluster
 from streamweave_lab.errors import AwayError, RunFailedError, ServerError
 from tests.systems.kafka.reading import graph_of, read, said, spread
 from tests.systems.servers.kafka import KafkaBroker
@@ -142,6 +145,16 @@ def test_a_dead_broker_shows_holds_up_no_end_and_the_run_continues_when_it_is_ba
 
     with KafkaBroker() as kafka:
         asyncio.run(main(kafka))
+
+
+def test_a_broker_that_dies_while_it_is_asked_for_offsets_is_away_and_no_partition_seems_empty():
+    with KafkaBroker() as kafka, closing(Cluster(Clients(c.KafkaServer(address=kafka.address)))) as cluster:
+        key = (spread(kafka, [1, 2, 3], 1), 0)
+        assert cluster.offsets([key], "latest") == {key: 3}
+        kafka.process.send_signal(signal.SIGSTOP)
+        Timer(0.5, kafka.process.kill).start()
+        with pytest.raises(AwayError):
+            cluster.offsets([key], "latest")
 
 
 @pytest.mark.long
