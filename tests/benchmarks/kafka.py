@@ -137,7 +137,8 @@ def measure(rounds: int) -> list[Result]:
     for task, pairs in (("reading", READS), ("writing", WRITES)):
         told(f"kafka: {task}")
         group = f"Kafka: {task} {MESSAGES:,} JSON messages in {PARTITIONS} partitions"
-        results += compared(group, seconds := alone("kafka", task, rounds), pairs, MESSAGES)
+        seconds = alone("kafka", task, rounds)
+        results += compared(group, seconds, pairs, MESSAGES)
         results += ratios(group, seconds, dict.fromkeys(pairs, WITH_JSON), "the loop with json")
     return results
 

@@ -1,4 +1,4 @@
-"""Today's code goes on from the positions and counts that an earlier version has stored for Kafka and Redis."""
+"""A run on Kafka and Redis resumes from the positions and counts of an earlier version."""
 
 import asyncio
 import json

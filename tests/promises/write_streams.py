@@ -20,6 +20,7 @@ from streamweave_lab import connectors as c
 from tests.promises.stored import STORED
 from tests.systems.servers.kafka import KafkaBroker
 from tests.systems.servers.redis import RedisProcess
+from tests.systems.shared.board import until
 
 IN, OUT = "stored-in", "stored-out"
 BEFORE = range(10)
@@ -39,8 +40,7 @@ async def copy(kafka, redis, file, count, *, resume):
     with closing(sw.SqliteStore(file)) as store:
         run = graph.start(store=store, resume=resume)
         await run.started()
-        while not run.settled and min(run.status().node(sink).items_in["in"] for sink in ("out", "copies")) < count:  # noqa: ASYNC110 - a Status has no event
-            await asyncio.sleep(0.02)
+        await until(run, lambda: all(run.status().node(sink).items_in["in"] >= count for sink in ("out", "copies")))
         await run.suspend()
     return run
 

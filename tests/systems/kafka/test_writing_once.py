@@ -153,7 +153,7 @@ def test_a_transaction_that_hangs_on_the_count_is_named_and_the_sink_goes_on_aft
     kafka, topic, process, rows
 ):
     process().write(rows(0, 2))
-    hanging = Producer(kafka.settings(transactional_id=f"hanging-{topic}"))  # no fencing ends it, as none ends those
+    hanging = Producer(kafka.settings(transactional_id=f"hanging-{topic}"))  # the sink cannot fence another id
     hanging.init_transactions(60)
     hanging.begin_transaction()
     with closing(Consumer(kafka.settings(group_id=f"streamweave-{topic}"))) as group:
