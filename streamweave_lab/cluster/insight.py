@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from asyncio import AbstractEventLoop
 from concurrent.futures import Future
+from typing import TypeVar
 
 from streamweave_lab.cluster import shard_verbs
 from streamweave_lab.cluster.coordinator import Coordinator
-from streamweave_lab.engine.insight import GraphInsight, on_loop
+from streamweave_lab.engine.insight import GraphInsight, at_once, on_loop
 from streamweave_lab.engine.peek import Peek, Peeked
+from streamweave_lab.engine.questions.base import Question
+
+T = TypeVar("T")
 
 
 class ClusterInsight(GraphInsight):
@@ -21,3 +25,9 @@ class ClusterInsight(GraphInsight):
     def peek(self, asked: Peek) -> Future[Peeked]:
         """Ask for what has passed a port, on any shard, since the reader last asked."""
         return on_loop(self._loop, shard_verbs.peek(self._cluster, asked))
+
+    def ask(self, question: Question[T]) -> Future[T]:
+        """Ask all shards a question about a node, and join their answers."""
+        if self._cluster.lifecycle.over:
+            return at_once(lambda: question.without_nodes(self._cluster.status))
+        return on_loop(self._loop, shard_verbs.ask(self._cluster, question))

@@ -1,4 +1,4 @@
-"""The verbs that are asked of each shard directly: checkpoint, step, tap and peek. Their reports are joined."""
+"""What is asked of each shard directly: checkpoint, step, tap, peek and questions. The reports are joined."""
 
 from __future__ import annotations
 
@@ -7,19 +7,22 @@ from collections import Counter
 from contextlib import suppress
 from itertools import zip_longest
 from math import inf
-from typing import Any
+from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator import MARGIN_SECONDS, Coordinator
 from streamweave_lab.cluster.roster import KnownShard
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.peek import MOST_ITEMS, Peek, Peeked
+from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.step import Stepped, StepTarget
 from streamweave_lab.engine.tap import Tapped, TappedPort, ports_to_tap, tap_ports
 from streamweave_lab.status.causes import name_of
 from streamweave_lab.status.document import Status
+
+T = TypeVar("T")
 
 _COMMIT_SECONDS = 60.0
 _TAP_SECONDS = 1.0
@@ -110,6 +113,26 @@ async def peek(cluster: Coordinator, asked: Peek) -> Peeked:
     return Peeked(tuple(reversed(newest_first[:MOST_ITEMS])), sum(each.passed for each in parts), skipped)
 
 
+async def ask(cluster: Coordinator, question: Question[T]) -> T:
+    """Return the answer of all shards. Raises: ValueError if one does not answer: a part would pass for the whole."""
+
+    def have_started() -> bool:
+        started = [each for each in cluster.roster.answering() if each.state != "starting"]
+        return cluster.lifecycle.over or len(started) == cluster.plan.shards
+
+    await cluster.until(have_started, MARGIN_SECONDS)
+    shards, seconds = cluster.roster.answering(), question.duration() + MARGIN_SECONDS
+    answers = await asyncio.gather(*(cluster.ask(each, _answer, question, seconds=seconds) for each in shards))
+    parts = {shard.number: each for shard, each in zip(shards, answers, strict=True) if each is not None}
+    if cluster.lifecycle.over and len(parts) < cluster.plan.shards:
+        return question.without_nodes(cluster.status)
+    if (silent := next((number for number in range(cluster.plan.shards) if number not in parts), None)) is not None:
+        raise ValueError(f"shard {silent} does not answer now; ask again when run.status().shards has it running")
+    if refused := next((each for each in parts.values() if isinstance(each, ValueError)), None):
+        raise refused
+    return question.combined(parts)
+
+
 def _brought(shard: KnownShard) -> float:
     """Return how many items the sources of a shard have brought in; infinity if it has no source that could."""
     sent = [node.sent for node in shard.document().nodes if node.role == "source" and node.state != "ended"]
@@ -142,6 +165,13 @@ async def _tap(run: LocalRun, ports: list[str], n: int, seconds: float, every: i
 
 async def _peek(run: LocalRun, asked: Peek) -> Peeked:
     return run.execution.peeks.take(asked)
+
+
+async def _answer(run: LocalRun, question: Question[T]) -> T | ValueError:
+    try:
+        return await question.answer(run.execution)
+    except ValueError as refusal:  # Dask would log it as an error of the worker
+        return refusal
 
 
 async def pass_on(run: LocalRun, timeout: float) -> bool:

@@ -1,4 +1,4 @@
-"""Ask a run for its items and the arguments of its nodes, wherever the run is."""
+"""Ask a run about its items and its nodes, wherever the run is."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.node_settings import NodeSettings, settings_of
 from streamweave_lab.engine.peek import Peek, Peeked
+from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.redaction import show_item
 
@@ -27,6 +28,15 @@ class Insight(Protocol):
 
     def settings(self, node: str) -> Future[NodeSettings]:
         """Ask what a node was made with."""
+
+    def ask(self, question: Question[T]) -> Future[T]:
+        """Ask a question about a node. Cancelling the future ends the work."""
+
+
+def ask_run(run: Any, question: Question[T]) -> Future[T]:
+    """Ask any run a question. One without an Insight answers what its Status tells."""
+    insight = insight_into(run)
+    return at_once(lambda: question.without_nodes(run.status())) if insight is None else insight.ask(question)
 
 
 def insight_into(run: object) -> Insight | None:
@@ -47,7 +57,7 @@ class GraphInsight:
     def settings(self, node: str) -> Future[NodeSettings]:
         """Return what a node was made with, at once."""
         redacts = self._graph.redact is not show_item
-        return _at_once(lambda: settings_of(self._graph[node], self._fields, self._secrets, redacts=redacts))
+        return at_once(lambda: settings_of(self._graph[node], self._fields, self._secrets, redacts=redacts))
 
 
 class _LocalInsight(GraphInsight):
@@ -59,14 +69,24 @@ class _LocalInsight(GraphInsight):
         run = self._run
         with suppress(RuntimeError):  # this thread has no loop
             if run.loop is asyncio.get_running_loop():
-                return _at_once(lambda: run.peeks.take(asked))
+                return at_once(lambda: run.peeks.take(asked))
         if run.loop is None or run.lifecycle.over:  # its loop may be gone
-            return _at_once(lambda: run.peeks.rest(asked))
+            return at_once(lambda: run.peeks.rest(asked))
 
         async def take() -> Peeked:
             return run.peeks.take(asked)
 
         return on_loop(run.loop, take())
+
+    def ask(self, question: Question[T]) -> Future[T]:
+        run = self._run
+        if run.loop is not None and not run.lifecycle.over:
+            return on_loop(run.loop, question.answer(run))
+        try:  # its loop may be gone
+            loop = asyncio.get_running_loop()
+        except RuntimeError:
+            return at_once(lambda: asyncio.run(question.answer(run)))
+        return on_loop(loop, question.answer(run))
 
 
 def on_loop(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> Future[T]:
@@ -80,7 +100,8 @@ def on_loop(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> Fu
         return failed
 
 
-def _at_once(work: Callable[[], T]) -> Future[T]:
+def at_once(work: Callable[[], T]) -> Future[T]:
+    """Do `work` now, and return its result or its error as a future."""
     future: Future[T] = Future()
     try:
         future.set_result(work())

@@ -18,6 +18,7 @@ from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.config_changes import Changes, ConfigRequest, RunParts, request_change
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.losses import has_no_viewer, warn_of_losses
+from streamweave_lab.engine.questions.asking import Asking
 from streamweave_lab.engine.record import EndedRun, without_frames
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RunFailedError
@@ -91,7 +92,7 @@ def on_own_loop(
     return carried
 
 
-class OwnRun(Run):
+class OwnRun(Asking, Run):
     """A run that this process has started. Its subclasses add the verbs that depend on where the nodes are."""
 
     _has_warned = False

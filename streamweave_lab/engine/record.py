@@ -11,13 +11,14 @@ from typing import Any, NoReturn, cast
 from streamweave_lab.durations import Duration
 from streamweave_lab.engine.lifecycle import Lifecycle
 from streamweave_lab.engine.protocol import Run, Verb, check_verb
+from streamweave_lab.engine.questions.asking import Asking
 from streamweave_lab.engine.reports import Drained, Stopped
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StreamweaveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.status.document import EventStatus, Status
 
 
-class EndedRun:
+class EndedRun(Asking):
     """A run that has ended, without its nodes and their items."""
 
     settled = True

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import logging
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
@@ -21,6 +22,8 @@ from streamweave_lab.config.form import Form
 from streamweave_lab.engine.node_settings import NodeSettings
 from streamweave_lab.engine.peek import LONGEST_TEXT, Peeked
 from streamweave_lab.engine.protocol import Verb
+from streamweave_lab.engine.questions import QUESTIONS
+from streamweave_lab.engine.questions.base import Question, adapter
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.tap import Tapped
@@ -122,6 +125,19 @@ def _read(path: str, answer: Answer, summary: str, description: str, result: Any
     return Endpoint("GET", path, answer, summary, description, result, **more)
 
 
+def _question(kind: type[Question[Any]]) -> Endpoint:
+    summary, _, description = inspect.cleandoc(kind.__doc__ or "").partition("\n")
+    schemas = adapter(kind).json_schema()["properties"]
+    parameters = tuple(
+        NODE if name == "node" else Parameter(name, "query", f"See `{name}` in the description.", schema)
+        for name, schema in schemas.items()
+    )
+    return _read(
+        f"/{kind.name}", insight_endpoints.question(kind), summary.rstrip("."), description.strip() or summary,
+        kind.answer_type, parameters=parameters, problems=(404, 409, 422),
+    )  # fmt: skip
+
+
 def _act(verb: Verb, body: type[Body], summary: str, result: Any, *problems: int) -> Endpoint:
     statuses = {200: "The operation ended within `wait`.", 202: "The operation has begun and continues."}
     description = (
@@ -164,6 +180,7 @@ TABLE: tuple[Endpoint, ...] = (
           parameters=(READER, PORT, TEXT), problems=(404, 409, 422)),
     _read("/arguments", insight_endpoints.arguments, "What a node was made with", "Secrets are masked.", NodeSettings,
           parameters=(NODE,), problems=(404,)),
+    *map(_question, QUESTIONS.values()),
     _read("/operations", endpoints.operations, "The latest operations",
           "Newest first. The items of a tap are only in the operation itself.", OperationsDocument),
     _read("/operations/{id}", endpoints.operation, "How far an operation has come",

@@ -1,4 +1,4 @@
-"""The endpoints that show the latest items of a port, and the arguments of a node."""
+"""The endpoints that show the latest items of a port, and answer questions about a node."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from starlette.responses import Response
 
 from streamweave_lab.engine.insight import Insight, insight_into
 from streamweave_lab.engine.peek import LONGEST_TEXT, Peek
-from streamweave_lab.http.endpoints import LOOP_SECONDS, Api
+from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.http.endpoints import LOOP_SECONDS, Answer, Api
 from streamweave_lab.http.problems import Problem, to_json
 
 
@@ -28,10 +29,29 @@ async def items(api: Api, request: Request) -> Response:
 
 async def arguments(api: Api, request: Request) -> Response:
     """GET /arguments."""
+    insight, node = _about_node(api, request)
+    return await _answer(insight.settings(node))
+
+
+def question(kind: type[Question[Any]]) -> Answer:
+    """Return the endpoint of a question."""
+
+    async def ask(api: Api, request: Request) -> Response:
+        insight, _ = _about_node(api, request)
+        try:
+            asked = kind.read(request.query_params)
+        except ValueError as error:
+            raise Problem(422, "refused", str(error)) from None
+        return await _answer(insight.ask(asked), asked.duration())
+
+    return ask
+
+
+def _about_node(api: Api, request: Request) -> tuple[Insight, str]:
     (insight, graph), node = _insight(api), request.query_params.get("node", "")
     if node not in graph.nodes:
         raise Problem(404, "not-found", f"there is no node {node[:80]!r}; GET /status lists the nodes")
-    return await _answer(insight.settings(node))
+    return insight, node
 
 
 def _insight(api: Api) -> tuple[Insight, Any]:
@@ -41,9 +61,9 @@ def _insight(api: Api) -> tuple[Insight, Any]:
     return insight, graph
 
 
-async def _answer(asked: Future[Any]) -> Response:
+async def _answer(asked: Future[Any], seconds: float = 0.0) -> Response:
     try:
-        answer = await asyncio.wait_for(asyncio.wrap_future(asked), LOOP_SECONDS)
+        answer = await asyncio.wait_for(asyncio.wrap_future(asked), LOOP_SECONDS + seconds)
     except TimeoutError:
         what = f"the run's event loop has not answered for {LOOP_SECONDS:g} s; see GET /ready?verbose"
         raise Problem(409, "silent", what) from None

@@ -17,6 +17,7 @@ from streamweave_lab.config.history import History
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.protocol import Verb, check_verb
+from streamweave_lab.engine.questions.asking import Asking
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.tap import Tapped
@@ -113,7 +114,7 @@ async def _connect(
         raise
 
 
-class RemoteRun:
+class RemoteRun(Asking):
     """A run of another process. Made by `streamweave_lab.attach(url)`.
 
     `status()` returns the latest Status at once. While the process does not answer, that Status gets stale: it says so
@@ -130,7 +131,7 @@ class RemoteRun:
         """The loop that sends all requests. Observers are called on it, in its thread."""
         self._poller = StatusPoller(HttpFeed(http), first, loop)
         self._caller = VerbCaller(self.name, http, self._poller)
-        self._insight = partial(RemoteInsight, http, loop)
+        self._insight = partial(RemoteInsight, http, loop, self._poller.status)
         weakref.finalize(self, self._poller.close).atexit = False
 
     def __repr__(self) -> str:

@@ -22,6 +22,7 @@ from streamweave_lab.jupyter.drawer import DrawerService
 from streamweave_lab.jupyter.findings import USUAL_TIMEOUT
 from streamweave_lab.jupyter.frames import Feed, text
 from streamweave_lab.jupyter.hearing import HearingWidget
+from streamweave_lab.jupyter.questions import QuestionService
 from streamweave_lab.jupyter.report.service import Reports
 from streamweave_lab.jupyter.settings import Settings
 from streamweave_lab.jupyter.static_view import WIDGET, static_view
@@ -59,7 +60,7 @@ class Service(Protocol):
         """Drop the reference to the run, which has ended, and answer from what is kept."""
 
 
-_SERVICES: tuple[Callable[..., Service], ...] = (DrawerService, Settings)
+_SERVICES: tuple[Callable[..., Service], ...] = (DrawerService, QuestionService, Settings)
 
 # --- The widget ---
 

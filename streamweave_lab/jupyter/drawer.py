@@ -11,7 +11,7 @@ from streamweave_lab.engine.insight import insight_into
 from streamweave_lab.engine.peek import LONGEST_TEXT, Peek, Peeked
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.splits import read_splits
-from streamweave_lab.showing import show_error, show_text
+from streamweave_lab.jupyter.questions import reason_of, when_done
 from streamweave_lab.status.lag import lag_order
 from streamweave_lab.status.splits import splits_of
 
@@ -146,7 +146,7 @@ class DrawerService:
             peeked = asked.result()
         except Exception as error:
             view.retry_at = self._clock.now() + _RETRY_SECONDS
-            return {"problem": _reason(error)}
+            return {"problem": reason_of(error)}
         if was_slow:
             view.asking = self._insight.peek(view.peek)
         had_problem, view.retry_at = view.retry_at > 0, 0.0
@@ -190,23 +190,18 @@ class DrawerService:
                 try:
                     self._settings[node] = self._with_format(node, asked.result())
                 except Exception as error:
-                    reason = _reason(error)
+                    reason = reason_of(error)
             if node in self._settings:
                 self._send({"answer": request, "stage": "done", "settings": asdict(self._settings[node])})
             else:
                 self._send({"answer": request, "stage": "refused", "reason": reason})
 
-        asked, loop = None if self._insight is None else self._insight.settings(node), self._loop
-        if asked is None or asked.done() or loop is None:
-            answer(asked)
+        if self._insight is None:
+            answer(None)
         else:
-            asked.add_done_callback(lambda done: loop.is_closed() or loop.call_soon_threadsafe(answer, done))
+            when_done(self._insight.settings(node), self._loop, answer)
 
 
 def _splits_message(splits: SplitsStatus) -> dict[str, Any]:
     listed = [each.model_dump() | {"holds": each == splits.holder} for each in splits.listed]
     return {"counts": splits.counts, "listed": listed}
-
-
-def _reason(error: Exception) -> str:
-    return show_text(error, 300) or show_error(error)

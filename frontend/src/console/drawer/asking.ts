@@ -1,0 +1,42 @@
+// Asks the run a question about a node. engine/questions/ has the questions, and jupyter/questions.py passes them on.
+
+import type { Link } from "../link.js";
+import type { Fields } from "../messages.js";
+
+/** What the run has found, or why it does not answer. */
+export type Reply<A> = { found: A; reason?: undefined } | { found?: undefined; reason: string };
+
+const LEAST_PAUSE = 1000;
+/** The pause is so many times as long as the answer took, so that a costly question takes a fifth of the time. */
+const PAUSES = 4;
+
+export function askOnce<A>(link: Pick<Link, "request">, name: string, fields: Fields, hear: (reply: Reply<A>) => void) {
+  link.request("question", { name, fields }, ({ found, reason = "" }) => hear(found ? { found } : { reason }));
+}
+
+/**
+ * Returns a function that a tab calls in each of its updates, with the fields of its question. It asks at once if they
+ * have changed, and otherwise now and then, while `element` is in sight, until it has an answer from the ended run.
+ */
+export function asking<A>(link: Link, name: string, element: Element, hear: (reply: Reply<A>) => void) {
+  let [asked, turn, due, isFinal] = ["", 0, 0, false];
+  const inSight = () => {
+    const { top, bottom, width } = element.getBoundingClientRect();
+    return !document.hidden && width > 0 && bottom > 0 && top < innerHeight;
+  };
+  const ask = (fields: Fields) => {
+    const [text, began, over] = [JSON.stringify(fields), performance.now(), link.store.ended];
+    if (text === asked && (isFinal || (began < due && !over) || !inSight())) return;
+    const mine = ++turn;
+    [asked, due, isFinal] = [text, Infinity, over];
+    askOnce<A>(link, name, fields, (reply) => {
+      if (mine !== turn) return;
+      const pause = Math.max(LEAST_PAUSE, PAUSES * (performance.now() - began));
+      due = performance.now() + pause;
+      // No update comes while a run is idle, and the last change may have come after this answer.
+      setTimeout(() => mine === turn && ask(fields), pause + 10);
+      hear(reply);
+    });
+  };
+  return ask;
+}

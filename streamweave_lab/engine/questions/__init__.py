@@ -1,0 +1,13 @@
+"""Questions about one node, which a run answers wherever its nodes are."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from streamweave_lab.engine.questions.base import Question
+
+_KINDS: tuple[type[Question[Any]], ...] = (
+    # One on each line.
+)
+QUESTIONS = {kind.name: kind for kind in _KINDS}
+"""Each has an HTTP route, and the console may ask it."""
