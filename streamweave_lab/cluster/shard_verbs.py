@@ -114,22 +114,31 @@ async def peek(cluster: Coordinator, asked: Peek) -> Peeked:
 
 
 async def ask(cluster: Coordinator, question: Question[T]) -> T:
-    """Return the answer of all shards. Raises: ValueError if one does not answer: a part would pass for the whole."""
+    """Return the answer of the shards that run the node. One that has ended says only what its last Status tells.
+
+    Raises: ValueError if a shard does not answer, because a part would pass for the whole.
+    """
+    numbers, known = cluster.plan.places[question.node], cluster.roster.shards
 
     def have_started() -> bool:
-        started = [each for each in cluster.roster.answering() if each.state != "starting"]
-        return cluster.lifecycle.over or len(started) == cluster.plan.shards
+        return cluster.lifecycle.over or all(each in known and known[each].state != "starting" for each in numbers)
 
     await cluster.until(have_started, MARGIN_SECONDS)
-    shards, seconds = cluster.roster.answering(), question.duration() + MARGIN_SECONDS
+    shards = [each for each in cluster.roster.answering() if each.number in numbers and not cluster.lifecycle.over]
+    seconds = question.duration() + MARGIN_SECONDS
     answers = await asyncio.gather(*(cluster.ask(each, _answer, question, seconds=seconds) for each in shards))
     parts = {shard.number: each for shard, each in zip(shards, answers, strict=True) if each is not None}
-    if cluster.lifecycle.over and len(parts) < cluster.plan.shards:
-        return question.without_nodes(cluster.status)
-    if (silent := next((number for number in range(cluster.plan.shards) if number not in parts), None)) is not None:
-        raise ValueError(f"shard {silent} does not answer now; ask again when run.status().shards has it running")
     if refused := next((each for each in parts.values() if isinstance(each, ValueError)), None):
         raise refused
+    if cluster.lifecycle.over and len(parts) < len(numbers):
+        return question.without_nodes(cluster.status)
+    for number in sorted(set(numbers) - parts.keys()):
+        if (shard := known.get(number)) is None or shard.status is None or not shard.has_ended:
+            raise ValueError(f"shard {number} does not answer now; ask again when run.status().shards has it running")
+        with suppress(ValueError):  # it holds nothing in a worker any more
+            parts[number] = question.without_nodes(shard.status)
+    if not parts:
+        raise ValueError(f"node {question.node!r} has ended on all its shards, and cannot be asked any more")
     return question.combined(parts)
 
 
