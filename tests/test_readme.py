@@ -61,7 +61,7 @@ def test_the_examples_of_a_page_run(page: str) -> None:
             asyncio.run(awaiting)
 
 
-@pytest.mark.parametrize("page", ["README.md", *PAGES])
+@pytest.mark.parametrize("page", ["README.md", "CONTRIBUTING.md", *PAGES])
 def test_every_link_to_a_file_of_the_project_leads_somewhere(page: str) -> None:
     text = re.sub(r"```.*?```", "", (ROOT / page).read_text(encoding="utf-8"), flags=re.DOTALL)
     links = re.findall(r"\]\(([^)#]+)[^)]*\)", text) + re.findall(r'src="([^"]+)"', text)
@@ -71,3 +71,12 @@ def test_every_link_to_a_file_of_the_project_leads_somewhere(page: str) -> None:
 def test_the_readme_names_every_page() -> None:
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     assert [page for page in PAGES if f"({page})" not in text] == []
+
+
+def test_each_headline_figure_of_the_readme_is_one_of_the_page_on_performance() -> None:
+    def figures(text: str) -> set[str]:
+        return set(re.findall(r"\d+(?:[.,]\d+)*", text))
+
+    headlines = (ROOT / "README.md").read_text(encoding="utf-8").partition("## How fast it is")[2].partition("\n## ")[0]
+    assert figures(headlines)
+    assert figures(headlines) <= figures((ROOT / "docs/performance.md").read_text(encoding="utf-8"))
