@@ -24,12 +24,15 @@ class Reading:
     """Use it on the server's loop. It has no thread, timer or point while nobody asks."""
 
     def __init__(self) -> None:
+        self.is_used = False
+        """Whether anybody has asked for a table or a chart."""
         self._free = asyncio.Semaphore(MOST_THREADS)
         self._charts: dict[object, tuple[Any, asyncio.TimerHandle]] = {}
         """The one that asked longest ago first."""
 
     async def in_thread(self, read: Callable[[], T]) -> T:
         """Return what `read` returns. Neither the run's loop nor the server's waits for it."""
+        self.is_used = True
         try:
             await asyncio.wait_for(self._free.acquire(), WAIT_SECONDS)
         except TimeoutError:

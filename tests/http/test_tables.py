@@ -28,7 +28,6 @@ from streamweave_lab.http.remote_run import attach
 from streamweave_lab.jupyter.remote import values
 from streamweave_lab.jupyter.tables.live import View
 from streamweave_lab.jupyter.tables.rows import Query
-from streamweave_lab.testing import run_virtual
 from tests.http.helpers import NO_TLS, TOKEN, Process, until
 from tests.jupyter.charts.page import Page
 
@@ -125,9 +124,9 @@ def test_values_keep_their_types(serving: Serve) -> None:
 
 
 def test_a_chart_gets_only_what_has_changed_and_the_detail_of_a_zoom(serving: Serve, sent: list[str]) -> None:
-    inbox = sw.Inbox("in")
-    local = sw.Graph("g", inbox >> sw.Collect("t")).start(host="thread")
-    held = local["t"].items
+    rows = sw.Replay("in", [{"x": -1, "y": 0}] * 2, every=3600)
+    local = sw.Graph("g", rows >> sw.Collect("t")).start(host="thread")
+    held = until(lambda: local["t"]._items)
     held += [{"x": n, "y": n * 7919 % 1000} for n in range(20_000)]
     served = serving(local)
     until(lambda: served.run.status().state == "running")
@@ -169,8 +168,9 @@ def shown_by(served: Served) -> Any:
     "sink", [sw.Collect("t"), sw.Latest("t", key=lambda row: row["who"]), sw.TopK("t", 1, "n", key=lambda r: r["who"])]
 )
 def test_only_what_redact_allows_is_sent(serving: Serve, sent: list[str], sink: Any) -> None:
-    end = sink >> sw.Count("end") if isinstance(sink, sw.TopK) else sink
-    frame = shown_by(serving(ended([{"who": "alice", "n": 3}], end, redact=lambda _, row: {"n": row["n"]})))
+    flow = sw.Replay("in", [{"who": "alice", "n": 3}]) >> sink
+    flow = flow >> sw.Count("end") if isinstance(sink, sw.TopK) else flow
+    frame = shown_by(serving(sw.Graph("g", flow, redact=lambda _, row: {"n": row["n"]}).run_to_end()))
     assert frame["n"].tolist() == [3]
     assert "alice" not in "".join(sent)
 
@@ -221,16 +221,20 @@ def test_an_older_server_is_named_as_such(serving: Serve, monkeypatch: pytest.Mo
         serving(ended([1])).run["t"]
 
 
-def test_a_server_forgets_the_chart_that_asked_longest_ago_and_those_that_ask_no_more() -> None:
+def test_a_server_forgets_the_chart_that_asked_longest_ago_and_those_that_ask_no_more(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(reading, "CHART_SECONDS", 0.0)
+
     async def main() -> None:
         kept = reading.Reading()
         for number in range(reading.MOST_CHARTS + 1):
             kept.keep_chart(number, "points")
         assert (kept.take_chart(0), kept.take_chart(1)) == (None, "points")
-        await asyncio.sleep(reading.CHART_SECONDS + 1)
+        await asyncio.sleep(0.001)
         assert kept.take_chart(2) is None
 
-    run_virtual(main())
+    asyncio.run(main())
 
 
 # --- A process that is slow, gone, or back ---
@@ -258,7 +262,7 @@ def test_an_ended_run_keeps_its_rows_and_never_shows_those_of_the_next(serving: 
     served = serving(ended(READINGS))
     table, chart = served.run["t"].table(), served.run["t"].plot()
     until(lambda: table.last and chart._is_final)
-    serving(ended([{"temp": 1}]), port=served.server.port)
+    serving(sw.Graph("g", sw.Replay("in", [1]) >> sw.Collect("t")).start(host="thread"), port=served.server.port)
     answer = answer_of(table, Query(sort="temp"))
     assert (answer["page"]["total"], answer["query"]) == (300, asdict(Query()))
     assert "can show only these rows" in answer["problem"]
