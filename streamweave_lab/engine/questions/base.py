@@ -62,6 +62,6 @@ class Question(ABC, Generic[A]):
 
 
 @cache
-def adapter(kind: type[Any]) -> TypeAdapter[Any]:
+def adapter(kind: type) -> TypeAdapter[Any]:
     """Return what reads a question or an answer from plain values, and writes it as such."""
     return TypeAdapter(kind)
