@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, Self, TypeVar
@@ -61,7 +61,9 @@ class Question(ABC, Generic[A]):
         raise ValueError(f"run {status.graph!r} has ended, and its node {self.node!r} cannot be asked any more")
 
 
-@cache
+_adapters: Callable[[type], TypeAdapter[Any]] = cache(TypeAdapter)
+
+
 def adapter(kind: type) -> TypeAdapter[Any]:
     """Return what reads a question or an answer from plain values, and writes it as such."""
-    return TypeAdapter(kind)
+    return _adapters(kind)
