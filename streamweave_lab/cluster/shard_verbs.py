@@ -1,4 +1,4 @@
-"""What is asked of each shard directly: checkpoint, step, tap, peek and questions. The reports are joined."""
+"""Send checkpoint, step, tap, peek and questions straight to each shard, and join the reports."""
 
 from __future__ import annotations
 

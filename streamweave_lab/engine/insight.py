@@ -30,7 +30,7 @@ class Insight(Protocol):
         """Ask what a node was made with."""
 
     def ask(self, question: Question[T]) -> Future[T]:
-        """Ask a question about a node. Cancelling the future ends the work."""
+        """Ask a question about a node."""
 
 
 def ask_run(run: Any, question: Question[T]) -> Future[T]:

@@ -1,4 +1,4 @@
-"""What every question about a node has: its arguments, how a loop answers it, and how shards' answers are joined."""
+"""The base class of questions about a node."""
 
 from __future__ import annotations
 
