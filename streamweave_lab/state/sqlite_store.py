@@ -14,10 +14,10 @@ from uuid import uuid4
 from weakref import finalize
 
 from streamweave_lab.errors import StateError, StoreHeldError
-from streamweave_lab.state.file_errors import DAMAGE_REMEDY, error_text
+from streamweave_lab.state.file_errors import DAMAGE_REMEDY, error_text, is_outage
 from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import checksum, newer_format_text
-from streamweave_lab.state.outages import lock_wait_ms, may_wait
+from streamweave_lab.state.outages import lock_wait_ms, may_wait, without_waiting
 from streamweave_lab.state.piece_logs import in_tables
 from streamweave_lab.state.store import FORMAT_VERSION
 from streamweave_lab.state.transactional_store import Database, TransactionalStore, as_bytes
@@ -66,7 +66,11 @@ class SqliteStore(TransactionalStore):
         return self._writing("written", empty_wal=alone)
 
     def hold(self, graph: str, alive: Callable[[], bool] = always) -> Lease:
-        """Take the lease on a graph: a lock on a file next to this one, which ends with its process; see `Store`."""
+        """Take the lease on a graph: a lock on a file next to this one, which ends with its process; see `Store`.
+
+        Raises: StateError also if the file is damaged or no store, so that no sink begins with it.
+        """
+        self._check_file()
         try:
             return self._lease(graph, alive).take()
         except OSError as error:
@@ -82,6 +86,16 @@ class SqliteStore(TransactionalStore):
             if self._open is not None:
                 self._open.close()
             self._open = None
+
+    def _check_file(self) -> None:
+        """Refuse a file that can never take a checkpoint. One that is missing or locked will take one later."""
+        try:
+            if os.path.exists(self.path):  # noqa: PTH110 - Path.exists raises if the folder may not be read
+                with without_waiting(), self._reading():
+                    pass
+        except StateError as error:
+            if not is_outage(error):
+                raise
 
     def _lease(self, graph: str, alive: Callable[[], bool]) -> LocalLease:
         real = Path(os.path.realpath(self.path))

@@ -87,6 +87,20 @@ def test_a_start_that_another_sink_refuses_changes_nothing(path, mode, how):
     assert everything(path.parent) == before
 
 
+@only_lines
+@pytest.mark.parametrize("how", [{}, {"deterministic": False}])
+@pytest.mark.parametrize("content", ["", "this is no database" * 100])
+def test_a_start_with_a_store_that_is_no_database_replaces_no_file(path, tmp_path, content, how):
+    Drive(sink(path)).batch(numbered(3)).finish()
+    (file := tmp_path / "state.db").write_text(content)
+    before = everything(path.parent)
+    graph = sw.Graph("g", sw.Replay("numbers", numbered(5)) >> sink(path, mode="replace"))
+    with pytest.raises((RunFailedError, StateError), match=r"state\.db.* is damaged"):
+        graph.run_to_end(store=sw.SqliteStore(file), **how)
+    assert everything(path.parent) == before
+    assert file.read_text() == content
+
+
 @pytest.mark.parametrize("make", [Drive, OnWorker])
 def test_a_check_finds_another_writer_a_missing_folder_and_one_that_cannot_be_written(path, make, monkeypatch):
     driver = make(sink(path, mode="replace")).node._driver
