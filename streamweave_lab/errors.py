@@ -246,12 +246,12 @@ class NotAllowedError(RemoteError, PermissionError):
 
 
 class NotHereError(StreamweaveError, KeyError):
-    """A run in another process was asked for one of its nodes, which only that process has."""
+    """A run in another process was asked for a node that has no table, and that only that process can use."""
 
     def __init__(self, run: str, node: str) -> None:
         self.run, self.node = run, node
         super().__init__(
-            f"node {node!r} is in the process of run {run!r}: see its items with "
+            f"node {node!r} is in the process of run {run!r}, and has no table: see its items with "
             f"await run.tap({node + '.*'!r}), and its counts with run.status().node({node!r})"
         )
 

@@ -181,6 +181,8 @@ class Headless:
             yield
             await _finish_requests()
             await asyncio.sleep(FAREWELL_SECONDS)
+            if server._has_sent_tables:  # clients ask for the last rows only after they have seen the end
+                await asyncio.sleep(FAREWELL_SECONDS)
 
 
 def run_headless(

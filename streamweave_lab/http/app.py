@@ -27,7 +27,7 @@ from streamweave_lab.engine.questions.base import Question, adapter
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.tap import Tapped
-from streamweave_lab.http import endpoints, insight_endpoints
+from streamweave_lab.http import endpoints, insight_endpoints, table_endpoints
 from streamweave_lab.http.access import PROBES, Guard, demand_token
 from streamweave_lab.http.endpoints import Answer, Api
 from streamweave_lab.http.models import (
@@ -107,6 +107,8 @@ READER = Parameter("reader", "query", "Any name that no other client uses.", _SH
 PORT = Parameter("port", "query", 'Such as "parse.out". Without it, the reader is forgotten.', {"type": "string"})
 TEXT = Parameter("text", "query", "Only items that contain this text, in upper or lower case.", _SHORT)
 NODE = Parameter("node", "query", "The name of the node.", {"type": "string"}, required=True)
+QUERY = Parameter("query", "query", "A JSON object with the arguments.", {"type": "string"})
+STARTED = Parameter("started_at", "query", "Refuse unless the run has this `started_at`.", {"type": "string"})
 ID = Parameter("id", "path", "The id of the operation.", {"type": "string", "minLength": 1}, required=True)
 
 
@@ -136,6 +138,12 @@ def _question(kind: type[Question[Any]]) -> Endpoint:
         f"/{kind.name}", insight_endpoints.question(kind), summary.rstrip("."), description.strip() or summary,
         kind.answer_type, parameters=parameters, problems=(404, 409, 422),
     )  # fmt: skip
+
+
+def _rows(path: str, answer: Answer, summary: str, description: str) -> Endpoint:
+    description += " Only what the graph's `redact` allows is sent, and secrets are masked."
+    parameters = (NODE, QUERY, STARTED)
+    return _read(path, answer, summary, description, dict[str, Any], parameters=parameters, problems=(404, 409, 422))
 
 
 def _act(verb: Verb, body: type[Body], summary: str, result: Any, *problems: int) -> Endpoint:
@@ -181,6 +189,15 @@ TABLE: tuple[Endpoint, ...] = (
     _read("/arguments", insight_endpoints.arguments, "What a node was made with", "Secrets are masked.", NodeSettings,
           parameters=(NODE,), problems=(404,)),
     *map(_question, QUESTIONS.values()),
+    _rows("/table", table_endpoints.page, "One page of a node's table, as text",
+          "The query may have `sort`, `descending`, `bars`, `start`, and `rows` up to 200."),
+    _rows("/table/values", table_endpoints.values, "All values of a node's table",
+          "`names` and `columns`; more than 1,000,000 rows or 100 MB are refused. A value that JSON lacks is an object "
+          "with one member, which names its type."),
+    _rows("/table/check", table_endpoints.check, "Whether a node has a table",
+          "`problem` says why the query's `table` or `chart` does not fit the rows."),
+    _rows("/chart", table_endpoints.chart, "What has changed in a node's chart",
+          "For `plot()` of an attached run. A chart that does not ask for 60 s is forgotten."),
     _read("/operations", endpoints.operations, "The latest operations",
           "Newest first. The items of a tap are only in the operation itself.", OperationsDocument),
     _read("/operations/{id}", endpoints.operation, "How far an operation has come",

@@ -30,6 +30,7 @@ from streamweave_lab.http.events import Feed
 from streamweave_lab.http.models import Body, ClusterDocument
 from streamweave_lab.http.operations import Operation, Operations, ServableRun
 from streamweave_lab.http.problems import Problem, problem_of, to_json
+from streamweave_lab.http.reading import Reading
 from streamweave_lab.ops import prometheus
 from streamweave_lab.status import health
 from streamweave_lab.status.document import Status
@@ -44,6 +45,7 @@ class Api:
         self.registry: CollectorRegistry = prometheus.registry(lambda: run.status())
         self.operations = Operations(run, limits.running)
         self.feed = Feed(run)
+        self.reading = Reading()
         self.wrong_tokens = RateLimiter(limits.wrong_tokens, limits.wrong_burst)
         self.openapi = b""
         self.stream_seconds = inf

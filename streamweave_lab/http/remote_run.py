@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import Future
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.actor import actor
 from streamweave_lab.config.diff import Plan
@@ -21,13 +21,14 @@ from streamweave_lab.engine.questions.asking import Asking
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.tap import Tapped
-from streamweave_lab.errors import NotHereError, RemoteError, RunFailedError, StateError, UnreachableError
+from streamweave_lab.errors import RemoteError, RunFailedError, StateError, UnreachableError
 from streamweave_lab.graph.shape import size_text
 from streamweave_lab.http import client, decoding
 from streamweave_lab.http.attached import background_loop, register
 from streamweave_lab.http.client import HttpClient, LostError, RefusedRequest
 from streamweave_lab.http.polling import HttpFeed, StatusPoller
 from streamweave_lab.http.remote_insight import RemoteInsight
+from streamweave_lab.http.remote_tables import RemoteNode, RemoteRows
 from streamweave_lab.http.verb_caller import VerbCaller
 from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
@@ -124,6 +125,9 @@ class RemoteRun(Asking):
     30 s with a key by which the process recognises it, so nothing is carried out twice.
     """
 
+    _has_warned = False
+    """Whether the end of the run has warned of its losses, as that of a run in this process may."""
+
     def __init__(self, http: HttpClient, first: Status, loop: asyncio.AbstractEventLoop) -> None:
         self.name = first.graph
         self.url = http.url
@@ -132,16 +136,24 @@ class RemoteRun(Asking):
         self._poller = StatusPoller(HttpFeed(http), first, loop)
         self._caller = VerbCaller(self.name, http, self._poller)
         self._insight = partial(RemoteInsight, http, loop, self._poller.status)
+        self._new_rows = partial(RemoteRows, http=http, poller=self._poller, loop=loop)
+        self._rows: dict[str, RemoteRows] = {}
         weakref.finalize(self, self._poller.close).atexit = False
 
     def __repr__(self) -> str:
         known = self._poller.last
         return f"<Run of {self.name!r} at {self.url}: {size_text(known.nodes, known.edges)}>"
 
-    def __getitem__(self, name: str) -> NoReturn:
-        """Raise NotHereError, which is a KeyError: the nodes are in the other process."""
-        self._poller.last.node(name)
-        raise NotHereError(self.name, name)
+    def __getitem__(self, name: str) -> Any:
+        """Return the node `name` for its table, `plot()` and `to_pandas()`. These show what `redact` allows.
+
+        Raises: KeyError for an unknown name; NotHereError, which is a KeyError, for a node without a table;
+        RemoteError if the process has an older release.
+        """
+        if name not in self._rows:
+            self._rows[name] = self._new_rows(name)
+        self._rows[name].check()
+        return RemoteNode(self, self._rows[name])
 
     if not TYPE_CHECKING:  # type checkers shall refuse these too
 

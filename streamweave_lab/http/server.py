@@ -140,6 +140,10 @@ class Server:
         """The token that clients send as `Authorization: Bearer …`. Keep it secret: it gives full control."""
         return self._thread.token.text
 
+    @property
+    def _has_sent_tables(self) -> bool:
+        return self._thread._api.reading.is_used
+
     def close(self, timeout: Duration = CLOSE_SECONDS) -> None:
         """Stop answering and free the port, within `timeout` seconds. The run continues. Safe to call twice."""
         self._thread.close(seconds_if_duration("close", "timeout", timeout))
@@ -267,6 +271,9 @@ class RunLink:
         if run is None:
             raise ReferenceError("the run has ended, and nothing refers to it any more")
         return getattr(run, name)
+
+    def __getitem__(self, name: str) -> Any:
+        return self.__getattr__("__getitem__")(name)
 
     def _release(self) -> None:
         self._running = None

@@ -29,6 +29,8 @@ Table = dict[Any, list[Any]]
 """The values of each column."""
 
 _DEEPEST = 20
+_STEP = 10_000
+"""The rows that are read in one call, during which a run in another thread must wait."""
 _EXACT_IN_FLOATS = 2**53
 _NUMBERS = ({int, float}, {int, Decimal})
 """The only types that may be mixed in an Arrow column. Of others, pyarrow would turn one into the other unasked."""
@@ -55,23 +57,34 @@ def arrow_table_of(node: Any) -> Any:
 
 
 def _table_of(node: Any, asked: str) -> Table:
-    """Return the columns. What the node holds is copied in one step, because its run may go on in another thread."""
-    if isinstance(node, Collect):
-        table = _columns(node.items.copy())
-    elif isinstance(node, Latest):
-        latest = node.items.copy()
-        table = _columns(list(latest.values()), list(latest) if _needs_key(node._key) else None)
-    elif isinstance(node, TopK):
-        if (best := getattr(node, "_best", None)) is None:
-            raise NotRunningError(node.name, asked)
-        has_key = _needs_key(node._key)
-        table = _columns([Ranking(key if has_key else None, kept[::-1]) for key, (_, kept) in best.copy().items()])
-    else:
-        table = {"count": [node.count]}
-    if (origin := node._table_origin) is None:
+    origin = node._table_origin
+    table = columns_of(node, asked) if origin is None or origin.remote is None else origin.remote.columns()
+    if origin is None:
         return table
     origin.trouble.warn()
     return table or {name: [] for name in origin.columns}
+
+
+def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None, *, keys: bool = True) -> Table:
+    """Return the columns of the items, or of what `shown` makes of each. Without `keys`, these get no column.
+
+    What the node holds is copied in one step, because its run may go on in another thread.
+    """
+
+    def each_shown(items: Any) -> Any:
+        return items if shown is None else [shown(item) for item in items]
+
+    if isinstance(node, Collect):
+        return _columns(each_shown(node.items.copy()))
+    if isinstance(node, Latest):
+        latest = node.items.copy()
+        return _columns(each_shown(list(latest.values())), list(latest) if keys and _needs_key(node._key) else None)
+    if isinstance(node, TopK):
+        if (best := getattr(node, "_best", None)) is None:
+            raise NotRunningError(node.name, asked)
+        has_key, held = keys and _needs_key(node._key), best.copy()
+        return _columns([Ranking(key if has_key else None, each_shown(kept[::-1])) for key, (_, kept) in held.items()])
+    return {"count": [node.count]}
 
 
 def _needs_key(key: Callable[[Any], Any] | None) -> bool:
@@ -89,11 +102,14 @@ def _columns(items: list[Any], keys: list[Any] | None = None) -> Table:
     moment = lru_cache(maxsize=64)(as_datetime)
     rows = [item if type(item) is dict else _row(item, moment) for item in items]
     table = {}
-    for name in dict.fromkeys(chain.from_iterable(rows)):
-        try:
-            table[name] = list(map(itemgetter(name), rows))
-        except KeyError:
-            table[name] = [row.get(name) for row in rows]
+    for begin in range(0, len(rows), _STEP):
+        some = rows[begin : begin + _STEP]
+        table |= {name: [None] * begin for name in dict.fromkeys(chain.from_iterable(some)) if name not in table}
+        for name, column in table.items():
+            try:
+                column += list(map(itemgetter(name), some))
+            except KeyError:
+                column += [row.get(name) for row in some]
     return _with_keys(keys or [], table)
 
 

@@ -10,7 +10,7 @@ from weakref import ref
 from streamweave_lab.extras import needing
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from streamweave_lab.config.secrets import Secrets
     from streamweave_lab.graph.redaction import Redact
@@ -33,6 +33,28 @@ class RunTrouble(Protocol):
         """Show them as a warning, once."""
 
 
+class Remote(Protocol):
+    """The rows of a node in another process, as `http/remote_tables.py` asks for them."""
+
+    is_history: bool
+    """Whether the node is a Collect."""
+
+    def ask(self, path: str, query: Mapping[str, Any], *, patient: bool = False) -> Any:
+        """Return the answer of an endpoint. The thread of an event loop waits only briefly, unless it is `patient`.
+
+        Raises: RemoteError; NotHereError.
+        """
+
+    def misfit(self, arguments: Mapping[str, Any]) -> str:
+        """Return why the arguments of a "table" or a "chart" do not fit; "" if they do, or if nothing answers."""
+
+    def columns(self) -> dict[Any, list[Any]]:
+        """Return all values. Raises: RemoteError; ValueError if they are too many."""
+
+    def noted(self, note: str) -> str:
+        """Return the note of a table or a chart, after a sentence that tells of a restart."""
+
+
 @dataclass(frozen=True)
 class Origin:
     """The run that a node came from, and its rules for showing items. The node may outlive the run."""
@@ -47,6 +69,8 @@ class Origin:
     """The columns that the node will have, if several aggregates send their rows straight to it."""
     resent: bool = False
     """Whether a window before the node sends early results, or sends results again for late items."""
+    remote: Remote | None = None
+    """Where the rows of an attached run come from. They arrive redacted."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Become None in a pickled node, which belongs to no run."""
@@ -117,7 +141,10 @@ class Tabular:
         fields is in the column `value`. Polars and DuckDB read the same table: `polars.DataFrame(run["out"])`.
         If the run has failed or has dropped items, one RuntimeWarning says so.
 
-        Raises: NotRunningError on a drawing; ValueError for a window whose times no datetime can hold.
+        An attached run sends only what its `redact` allows, and at most 1,000,000 rows and 100 MB.
+
+        Raises: NotRunningError on a drawing; ValueError for a window whose times no datetime can hold, or if an
+        attached run has more than it sends; UnreachableError if its process does not answer.
         """
         from streamweave_lab.operators.frames import data_frame_of  # it imports the subclasses
 

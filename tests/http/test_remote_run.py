@@ -69,9 +69,9 @@ def test_a_drain_gives_its_account_and_the_end_is_known_though_the_process_is_go
     assert ends == ["ended"]
 
 
-def test_its_nodes_are_in_the_other_process_and_it_says_what_to_do_instead(run: RemoteRun) -> None:
-    with pytest.raises(NotHereError, match=r"await run.tap\('board.\*'\)"):
-        run["board"]
+def test_a_node_without_a_table_is_in_the_other_process_and_it_says_what_to_do_instead(run: RemoteRun) -> None:
+    with pytest.raises(NotHereError, match=r"has no table: .* await run.tap\('double.\*'\)"):
+        run["double"]
     with pytest.raises(KeyError, match=wording("no node bord")):
         run["bord"]
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from importlib.resources import files
 from math import inf, isfinite
 from os import PathLike
@@ -18,7 +18,7 @@ from IPython.display import display
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.loop import in_kernel
-from streamweave_lab.errors import NotRunningError
+from streamweave_lab.errors import NotRunningError, UnreachableError
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.charts.changes import Shown
 from streamweave_lab.jupyter.charts.discarded import discards_result
@@ -29,10 +29,10 @@ from streamweave_lab.jupyter.charts.plan import Asked, MisfitError, checked
 from streamweave_lab.jupyter.charts.reading import Reader, plan_for
 from streamweave_lab.jupyter.charts.saving import page_of
 from streamweave_lab.jupyter.charts.thinning import Zoom
+from streamweave_lab.jupyter.remote.reader import RemoteReader
 from streamweave_lab.jupyter.tables.live import LONG_REST, REST_PER_SECOND, SinkWidget, View
 from streamweave_lab.jupyter.tables.rows import entries_of
 from streamweave_lab.jupyter.tables.table import sentence, trouble_html
-from streamweave_lab.operators.sinks import Count
 from streamweave_lab.operators.tabular import Origin
 
 _SHORTEST_REST = 0.25
@@ -40,6 +40,7 @@ _READ_SECONDS = 0.4
 """How long new items are read before the views get what there is so far."""
 _MOST_READ_AT_ONCE = 50_000
 """The most rows that a cell waits for, to leave a picture in its output."""
+_OLD = "The run's process did not answer, so newer rows may be missing."
 
 
 @dataclass(frozen=True)
@@ -74,10 +75,14 @@ class Chart(SinkWidget):
     def __init__(self, node: Any, origin: Origin, asked: Asked, options: dict[str, Any]) -> None:
         self._text = f"<chart of {node!r}>"
         self._figure = Figure(options, self._restyled)
-        self._reading: Reader | None = Reader(node, origin, asked)
+        self._reading: Reader | RemoteReader | None = (
+            Reader(node, origin, asked) if origin.remote is None else RemoteReader(origin.remote, asked)
+        )
         self._drawing = Drawing()
         """The newest drawing of all rows."""
         self._is_final = self._awaits_views = False
+        self._is_old = False
+        """Whether the only problem of the drawing is that the process of its run does not answer."""
         self._period = self._waited = 0.0
         """The seconds between the last two drawings of a node that is read as a whole, and those since the last."""
         self._busy = RLock()
@@ -105,7 +110,9 @@ class Chart(SinkWidget):
         with self._busy:
             self._read_anew(inf)
             drawing, described = self._drawing, self._figure.described()[1]
-        if drawing.problem:
+        if self._is_old and drawing.plan is not None:
+            drawing = replace(drawing, note=f"{_OLD} {drawing.note}")
+        elif drawing.problem:
             raise ValueError(f"the chart of {self._name!r} cannot be saved: {drawing.problem}")
         file.write_text(page_of(self._name, described, drawing, trouble_html(self._origin)), encoding="utf-8")
         return file
@@ -130,6 +137,8 @@ class Chart(SinkWidget):
         live = "Run the notebook to see its live chart."
         if not self._origin.ended:
             return sentence(self._name, f"was still receiving items when this was shown. {live}")
+        if self._origin.remote is not None and not self._is_final:  # a cell does not wait for another process
+            return trouble_html(self._origin) + sentence(self._name, f"is in another process. {live}")
         node = None if self._is_final else self._present_node()
         if (rows := self._drawing.rows if node is None else entries_of(node, False, 0)[0]) > _MOST_READ_AT_ONCE:
             return trouble_html(self._origin) + sentence(self._name, f"has {rows:,} rows. {live}")
@@ -165,8 +174,10 @@ class Chart(SinkWidget):
     def _answer(self, views: dict[str, View], ended: bool) -> float:
         with self._busy:
             reading = self._reading
+            if reading is not None and reading.drawer is not None:
+                reading.drawer.forget_zooms_except({view.query.zoom for view in views.values()})
             if reading is not None and reading.is_repeating and not ended:
-                is_all, rest = True, self._read_a_step()
+                is_all, rest = True, self._read_a_step(reading)
             else:
                 is_all = self._read(_READ_SECONDS)
                 rest = _SHORTEST_REST if is_all else 0.0
@@ -175,8 +186,6 @@ class Chart(SinkWidget):
             elif ended:
                 with self._guard:  # these views need another answer
                     self._views = views | self._views
-            if reading is not None and reading.drawer is not None:
-                reading.drawer.forget_zooms_except({view.query.zoom for view in views.values()})
             state = {
                 "ended": ended and is_all,
                 "of": None if is_all or reading is None else reading.total,
@@ -196,11 +205,11 @@ class Chart(SinkWidget):
             reading.forget_round()
         self._read(seconds)
 
-    def _read_a_step(self) -> float:
+    def _read_a_step(self, reading: Reader | RemoteReader) -> float:
         """Read a little of a node that is read as a whole, and return the seconds to rest."""
         began, used = SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used_by_thread()
         is_drawn = self._read(0.0)
-        rest = REST_PER_SECOND * (SYSTEM_CLOCK.used_by_thread() - used)
+        rest = REST_PER_SECOND * (SYSTEM_CLOCK.used_by_thread() - used + reading.used_elsewhere)
         self._waited += SYSTEM_CLOCK.now() - began + rest
         if is_drawn:
             self._period, self._waited = self._waited, 0.0
@@ -211,6 +220,7 @@ class Chart(SinkWidget):
         reading, ended, is_all = self._reading, self._origin.ended, True
         if self._is_final or reading is None:
             return True
+        self._is_old = False
         try:
             is_all = reading.read(self._present_node, seconds)
             if reading.drawer is not None and (is_all or not reading.is_repeating):
@@ -219,7 +229,8 @@ class Chart(SinkWidget):
         except MisfitError as error:
             self._drawing = replace(self._drawing, rows=reading.total, problem=self._origin.secrets.hide(str(error)))
         except Exception as error:  # such as the store of a cluster; the next attempt may succeed
-            self._drawing = replace(self._drawing, problem=f"The rows cannot be read: {self._shown(error)}")
+            self._drawing = replace(self._drawing, problem=self._unread(error))
+            self._is_old = isinstance(error, UnreachableError)
         self._is_final = ended and is_all
         return is_all
 
@@ -252,10 +263,11 @@ def chart_of(node: Any, *, x: Any, y: Any, by: Any, kind: Any, bins: Any, option
     if origin is None:
         raise NotRunningError(node.name, "plot")
     try:
-        if isinstance(node, Count):
-            raise MisfitError("a Count keeps no items to draw; use a Collect, a Latest or a TopK")
         asked = checked(x, y, by, kind, bins)
-        plan_for(node, origin, asked)
+        if origin.remote is None:
+            plan_for(node, origin, asked)
+        elif problem := origin.remote.misfit({"chart": asdict(asked)}):
+            raise MisfitError(problem)
         return Chart(node, origin, asked, options)
     except MisfitError as error:
         raise ValueError(f"the chart of {node!r}: {origin.secrets.hide(str(error))}") from None

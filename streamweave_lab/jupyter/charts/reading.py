@@ -11,12 +11,12 @@ from typing import Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.graph.redaction import show_item
 from streamweave_lab.jupyter.charts.drawing import Drawer
-from streamweave_lab.jupyter.charts.plan import Asked, Plan, choose
+from streamweave_lab.jupyter.charts.plan import Asked, MisfitError, Plan, choose
 from streamweave_lab.jupyter.charts.points import Points, hashable
 from streamweave_lab.jupyter.tables.cells import Values, values_of
 from streamweave_lab.jupyter.tables.rows import Entry, entries_of, reader_of
 from streamweave_lab.operators.reduce import TopK
-from streamweave_lab.operators.sinks import Collect
+from streamweave_lab.operators.sinks import Collect, Count
 from streamweave_lab.operators.tabular import Origin
 
 Column = Callable[[str], list[Any]]
@@ -33,6 +33,8 @@ _PAUSE = 0.0005
 
 def plan_for(node: Any, origin: Origin, asked: Asked) -> Plan | None:
     """Return the plan for the first and last rows of a node, or None while it has none. Raises: MisfitError."""
+    if isinstance(node, Count):
+        raise MisfitError("a Count keeps no items to draw; use a Collect, a Latest or a TopK")
     total, first = entries_of(node, False, _SAMPLE)
     entries = list(islice(first, _SAMPLE))
     entries += reversed(list(islice(entries_of(node, True, _SAMPLE)[1], min(_SAMPLE, max(0, total - _SAMPLE)))))
@@ -47,6 +49,9 @@ class Reader:
 
     A round can be left after any step. While a running node is read again, `drawer` keeps the round before.
     """
+
+    used_elsewhere = 0.0
+    """The CPU seconds that the last `read` took in another process."""
 
     def __init__(self, node: Any, origin: Origin, asked: Asked) -> None:
         self._origin, self._asked = origin, asked

@@ -48,6 +48,11 @@ def value_of(item: Any, column: str) -> Any:
     return values_of(item).get(column)
 
 
+def is_split(item: Any) -> bool:
+    """Return whether a table may show the fields of an item."""
+    return _splitter(item.__class__) is not _whole
+
+
 @lru_cache(maxsize=256)
 def _splitter(kind: Any) -> Callable[[Any], Values]:
     """Return the function that splits items of a class.

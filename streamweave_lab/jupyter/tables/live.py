@@ -11,6 +11,7 @@ import ipywidgets
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.loop import in_kernel
+from streamweave_lab.errors import NotHereError, RemoteError, UnreachableError
 from streamweave_lab.graph.redaction import redact_error
 from streamweave_lab.jupyter.display import keep_picture
 from streamweave_lab.jupyter.hearing import HearingWidget
@@ -92,6 +93,17 @@ class SinkWidget(HearingWidget):
         """Return the node as it is now, or None once the run has ended and its items were released."""
         run = self._origin.run()
         return self._node() if run is None else run[self._name]
+
+    def _unread(self, error: Exception) -> str:
+        """Return why the rows that are shown are not the newest."""
+        run = self._origin.run()
+        if self._origin.remote is None or not isinstance(error, RemoteError | NotHereError):
+            return f"The rows cannot be read: {self._shown(error)}"
+        if not isinstance(error, UnreachableError) or getattr(run, "detached", False):
+            return f"The rows cannot be read: {error}."
+        if self._origin.ended:
+            return f"The run has ended, and its last rows could not be read: {error}."
+        return f"No new rows can be read: {error}. This goes on by itself when the run answers."
 
     def _shown(self, error: Exception) -> str:
         return self._origin.secrets.hide(redact_error(self._origin.redact, error))

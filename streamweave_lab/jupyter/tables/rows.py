@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from heapq import nlargest, nsmallest
 from itertools import islice
 from secrets import token_hex
 from typing import Any, TypedDict
+
+from msgspec import convert
 
 from streamweave_lab.graph.redaction import redact_error, redact_item, show_item
 from streamweave_lab.jupyter.tables.cells import (
@@ -79,6 +81,10 @@ Entry = tuple[Any, Any, Any, int | None]
 
 def read_page(node: Any, origin: Origin, query: Query) -> Page:
     """Return the rows that `query` asks for. Only sorting looks at all items, and it keeps only the best of them."""
+    if origin.remote is not None:
+        page = convert(origin.remote.ask("/table", asdict(query)), Page)
+        page["note"] = origin.remote.noted(page["note"])
+        return page
     values, hide, end = reader_of(node, origin), origin.secrets.hide, query.start + query.rows
     if query.sort is None:
         total, entries = entries_of(node, query.descending, end)
@@ -116,6 +122,8 @@ def misfit(node: Any, origin: Origin, query: Query) -> str:
     """Return why `sort` or `bars` fits none of the first and last 500 items, or "" if they fit."""
     if query.sort is None and query.bars is None:
         return ""
+    if origin.remote is not None:
+        return origin.remote.misfit({"table": asdict(query)})
     sample = [entry for backwards in (False, True) for entry in islice(entries_of(node, backwards, 500)[1], 500)]
     return origin.secrets.hide(_misfit(list(map(reader_of(node, origin), sample)), query))
 

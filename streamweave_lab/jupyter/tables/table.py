@@ -63,7 +63,8 @@ def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None,
             raise ValueError(f"the table of {node!r}: {option} must be the name of a column, not {show(name)}")
     if type(rows) is not int or not 1 <= rows <= MOST_ROWS:
         raise ValueError(f"the table of {node!r}: rows must be a whole number from 1 to {MOST_ROWS}, not {show(rows)}")
-    newest_first = sort is None and isinstance(node, Collect) and not origin.ended  # its first rows never change
+    is_history = isinstance(node, Collect) if origin.remote is None else origin.remote.is_history
+    newest_first = sort is None and is_history and not origin.ended  # its first rows never change
     query = Query(sort, bool(descending) or newest_first, bars, rows)
     if problem := misfit(node, origin, query):
         raise ValueError(f"the table of {node!r}: {problem}")

@@ -19,6 +19,7 @@ from streamweave_lab.operators.tabular import Origin
 _SHORTEST_REST = 1.0
 
 _RELEASED = "The run has ended and its items were released, so the table can show only these rows."
+_GONE = "The run has ended and its process no longer answers, so the table can show only these rows."
 
 _WIDGETS: WeakKeyDictionary[Any, dict[tuple[str, Query], TableWidget]] = WeakKeyDictionary()
 """The widgets of each working run. A cell that runs again gets the same one."""
@@ -41,7 +42,9 @@ class TableWidget(SinkWidget, Table):
         """A node that has outlived its run. Without this the table could not even be sorted once."""
         self._costly: dict[str, Any] = {}
         """The newest answer to the first query, if it took too long to read it again for a saved notebook."""
-        last = last_page(node, origin, query)
+        self._kept: dict[str, Any] = {}
+        """The newest answer of another process, which is shown while that does not answer."""
+        last = None if origin.remote else last_page(node, origin, query)
         final = {"page": last, "query": asdict(query), "ended": True, "trouble": origin.trouble.sentences()}
         super().__init__(
             node,
@@ -64,8 +67,8 @@ class TableWidget(SinkWidget, Table):
         return self._as_html(self.last or self._read(self._query, ended=True))
 
     def _as_html(self, answer: dict[str, Any]) -> str:
-        rows = static_table(self._name, answer["page"], self._query) if "page" in answer else escape(answer["problem"])
-        return trouble_html(self._origin) + rows
+        rows = static_table(self._name, answer["page"], Query(**answer["query"])) if "page" in answer else ""
+        return trouble_html(self._origin) + escape(answer.get("problem", "")) + rows
 
     def _query_of(self, asked: Any) -> Query | None:
         match asked:
@@ -93,7 +96,11 @@ class TableWidget(SinkWidget, Table):
                 return {**self.last, "problem": _RELEASED, "released": True}  # a copy may be older than `last`
             answer = {"page": read_page(node, self._origin, query), "query": asdict(query), **state}
         except Exception as error:  # such as the store of a cluster; the next attempt may succeed
-            return {"problem": f"The rows cannot be read: {self._shown(error)}", **state}
+            if self._kept and self.last:
+                return {"problem": _GONE, **self.last, "released": True}
+            return {**self._kept, "problem": self._unread(error), **state}
+        if self._origin.remote is not None:
+            self._kept = answer
         rest = REST_PER_SECOND * (SYSTEM_CLOCK.now() - began)
         if query == self._query:
             self._costly = answer if rest > LONG_REST else {}
