@@ -95,6 +95,7 @@ if TYPE_CHECKING:
     from streamweave_lab.http.remote_run import RemoteRun
     from streamweave_lab.ops.log_settings import Level, LogSettings, Profile
     from streamweave_lab.ops.logs import Log
+    from streamweave_lab.recording.reading import read_record
     from streamweave_lab.state.committing import Committing
     from streamweave_lab.state.folder_store import FolderStore
     from streamweave_lab.state.postgres_store import PostgresStore
@@ -196,6 +197,7 @@ __all__ = [
     "min",
     "min_by",
     "quantiles",
+    "read_record",
     "rehearse",
     "runs",
     "std",
@@ -226,6 +228,7 @@ _LATER = {
     "Status": "streamweave_lab.status.document",
     "Written": "streamweave_lab.connectors.base.destination",
     "acting": "streamweave_lab.actor",
+    "read_record": "streamweave_lab.recording.reading",
     "runs": "streamweave_lab.engine.registry",
 }
 """The modules of names that are imported on first use, because drawing a graph does not need them."""

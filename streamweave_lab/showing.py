@@ -317,6 +317,14 @@ __all__ = [
 ]
 
 
+def byte_size(number: int) -> str:
+    """Return a number of bytes as "1.5 MB"."""
+    for unit, each in (("GB", 1e9), ("MB", 1e6), ("kB", 1e3)):
+        if number >= each:
+            return f"{number / each:.1f} {unit}"
+    return f"{number} B"
+
+
 def raised_where(place: str) -> str:
     """Return the words that follow an error, such as " at flights.py:12"; "" without a place."""
     # A kernel names the file of a cell by a long number.

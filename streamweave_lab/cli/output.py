@@ -12,7 +12,7 @@ import click
 from rich.console import Console
 from rich.text import Text
 
-from streamweave_lab.showing import printable, printable_json, printable_line
+from streamweave_lab.showing import byte_size, printable, printable_json, printable_line
 
 Row = Sequence[Any]
 
@@ -74,12 +74,7 @@ def when(seconds: float | None) -> str:
     return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M:%SZ}"
 
 
-def size(number: int) -> str:
-    """Return a number of bytes as "1.5 MB"."""
-    for unit, each in (("GB", 1e9), ("MB", 1e6), ("kB", 1e3)):
-        if number >= each:
-            return f"{number / each:.1f} {unit}"
-    return f"{number} B"
+size = byte_size
 
 
 def _cell(value: Any) -> str:

@@ -55,6 +55,10 @@ _OPTIONS = (
         "--keep", type=click.IntRange(min=1), metavar="N", help=f"How many checkpoints to keep; default: {KEEP}."
     ),
     click.option(
+        "--record", metavar="SIZE|off",
+        help="How much room the record of figures, events and failures may take in the store; default: 20MB.",
+    ),
+    click.option(
         "--resume", type=IdOrName(), metavar="ID|NAME",
         help="Resume from this checkpoint, or go back to this savepoint. A restart with the same NAME does not go back "
         "again.",
@@ -134,7 +138,7 @@ def run_options(command: F) -> F:
 def check_options(options: dict[str, Any]) -> None:
     """Check that the options fit together. Raises: UsageError."""
     needs = {
-        "checkpoint": ("checkpoint_every", "keep", "fresh", "resume", "allow_changed"),
+        "checkpoint": ("checkpoint_every", "keep", "record", "fresh", "resume", "allow_changed"),
         "serve": ("token_file", "allow_host", "tls_cert"),
     }
     for base, others in needs.items():
@@ -145,6 +149,7 @@ def check_options(options: dict[str, Any]) -> None:
         if options[name] == "suspend" and not options["checkpoint"]:
             raise click.UsageError(f"--{name.replace('_', '-')} suspend needs --checkpoint, to save the state there")
     _check_workers(options)
+    _record(options)
     if options["fresh"] and options["resume"]:
         raise click.UsageError("--fresh starts from the beginning and --resume from a checkpoint; use only one of them")
     if bool(options["tls_cert"]) != bool(options["tls_key"]):
@@ -169,6 +174,20 @@ def _check_workers(options: dict[str, Any]) -> None:
         raise click.UsageError("--workers starts workers and --cluster uses others; use only one of them")
     if options["at_end"] == "suspend":
         raise click.UsageError("--at-end suspend cannot be used with --workers and --cluster")
+
+
+def _record(options: dict[str, Any]) -> bool | str:
+    """Return `record=` for the value of --record. Raises: UsageError."""
+    given: str | None = options["record"]
+    if given is None or given == "off":
+        return given is None
+    from streamweave_lab.engine.recorded import record_bytes
+
+    try:
+        record_bytes(given)
+    except ValueError as error:
+        raise click.UsageError(str(error).replace("record= needs False", "--record needs off")) from None
+    return given
 
 
 def _set_log(log: str) -> None:
@@ -298,6 +317,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
             workers=options["workers"],
             cluster=options["cluster"],
             shards=options["shards"],
+            record=_record(options),
         )
         console = _console(log)
         loading.close()

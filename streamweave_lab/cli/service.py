@@ -47,7 +47,9 @@ FAREWELL_SECONDS = 1.0
 
 _PRINTED_EVENTS = ("config.", "server.", "tls.", "token.", "scheduler.", "shard.", "worker.", "savepoint.")
 """Events whose names begin like this are printed."""
-_ALWAYS_PRINTED = ("checkpoint.failed", "run.drain_late", "store.continued", "sink.continued", "sink.rows_removed")
+_ALWAYS_PRINTED = (
+    "checkpoint.failed", "record.failed", "run.drain_late", "store.continued", "sink.continued", "sink.rows_removed",
+)  # fmt: skip
 """These are printed even if a signal has caused them."""
 _PREFIXES = {"config.rejected": "configuration refused: ", "config.differs": "warning: "}
 
@@ -85,6 +87,8 @@ class Headless:
     """The address of a Dask scheduler whose workers run the graph."""
     shards: int | None = None
     """Among how many shards to divide the graph on workers."""
+    record: bool | int | str = True
+    """The size of the record in the store; see `Graph.start`."""
 
     async def run(self, console: Console) -> Run:
         """Run until the sources end or a signal ends the run. Prints progress to `console`, and returns the ended run.
@@ -104,7 +108,7 @@ class Headless:
             with acting("cli"), starting():
                 run = self.graph.start(
                     self.config, store=self.store, checkpoint_every=self.checkpoint_every, resume=self._resume(say),
-                    allow_changed=self.allow_changed, at_end=self.at_end,
+                    allow_changed=self.allow_changed, at_end=self.at_end, record=self.record,
                 )  # fmt: skip
             # This order matters at the end: systemd is notified before the probes stop answering, and signals are
             # handled until last, so that a second Ctrl-C after a quick drain does not cut off the clients.
@@ -125,7 +129,7 @@ class Headless:
                 run = start_on_workers(
                     self.graph, self.config, workers=self.workers, cluster=self.cluster, shards=self.shards,
                     store=self.store, checkpoint_every=self.checkpoint_every, resume=self._resume(say),
-                    allow_changed=self.allow_changed,
+                    allow_changed=self.allow_changed, record=self.record,
                 )  # fmt: skip
             with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):
                 async with self._extras(run), self._served(run):
@@ -217,6 +221,8 @@ def _is_printed(event: EventStatus) -> bool:
     """Return whether to print an event. The signal handlers already print what a signal has done."""
     if event.event in LOSS_WARNINGS or warns_of_data(event.event, event.level):
         return True
+    if event.event == "run.previous":
+        return event.level != "info"
     by_signal = (event.by or "").startswith("signal ")
     return event.event in _ALWAYS_PRINTED or (event.event.startswith(_PRINTED_EVENTS) and not by_signal)
 

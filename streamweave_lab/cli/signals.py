@@ -20,6 +20,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import files_of
 from streamweave_lab.engine.loop import in_kernel
 from streamweave_lab.engine.own_run import OwnRun
+from streamweave_lab.engine.recorded import note_signal
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import IllegalMoveError
@@ -56,6 +57,8 @@ def handle_signals(
     def arrives(number: int, _: object) -> None:
         # loop.add_signal_handler would not say when a signal came, or that it came at all while the loop is blocked.
         came = signal.Signals(number)
+        if came in ENDING:
+            note_signal(run, came.name)
         loop.call_soon_threadsafe(actions[number], came, SYSTEM_CLOCK.now())
         waiting = threading.Timer(UNHEARD_SECONDS, _unheard, (run, came, say))
         waiting.daemon = True

@@ -14,7 +14,9 @@ from contextvars import Context, copy_context
 from dataclasses import replace
 from functools import partial
 from math import inf
+from operator import attrgetter
 from typing import Any
+from weakref import ref
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster import worker
@@ -33,6 +35,7 @@ from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.lifecycle import Lifecycle, State
 from streamweave_lab.engine.parts import Reloads
+from streamweave_lab.engine.recorded import Recording
 from streamweave_lab.engine.snapshot import config_status
 from streamweave_lab.engine.start_steps import left_behind
 from streamweave_lab.errors import RemoteError, StateError, StreamweaveError, UnreachableError
@@ -88,6 +91,7 @@ class Coordinator:
         self._has_warned = False
         self._outage = Outage("store", "the run", str, self._tell)
         self._meter = ProgressMeter()
+        self.recording: Recording | None = None
         self.status = self._status()
 
     def _adopt(self, job: Job) -> None:
@@ -159,6 +163,15 @@ class Coordinator:
                 self.error = error if isinstance(error, StreamweaveError) else StreamweaveError(show_error(error))
         await self._end()
 
+    def keep_record(self, loop: asyncio.AbstractEventLoop, limit: int) -> None:
+        """Record the combined Status in at most `limit` bytes of the store. Call this before `live`."""
+        me = ref(self)
+        self.recording = Recording(self, attrgetter("status"), loop)
+        self.recording.keep_in(self.log.store, limit, lambda: (run := me()) is not None and run._has_lease())
+
+    def _has_lease(self) -> bool:
+        return self._lease is not None and not self._lease.is_lost
+
     async def _divide_as_stored(self) -> None:
         """Take the number of shards from the state to resume, in case the store was busy when the plan was made."""
         shards = await self._when_free(self._beginning.shards_for, self.plan.graph)
@@ -184,6 +197,8 @@ class Coordinator:
     async def _prepare(self) -> None:
         """Have every shard open its nodes and check its sinks. The state in the store stays as it is."""
         await self._when_free(self._take_store)
+        if self.recording is not None:
+            self.recording.open()
         await self._heartbeats.admit_all(has_store=True)
         self.run_number = await self._when_free(self.log.next_run)
         if await self._when_free(self._beginning.fits, self.plan) and not await self._workers_find_damage():
@@ -221,6 +236,9 @@ class Coordinator:
         await self._when_free(beginning.begin, self.plan, self.run_number, self.reloads.version)
         if differs := await self._when_free(beginning.differs, self.config):
             self.events.add("config.differs", differs, level="warning")
+        if self.recording is not None:
+            self.publish()
+            await self.recording.begin()
         self.order(is_begun=True)
 
     async def _when_free(self, work: Callable[..., Any], *arguments: Any, is_slow: bool = False) -> Any:
@@ -324,6 +342,9 @@ class Coordinator:
             self.status = close_account(status, self.roster, wanted, self.error, self.events)
             self.lifecycle.move(State(self.status.state), "end")
         self._store_thread.shutdown(wait=False)
+        if self.recording is not None:
+            self.recording.end()
+            await self.recording.written()
         self._wake_waiters()
 
     def _take_store(self) -> None:
@@ -468,6 +489,7 @@ class Coordinator:
                 "shards": tuple(shard.document() for shard in self.roster.shards.values()),
                 "cluster": health,
                 "hot_shards": hot_shards(plan, self.roster.statuses(), keys),
+                "previous_run": self.recording and self.recording.previous,
             }
         )
         return status.model_copy(update={"progress": self._meter.follow(status)})

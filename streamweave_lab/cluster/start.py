@@ -24,6 +24,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.loop import BEAT_SECONDS
 from streamweave_lab.engine.losses import warn_if_unwatched
+from streamweave_lab.engine.recorded import record_bytes
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.errors import StateError
 from streamweave_lab.extras import needing
@@ -37,13 +38,14 @@ from streamweave_lab.state.transactional_store import TransactionalStore
 def start_on_workers(
     graph: Graph, config: Config | None, *, workers: int | None, cluster: Cluster | None, shards: int | None,
     store: Any, checkpoint_every: float | None, resume: Wish, allow_changed: bool = False,
+    record: bool | int | str = True,
 ) -> ClusterRun:  # fmt: skip
     """See `Graph.start`."""
     with needing("running a graph on several workers", "cluster"):
         from streamweave_lab.cluster.dask import DaskWorkers, OwnWorkers
     scheduler = None if cluster is None else scheduler_in(cluster)
     _check_request(workers, scheduler, store)
-    CheckpointOptions(store, resume=resume)  # raises for options that contradict each other
+    CheckpointOptions(store, resume=resume, record=record)  # raises for options that contradict each other
     if checkpoint_every is not None and not checkpoint_every > 0:
         raise StateError(f"checkpoint_every must be more than 0 seconds, not {checkpoint_every}")
     log = ShardLog(_temporary_store() if store is None else store, graph.name)
@@ -54,6 +56,7 @@ def start_on_workers(
     coordinator = Coordinator(job, pool, beginning)
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
     run = ClusterRun(coordinator, background_loop(), has_store=store is not None)
+    coordinator.keep_record(run.loop, 0 if store is None else record_bytes(record))
     run._outlives_process = cluster is not None
     run._earlier = registry.enter(run)
     hook_kernel()

@@ -142,6 +142,8 @@ class StoreWriter(CheckpointWriter):
         self._over = False
         self.taken_at = 0.0
         """The wall time in the last checkpoint that was written."""
+        self.last_bytes = 0
+        """The size of the last checkpoint."""
         self.has_savepoints = True
         """False once the store is known to have no savepoint of the graph."""
 
@@ -172,6 +174,7 @@ class StoreWriter(CheckpointWriter):
     def write(self, cut: Cut) -> Info:
         """Encode and write a checkpoint; see `CheckpointWriter`."""
         checkpoint = cut.encoded()
+        self.last_bytes = checkpoint.bytes
         try:
             info = self.take_place(cut.graph).write(checkpoint)
         except (StateError, OSError):

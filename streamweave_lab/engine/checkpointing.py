@@ -90,7 +90,8 @@ class CheckpointScheduler:
         try:
             has_place = self._writer is None or self._writer.has_place
             is_simple = has_place and self._beginning is None and self.gate is None and not self.commits.are_needed
-            if is_simple and all(map(self._take_quick, (steps.checks, steps.beginnings, steps.undoings))):
+            is_done = is_simple and all(map(self._take_quick, (steps.checks, steps.beginnings, steps.undoings)))
+            if is_done and not (run.recording and run.recording.is_written):
                 run.core.open_sources()
             elif run.loop is None or (self.commits.is_virtual and self.gate is None):
                 self._complete(self._start())
@@ -143,6 +144,8 @@ class CheckpointScheduler:
                 async with self._writing:
                     await self.commits.committed(dict(run.core.kept))
             await self._take_all(steps.undoings)
+            if run.recording is not None:
+                await run.recording.begin()
             run.core.open_sources()
 
     async def _insist_on_store(self, writer: CheckpointWriter) -> None:

@@ -38,6 +38,7 @@ from streamweave_lab.engine.parts import Draining, Ending, Pausing, Reloads, Res
 from streamweave_lab.engine.peek import Peeks
 from streamweave_lab.engine.progress import ProgressReader
 from streamweave_lab.engine.queue import QueueRunner
+from streamweave_lab.engine.recorded import Recording
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.start_steps import gaps_of
 from streamweave_lab.errors import (
@@ -82,6 +83,8 @@ class Execution:
         self.estimates: Estimates | None = None
         """The last that were made for a console."""
         self.monitor: LoopMonitor | None = None
+        self.recording: Recording | None = None
+        """None in virtual time, and for a shard."""
         self.reloads = Reloads()
         self.checkpoints: Stored | None = None
         self.checkpointer: Saving | None = None
@@ -205,6 +208,8 @@ class Execution:
             self.lifecycle.move(State.RUNNING, "start")
             from_where = "" if resume is None else f", {resume.told}"
             self.events.add("run.started", f"started with {how_many(len(self.graph.nodes), 'node')}{from_where}")
+        if self.recording is not None:
+            self.recording.open()
         if resume is not None and resume.differs:
             self.events.add("config.differs", resume.differs, level="warning")
         if resume is not None and resume.closed:
@@ -244,7 +249,13 @@ class Execution:
     async def over(self) -> None:
         """Wait until the run has ended, in whatever way, and its tasks have cleaned up."""
         await asyncio.shield(asyncio.wrap_future(self._over))
+        await self.tidied()
+
+    async def tidied(self, *, waits_for_record: bool = True) -> None:
+        """After the end, wait for the clean-up of tasks, and briefly for the last write of the record."""
         await self.core.clean_ups.over()
+        if waits_for_record and self.recording is not None:
+            await self.recording.written()
 
     @property
     def is_suspending(self) -> bool:
@@ -322,6 +333,8 @@ class Execution:
                 if (ending := self.draining or self.suspending) is not None:
                     ending.finish()
                 self.lifecycle.move(state, state.value)
+        if self.recording is not None:
+            self.recording.end()
         core.cut, core.final, core.kept = {}, {}, {}
         callbacks, self._on_end = self._on_end, []
         for callback in callbacks:

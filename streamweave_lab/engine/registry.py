@@ -17,6 +17,7 @@ from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.record import EndedRun
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import AbandonedError
+from streamweave_lab.recording.writer import wait_for_last_writes
 
 _EXIT_SECONDS = 2.0
 """How long the interpreter waits at its end for a run in another thread to count what it drops."""
@@ -113,6 +114,7 @@ def _at_exit() -> None:
         except TimeoutError:
             sources = [state for state in run.core.sources if not state.finished]
             say(run.name, f"{AbandonedError(_PROGRAM_ENDED, progress(sources))}; its thread does not answer")
+    wait_for_last_writes()
     set_exit_code()
 
 

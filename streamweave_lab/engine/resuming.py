@@ -15,6 +15,7 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.made_with import check_made_with
 from streamweave_lab.engine.going_back import check_not_given_up, restored_name, way_back
 from streamweave_lab.engine.parts import Resume
+from streamweave_lab.engine.recorded import record_bytes
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
@@ -40,8 +41,10 @@ class CheckpointOptions:
     allow_changed: bool = False
     at_end: str = "close"
     """What to do with open windows when the sources have ended: "close" them, or "suspend" the run."""
+    record: bool | int | str = True
 
     def __post_init__(self) -> None:
+        record_bytes(self.record, has_store=self.store is not None)
         if self.store is not None and not isinstance(self.store, Store):
             raise StateError(f"store= needs a store, such as sw.SqliteStore(path), not {show(self.store)}")
         check_resume(self.resume)

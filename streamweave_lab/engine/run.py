@@ -130,8 +130,9 @@ class LocalRun(OwnRun):
         await in a `finally` or `__aexit__`. The event node.close_failed reports a clean-up that fails or is cut off.
         """
         timeout = seconds_if_duration("drain", "timeout", timeout)
+        ends_it = not self.lifecycle.over  # else `ask` may have no loop to wait on
         report = await self._drained(timeout)
-        await self.core.clean_ups.over()
+        await self.execution.tidied(waits_for_record=ends_it)
         return report
 
     async def _drained(self, timeout: float) -> Drained:
@@ -196,10 +197,11 @@ class LocalRun(OwnRun):
         """
         timeout = seconds_if_duration("suspend", "timeout", timeout)
         self._kept_somewhere("suspend")
+        ends_it = not self.lifecycle.over
         if self._suspend is None:
             self._suspend = Suspend(self.execution, timeout)
         report = self._suspend.report or await asyncio.shield(self._suspend.reported)
-        await self.core.clean_ups.over()
+        await self.execution.tidied(waits_for_record=ends_it)
         return report
 
     @on_own_loop
@@ -210,12 +212,12 @@ class LocalRun(OwnRun):
         For a write of a sink that is under way it waits at most 1 s, and for the clean-up of async nodes 5 s.
         """
         began = self.core.clock.now()
-        if not self.lifecycle.over:
+        if ends_it := not self.lifecycle.over:
             self.execution.stop()
             if self._scheduler is not None:
                 await self._scheduler.written_within(5.0)
                 await self._scheduler.commits.closed_within(1.0)
-        await self.core.clean_ups.over()
+        await self.execution.tidied(waits_for_record=ends_it)
         return Stopped(
             self.core.clock.now() - began, self.dropped, self.execution.events.replaced_by, self.execution.losses
         )

@@ -410,6 +410,7 @@ def build_status(run: Execution) -> Status:
         to_drain=seen.to_drain,
         frontier_split=seen.frontier_split,
         hot_shards=(),
+        previous_run=run.recording and run.recording.previous,
     )
 
 

@@ -35,8 +35,10 @@ from streamweave_lab.engine.losses import warn_if_unwatched
 from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.queue import join_queues
+from streamweave_lab.engine.recorded import Recording, record_bytes
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.engine.run import LocalRun
+from streamweave_lab.engine.snapshot import build_status
 from streamweave_lab.errors import StateError, StoreHeldError, StreamweaveError, user_failure
 from streamweave_lab.graph.collector import collect_as_before, collect_less_often
 from streamweave_lab.graph.graph import Graph
@@ -164,8 +166,15 @@ class _Asked:
         execution.queues = join_queues(run.core.sources, run.name, loop, replaces=self.replaces)
         run.observe(partial(warn_if_unwatched, run.name))
         run.core.keeps_open = self.keeping.at_end == "suspend"
+        if clock is SYSTEM_CLOCK and loop is not None:
+            execution.recording = Recording(execution, build_status, loop)
         if run.checkpointer is not None:
             run.on_end(run.checkpointer.leave)
+        if execution.recording is not None and isinstance(writer := run.checkpoints, StoreWriter):
+            execution.recording.keep_in(
+                writer.store, record_bytes(self.keeping.record), lambda: writer.has_place and not writer.lost,
+                lambda: writer.last_bytes,
+            )  # fmt: skip
         return run
 
     def resumed(self, run: LocalRun) -> Resume | None:

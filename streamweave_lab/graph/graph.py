@@ -125,6 +125,7 @@ class Graph(OwnNames):
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
+        record: bool | int | str = True,
     ) -> LocalRun: ...
 
     @overload
@@ -138,6 +139,7 @@ class Graph(OwnNames):
         checkpoint_every: Duration | None = None,
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
+        record: bool | int | str = True,
     ) -> ClusterRun: ...
 
     @overload
@@ -151,6 +153,7 @@ class Graph(OwnNames):
         checkpoint_every: Duration | None = None,
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
+        record: bool | int | str = True,
     ) -> ClusterRun: ...
 
     def start(
@@ -167,6 +170,7 @@ class Graph(OwnNames):
         workers: int | None = None,
         cluster: Cluster | None = None,
         shards: int | None = None,
+        record: bool | int | str = True,
     ) -> LocalRun | ClusterRun:
         """Start this graph on the running event loop (in a notebook: the kernel's) and return its run at once.
 
@@ -182,6 +186,8 @@ class Graph(OwnNames):
         - `at_end="suspend"` leaves windows open when the sources have ended, so that a later run which resumes can add
           to them. By default they are closed and their results sent; a later run would then send a second result for
           the same window.
+        - `record` is the size of the record that the run keeps in `store`, such as "50MB"; by default 20 MB, and none
+          with False. It has figures, events and failures, and outlives the process; see `sw.read_record`.
 
         To use several processors or machines, start the graph on workers. `plan` shows how it is divided among them.
 
@@ -208,11 +214,11 @@ class Graph(OwnNames):
                 raise ValueError(f"graph {self.name!r}: at_end= and replace= cannot be used on workers")
             return start_on_workers(
                 self, config, workers=workers, cluster=cluster, shards=shards, store=store,
-                checkpoint_every=checkpoint_every, resume=resume, allow_changed=allow_changed,
+                checkpoint_every=checkpoint_every, resume=resume, allow_changed=allow_changed, record=record,
             )  # fmt: skip
         keeping = {
             "store": store, "every": checkpoint_every, "resume": resume, "allow_changed": allow_changed,
-            "at_end": at_end,
+            "at_end": at_end, "record": record,
         }  # fmt: skip
         try:
             return start(self, config, host=host, replace=replace, keeping=keeping)
@@ -229,6 +235,7 @@ class Graph(OwnNames):
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
+        record: bool | int | str = True,
     ) -> LocalRun: ...
 
     @overload
@@ -244,12 +251,13 @@ class Graph(OwnNames):
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
         shards: int | None = None,
+        record: bool | int | str = True,
     ) -> LocalRun | ShardedRun:
         """Run this graph until all its sources have ended, and return the finished run. Also works in a running loop.
 
         By default the run is deterministic: time is virtual, nodes take turns in a fixed order, and the results are the
         same every time. With `deterministic=False` it runs in real time, as fast as it can. `store`, `resume`,
-        `allow_changed` and `at_end` are as for `start`.
+        `allow_changed`, `at_end` and `record` are as for `start`, but only a run in real time keeps a record.
 
         `shards=4` runs the graph in four parts, as on a cluster, but in this process and in virtual time.
 
@@ -274,7 +282,7 @@ class Graph(OwnNames):
             warn_of_losses(self.name, sharded.status().losses)
             sharded._has_warned = True
             return sharded
-        keeping = {"store": store, "resume": resume, "allow_changed": allow_changed, "at_end": at_end}
+        keeping = {"store": store, "resume": resume, "allow_changed": allow_changed, "at_end": at_end, "record": record}
         try:
             run = run_to_end(self, config, deterministic=deterministic, keeping=keeping)
         except StreamweaveError as error:

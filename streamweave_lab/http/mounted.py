@@ -64,6 +64,7 @@ class Endpoints:
         Raises: ValueError for an unknown `end`, for "suspend" without a store, or if another run is being served.
         At the end: RunFailedError if the run has failed; StreamweaveError if it has dropped items or was not saved.
         """
+        from streamweave_lab.engine.recorded import keep_recent
         from streamweave_lab.http.app import application
         from streamweave_lab.http.endpoints import Api
         from streamweave_lab.http.server import check_regularly
@@ -78,6 +79,7 @@ class Endpoints:
         if self._app is not None:
             raise ValueError("these Endpoints already serve a run; mount one Endpoints for each run")
         report_folded(run, run.status(), port_limit())
+        keep_recent(run)
         api = Api(run, self._token, self._limits, self._verify)
         api.loop, api.stream_seconds = asyncio.get_running_loop(), STREAM_SECONDS
         self._token.emit_event = partial(emit_event, run)

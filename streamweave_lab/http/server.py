@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine.recorded import keep_recent
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.extras import needing
 
@@ -90,6 +91,7 @@ def serve(
     allowed = {*map(bracketed, hosts), *LOOPBACK, bracketed(host)} if hosts or loopback else {ANY}
     listening = _listen(host, port)
     report_folded(run, run.status(), port_limit())
+    keep_recent(run)
     thread = _ServerThread(
         run, listening, found, not loopback, frozenset(allowed), certificate, limits or Limits(), verify
     )

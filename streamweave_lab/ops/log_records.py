@@ -90,6 +90,8 @@ def fields(record: Record, *, items: bool) -> Fields:
 
 def message(event: EventStatus, *, items: bool) -> str:
     """Return the event's message. Without `items` it only names an error, whose text may quote the item."""
+    if event.event == "run.previous" and not items:
+        return _with_type_only(event)
     if items or not event.event.startswith("node.") or _quotes_no_item(event.traceback):
         return event.message
     named = _ERROR.sub(r": \1", _with_type_only(event))

@@ -228,6 +228,14 @@ class RemoteFiles:
         with suppress(FileNotFoundError), _as_os_error():
             self._files.rm(str(self._base / folder), recursive=True)
 
+    def sizes(self, folder: str) -> dict[str, int]:
+        """Return the size of each file in a folder, by name; none if it does not exist."""
+        path = str(self._base / folder)
+        with suppress(FileNotFoundError), _as_os_error():
+            self._files.invalidate_cache(path)
+            return {PurePosixPath(each["name"]).name: each["size"] or 0 for each in self._files.ls(path, detail=True)}
+        return {}
+
     def write(self, path: str, content: bytes) -> None:
         """Write a small file, replacing an existing one."""
         with _as_os_error():

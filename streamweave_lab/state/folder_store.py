@@ -32,6 +32,7 @@ from streamweave_lab.state.piece_logs.in_folders import LogFolders
 from streamweave_lab.state.piece_logs.stored_form import PieceReader
 from streamweave_lab.state.pieces import Pieces
 from streamweave_lab.state.remote_lease import RemoteLease
+from streamweave_lab.state.shelves import FolderShelf, RemoteShelf, Shelf
 from streamweave_lab.state.store import (
     Checkpoint,
     Info,
@@ -167,6 +168,14 @@ class FolderStore(OwnNames):
     def held(self, graph: str) -> StoreHeldError | None:
         """Return the StoreHeldError that `hold` would raise now, or None. This changes nothing. Raises: OSError."""
         return self._lease(graph, always).taken()
+
+    def record_shelf(self) -> Shelf:
+        """Return where runs keep their record: in the folder `.record`, next to the checkpoints."""
+        name = ".record" + ("" if self.shard is None else f".shard_{self.shard}")
+        if isinstance(self._files, LocalFiles):
+            return FolderShelf(self._files.base / name)
+        assert isinstance(self._files, RemoteFiles)  # noqa: S101 - there is no third kind
+        return RemoteShelf(self._files, name, self.base)
 
     def close(self) -> None:
         """Do nothing: no file stays open."""

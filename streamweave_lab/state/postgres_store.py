@@ -12,6 +12,7 @@ from streamweave_lab.state.lease import Lease, always
 from streamweave_lab.state.manifest import newer_format_text
 from streamweave_lab.state.piece_logs import in_tables
 from streamweave_lab.state.postgres_lease import PostgresLease
+from streamweave_lab.state.shelves import Shelf
 from streamweave_lab.state.store import FORMAT_VERSION
 from streamweave_lab.state.transactional_store import Database, TransactionalStore
 
@@ -73,6 +74,12 @@ class PostgresStore(TransactionalStore):
     def held(self, graph: str) -> StoreHeldError | None:
         """Return the StoreHeldError that `hold` would raise now, or None. Raises: StateError."""
         return self._lease(graph, always).taken()
+
+    def record_shelf(self) -> Shelf:
+        """Return where runs keep their record: in the table `streamweave_record`, by a connection of its own."""
+        from streamweave_lab.state.postgres_shelf import PostgresShelf
+
+        return PostgresShelf(self._session._url)
 
     def close(self) -> None:
         """Close the connection."""

@@ -19,6 +19,7 @@ from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import checksum, newer_format_text
 from streamweave_lab.state.outages import lock_wait_ms, may_wait, without_waiting
 from streamweave_lab.state.piece_logs import in_tables
+from streamweave_lab.state.shelves import FolderShelf, Shelf
 from streamweave_lab.state.store import FORMAT_VERSION
 from streamweave_lab.state.transactional_store import Database, TransactionalStore, as_bytes
 from streamweave_lab.state.turns import turn
@@ -79,6 +80,13 @@ class SqliteStore(TransactionalStore):
     def held(self, graph: str) -> StoreHeldError | None:
         """Return the StoreHeldError that `hold` would raise now, or None. This changes nothing. Raises: OSError."""
         return self._lease(graph, always).taken()
+
+    def record_shelf(self) -> Shelf | None:
+        """Return where runs keep their record: in the folder `.NAME-record` next to the file, so it needs no lock."""
+        if str(self.path) == ":memory:":
+            return None
+        real = Path(os.path.realpath(self.path))
+        return FolderShelf(real.with_name(f".{real.name}-record"), as_private_as=real)
 
     def close(self) -> None:
         """Close the file."""

@@ -15,6 +15,7 @@ from streamweave_lab.status.losses import (
     losses_of_node,
 )
 from streamweave_lab.status.outside import Delivery, ServerStatus, SplitLag
+from streamweave_lab.status.run_end import RunEnd
 
 STATUS_VERSION = 1
 
@@ -527,6 +528,8 @@ class Status(_Document):
     """The split that the frontier cannot pass; None unless the source that is furthest behind has splits."""
     hot_shards: tuple[HotShard, ...] = ()
     """Of a run on several shards: at most one for each node with a key."""
+    previous_run: RunEnd | None = None
+    """How the run before it in the same store ended; None if there is no record of one."""
 
     def __str__(self) -> str:
         return text_of(self)

@@ -41,6 +41,7 @@ QUESTIONS = {
     "trouble": "What is in trouble?",
     "checkpoint": "What is wrong with checkpoints?",
     "spread": "What cannot use all workers?",
+    "previous": "How did the run before end?",
 }
 
 
@@ -95,8 +96,16 @@ def explain(status: Status) -> Explained:
             *spread,
             *hot_shard_explanations(status),
             *_formats(status),
+            *_previous(status),
         ),
     )
+
+
+def _previous(status: Status) -> Iterator[Explanation]:
+    """Return how the run before ended, if its store has a record of that."""
+    if (end := status.previous_run) is not None:
+        facts = {"cause": end.how, "run": end.number, "node": end.node, "process": end.process, "at": end.heard_at}
+        yield Explanation("previous", f"the run before {end}", facts)
 
 
 def _lags(status: Status) -> Iterator[Explanation]:
