@@ -1,0 +1,190 @@
+"""A run records how it ended, and the next run says so."""
+
+import asyncio
+import io
+import json
+import os
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+from pydantic import SecretStr
+
+import streamweave_lab as sw
+from streamweave_lab.errors import StateError
+from streamweave_lab.recording import book
+from streamweave_lab.recording.entries import unpacked
+from tests.recording.shop import ended, endless, events, pages, shop, until
+
+ROOT = Path(__file__).parents[2]
+
+
+def test_the_next_run_says_how_the_last_one_failed(any_store):
+    first = ended(shop({"price": 1}, {"cost": 2}), any_store)
+    assert first.status().previous_run is None
+    run = ended(shop({"price": 1}, {"cost": 2}, read=len), any_store, resume=True)
+    before = run.status().previous_run
+    assert (before.how, before.number, before.node) == ("failed", 1, "read")
+    assert (before.error, before.item) == ("KeyError('price')", "{'cost': 2}")
+    assert [(each.level, "KeyError" in each.message) for each in events(run, "run.previous")] == [("warning", True)]
+    assert "KeyError('price')" in str(run.explain())
+    assert sw.Status.model_validate_json(run.status().model_dump_json()).previous_run == before
+
+    record = sw.read_record(any_store)
+    assert ([each.end.how for each in record.runs], record.problems) == (["failed", "finished"], ())
+    kept, had = record.runs[0].last_status(), first.status()
+    assert [(n.name, n.items_in, n.items_out) for n in kept.nodes] == [
+        (n.name, n.items_in, n.items_out) for n in had.nodes
+    ]
+    assert kept.events == had.events
+
+
+@pytest.mark.parametrize(("verb", "how"), [("drain", "drained"), ("suspend", "suspended"), ("stop", "stopped")])
+def test_the_end_is_on_the_disk_when_a_verb_returns(store, verb, how):
+    async def main():
+        run = endless().start(store=store)
+        await until(lambda: run.core.sources_open)
+        assert sw.read_record(store).runs[0].end.how == "running"
+        await getattr(run, verb)()
+        (page,) = pages(store)
+        assert book.last_pulse(unpacked(page.read_bytes())[0]).how == how
+
+    asyncio.run(main())
+    assert [each.level for each in events(ended(shop(), store), "run.previous")] == ["info"]
+
+
+KILLED = """
+import asyncio, os, sys, streamweave_lab as sw
+from streamweave_lab.recording import recorder
+recorder.LOOK_SECONDS, recorder.BEHIND_SECONDS = 0.02, 0.05
+def step(n):
+    return os.kill(os.getpid(), 9) if sys.argv[2] == "first item" else n
+async def main():
+    graph = sw.Graph("shop", sw.Replay("rows", range(10**9)) >> sw.Map("read", step) >> sw.Count("out"))
+    await graph.start(store=sw.SqliteStore(sys.argv[1])).done()
+asyncio.run(main())
+"""
+
+
+def counted(store):
+    with suppress(StateError):
+        return sw.read_record(store).runs[0].last_status().node("out").items_in["in"]
+    return 0
+
+
+@pytest.mark.parametrize("when", ["first item", "later"])
+def test_a_process_that_gets_sigkill_leaves_its_figures_and_the_next_run_says_that_it_was_killed(store, when):
+    command = [sys.executable, "-c", KILLED, str(store.path), when]
+    with subprocess.Popen(command, env=os.environ | {"PYTHONPATH": str(ROOT)}) as process:
+        try:
+            if when == "later":
+                asyncio.run(until(lambda: counted(store)))
+                assert sw.read_record(store).runs[0].end.how == "running"
+            else:
+                process.wait(60)
+        finally:
+            process.kill()
+    assert process.returncode == -signal.SIGKILL
+    (killed,) = sw.read_record(store.path).runs
+    assert (killed.end.how, killed.end.process.rpartition(":")[2]) == ("killed", str(process.pid))
+    assert bool(counted(store)) == (when == "later")
+    assert "run.started" in [event.event for event in killed.events]
+    assert "was killed or crashed" in str(ended(shop(), store).explain())
+
+
+def test_a_crash_loop_keeps_its_first_and_last_runs_and_names_the_first_cause(store, monkeypatch):
+    monkeypatch.setattr(book, "LAST_OF_LOOP", 2)
+    ended(shop({"price": 1}), store)
+    ended(shop(None), store)
+    for _ in range(8):
+        run = ended(shop({}), store)
+    assert [each.end.number for each in sw.read_record(store).runs] == [1, 2, 3, 4, 8, 9, 10]
+    said = str(run.status().previous_run)
+    assert "8 runs in a row have ended badly" in said
+    assert "read: TypeError;" in said.partition("the first failed")[2]
+
+
+def test_the_log_names_the_failure_before_without_quoting_the_item(store):
+    for _ in range(2):
+        ended(shop("private", read=int), store)
+    with sw.log_to(written := io.StringIO()):
+        ended(shop(), store)
+    (line,) = [each for each in map(json.loads, written.getvalue().splitlines()) if each["event"] == "run.previous"]
+    assert (line["level"], "read: ValueError" in line["message"]) == ("warning", True)
+    assert "private" not in written.getvalue()
+
+
+class Keyed(sw.Config):
+    key: SecretStr = SecretStr("hunter2-hunter2")
+
+
+def all_text(store):
+    """Return everything that is in the record, decompressed."""
+    entries = [e for page in pages(store) for e in unpacked(page.read_bytes())[0]]
+    return repr([entry.value(dict) for entry in entries])
+
+
+def test_the_record_has_no_secret_and_nothing_that_redact_hides(store):
+    secret = Keyed().key.get_secret_value()
+    ended(shop(f"with {secret}", read=int), store, Keyed())
+    assert ("ValueError" in all_text(store), secret in all_text(store)) == (True, False)
+    ended(shop("Ada Lovelace", read=int, redact=lambda port, item: "hidden"), store)
+    assert ("hidden" in all_text(store), "Lovelace" in all_text(store)) == (True, False)
+
+
+def test_the_record_of_a_sqlite_file_is_as_private_as_the_file(store):
+    shop().run_to_end(store=store)
+    store.path.chmod(0o600)
+    ended(shop(), store)
+    assert Path(str(store.record_shelf())).stat().st_mode & 0o777 == 0o700
+
+
+def test_graphs_in_one_store_have_a_record_each(store):
+    ended(shop({}), store)
+    other = ended(sw.Graph("Shop.1-2", sw.Replay("rows", [1]) >> sw.Count("out")), store)
+    assert other.status().previous_run is None
+    assert [sw.read_record(store, name).runs[0].end.how for name in ("shop", "Shop.1-2")] == ["failed", "finished"]
+    with pytest.raises(StateError, match="graph="):
+        sw.read_record(store)
+    with pytest.raises(StateError, match="'shop'"):
+        sw.read_record(store, "shp")
+
+
+def test_no_record_is_kept_if_it_is_turned_off_or_time_is_virtual(store, tmp_path):
+    ended(shop(), store, record=False)
+    shop().run_to_end(store=store)
+    with pytest.raises(StateError, match="record=False"):
+        sw.read_record(store)
+    with pytest.raises(StateError, match="no store"):
+        sw.read_record(tmp_path / "typo.db")
+    assert [file.name for file in tmp_path.iterdir() if "record" in file.name or "typo" in file.name] == []
+
+
+@pytest.mark.parametrize("size", [0, 20, -1, "much", "1kB", 2.5, None])
+def test_a_wrong_size_is_refused(store, size):
+    with pytest.raises(ValueError, match="50MB"):
+        ended(shop(), store, record=size)
+
+
+def test_a_size_without_a_store_is_refused():
+    with pytest.raises(ValueError, match="store="):
+        ended(shop(), None, record="50MB")
+
+
+@pytest.mark.long
+def test_a_run_on_workers_keeps_a_record_too(store):
+    async def main():
+        with pytest.raises(sw.errors.RunFailedError):
+            await shop({"price": 1}, {}, read=lambda row: row["price"]).start(store=store, workers=1, shards=2).done()
+        run = shop({"price": 1}, {}, read=len).start(store=store, workers=1, resume=True)
+        await run.done()
+        return run
+
+    assert asyncio.run(main()).status().previous_run.error == "KeyError('price')"
+    failed, finished = sw.read_record(store).runs
+    assert (failed.end.how, finished.end.how, finished.last_status().node("out").items_in) == (
+        "failed", "finished", {"in": 2},
+    )  # fmt: skip
