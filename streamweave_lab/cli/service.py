@@ -44,6 +44,8 @@ ANSWER_SECONDS = 2.0
 """How long requests that are under way may take after the run has ended."""
 FAREWELL_SECONDS = 1.0
 """How long the server stays after the run has ended, so that clients see how it ended."""
+LAST_ROWS_SECONDS = 1.0
+"""How much longer it stays if it has sent tables: clients ask for the last rows only after they have seen the end."""
 
 _PRINTED_EVENTS = ("config.", "server.", "tls.", "token.", "scheduler.", "shard.", "worker.", "savepoint.")
 """Events whose names begin like this are printed."""
@@ -185,8 +187,8 @@ class Headless:
             yield
             await _finish_requests()
             await asyncio.sleep(FAREWELL_SECONDS)
-            if server._has_sent_tables:  # clients ask for the last rows only after they have seen the end
-                await asyncio.sleep(FAREWELL_SECONDS)
+            if server._has_sent_tables:
+                await asyncio.sleep(LAST_ROWS_SECONDS)
 
 
 def run_headless(

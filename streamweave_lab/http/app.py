@@ -190,7 +190,7 @@ TABLE: tuple[Endpoint, ...] = (
           parameters=(NODE,), problems=(404,)),
     *map(_question, QUESTIONS.values()),
     _rows("/table", table_endpoints.page, "One page of a node's table, as text",
-          "The query may have `sort`, `descending`, `bars`, `start`, and `rows` up to 200."),
+          "The query may have `sort`, `descending`, `bars`, `start` (up to 10,000 if sorted), and `rows` up to 200."),
     _rows("/table/values", table_endpoints.values, "All values of a node's table",
           "`names` and `columns`; more than 1,000,000 rows or 100 MB are refused. A value that JSON lacks is an object "
           "with one member, which names its type."),

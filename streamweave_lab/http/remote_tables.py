@@ -17,7 +17,7 @@ from streamweave_lab.errors import NotHereError, RemoteError, UnreachableError
 from streamweave_lab.graph.redaction import show_item
 from streamweave_lab.http.client import BusyError, HttpClient, RefusedRequest
 from streamweave_lab.http.polling import SILENT_SECONDS, StatusPoller
-from streamweave_lab.operators.tabular import Origin, Tabular
+from streamweave_lab.operators.tabular import ATTACH_AGAIN, Origin, Tabular
 from streamweave_lab.showing import instant
 from streamweave_lab.status.trouble import trouble_of
 
@@ -58,7 +58,7 @@ class RemoteRows:
         self.name, self.kind = name, poller.last.node(name).kind
         self.is_history = self.kind == "Collect"
         self._http, self._poller, self._loop = http, poller, loop
-        self._started_at = poller.last.started_at
+        self._started_at, self._has_followed = poller.last.started_at, not poller.settled
         self._is_checked = self._is_slow = False
 
     def check(self) -> None:
@@ -83,6 +83,8 @@ class RemoteRows:
         """See Remote."""
         started_at = self._poller.last.started_at
         self._started_at = self._started_at or started_at
+        if self._has_followed and self._poller.settled:
+            return f"These are the last rows of this run. {ATTACH_AGAIN} {note}".strip()
         if started_at is None or started_at == self._started_at:
             return note
         return f"The run was started again at {instant(started_at)}. {note}".strip()

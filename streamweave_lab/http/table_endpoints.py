@@ -23,6 +23,8 @@ from streamweave_lab.operators.tabular import Origin
 T = TypeVar("T")
 
 _LAST_START = 2**48
+_LAST_SORTED_START = 10_000
+"""The rows before a page are sorted in one call, during which neither the run nor its probes get a turn."""
 
 
 @dataclass(frozen=True)
@@ -154,6 +156,9 @@ def _table_query(asked: dict[str, Any]) -> Any:
     query = _converted(asked, Query)
     if not 1 <= query.rows <= MOST_ROWS or not 0 <= query.start <= _LAST_START:
         raise Problem(422, "invalid", f"rows must be from 1 to {MOST_ROWS}, and start the number of a row, from 0")
+    if query.sort is not None and query.start > _LAST_SORTED_START:
+        advice = "sort the other way round, or use to_pandas()"
+        raise Problem(422, "invalid", f"an attached run sorts only the first {_LAST_SORTED_START:,} rows; {advice}")
     return query
 
 

@@ -21,6 +21,8 @@ N = TypeVar("N")
 
 ROWS = 20
 """How many rows a table shows at a time, by default."""
+ATTACH_AGAIN = "For those of the next run, call sw.attach again."
+"""What the tables and charts of an attached run say after its end."""
 
 
 class RunTrouble(Protocol):
@@ -52,7 +54,7 @@ class Remote(Protocol):
         """Return all values. Raises: RemoteError; ValueError if they are too many."""
 
     def noted(self, note: str) -> str:
-        """Return the note of a table or a chart, after a sentence that tells of a restart."""
+        """Return the note of a table or a chart, after a sentence that tells of a restart or of the end."""
 
 
 @dataclass(frozen=True)

@@ -22,6 +22,7 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
+from streamweave_lab.cli import service
 from streamweave_lab.errors import NotHereError, RemoteError, UnreachableError
 from streamweave_lab.http import app, client, polling, reading, remote_tables
 from streamweave_lab.http.remote_run import attach
@@ -30,7 +31,7 @@ from streamweave_lab.jupyter.tables.live import View
 from streamweave_lab.jupyter.tables.rows import Query
 from tests.http.helpers import NO_TLS, TOKEN, Process, until
 from tests.jupyter.charts.page import Page
-from tests.messages import wording
+from tests.messages import mentions, wording
 
 READINGS = [
     {"sensor": "abc"[n % 3], "at": datetime(2024, 3, 1, tzinfo=UTC) + timedelta(minutes=n), "temp": n * 7 % 31 / 2}
@@ -158,6 +159,13 @@ class Login:
     password: str = field(repr=False)
 
 
+class Token(str):
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        return "Token(...)"
+
+
 def shown_by(served: Served) -> Any:
     node = served.run["t"]
     answer_of(node.table())
@@ -179,10 +187,17 @@ def test_only_what_redact_allows_is_sent(serving: Serve, sent: list[str], sink: 
 def test_secrets_and_fields_without_a_repr_are_not_sent(serving: Serve, sent: list[str]) -> None:
     login = Login("hunter2hunter2", 1, "swordfish")
     odd = {"n": 2, "hunter2hunter2": 48151623, "in": [login, b"hunter2hunter2", ValueError("hunter2hunter2")]}
+    odd["token"] = Token("swordfish")
     frame = shown_by(serving(ended([login, odd], config=Keys())))
     assert frame["user"][0] == "**********"
     assert frame["in"][1][1] == b"**********"
     assert not [word for word in ("hunter2", "48151623", "swordfish") if word in "".join(sent)]
+
+
+@pytest.mark.parametrize("path", ["/table", "/table/values", "/table/check", "/chart"])
+def test_nothing_is_sent_without_the_token(serving: Serve, path: str) -> None:
+    url = serving(ended([1])).server.url + path
+    assert httpx.get(url, params={"node": "t"}, verify=NO_TLS, timeout=60).status_code == 401
 
 
 # --- Refusals ---
@@ -198,6 +213,7 @@ def test_what_does_not_fit_is_refused_with_the_remedy(serving: Serve, monkeypatc
         run["t"].plot(y="tmp")
     with pytest.raises(AttributeError, match=wording("an attached node has no items")):
         _ = run["t"].items
+    assert mentions(answer_of(run["t"].table(), Query("temp", start=10_001))["problem"], "a far page of sorted rows")
     monkeypatch.setattr(values, "MOST_BYTES", 1000)
     with pytest.raises(ValueError, match=wording("more than 0.001 MB in 300 rows")):
         run["t"].to_pandas()
@@ -272,6 +288,44 @@ def test_an_ended_run_keeps_its_rows_and_never_shows_those_of_the_next(serving: 
         served.run["t"].to_pandas()
 
 
+@pytest.mark.parametrize("has_table", [False, True])
+def test_a_service_stays_for_the_last_rows_only_if_it_has_sent_tables(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, has_table: bool
+) -> None:
+    monkeypatch.setattr(service, "FAREWELL_SECONDS", 0.0)
+    monkeypatch.setattr(service, "LAST_ROWS_SECONDS", 3600.0)
+    (tmp_path / "token").write_text(TOKEN)
+    graph = sw.Graph("g", sw.Replay("in", [1, 2], every=3600) >> sw.Collect("t"))
+    local, shown = graph.start(host="thread"), []
+    headless = service.Headless(graph, serving=service.Serving("127.0.0.1", 0, tmp_path / "token"))
+    monkeypatch.setattr(service, "_finish_requests", lambda: asyncio.sleep(0))
+    monkeypatch.setattr(service.Serving, "tell", lambda _, __, server: shown.append(server.url))
+
+    def client_and_end() -> None:
+        if has_table:
+            node = attach(shown[0], TOKEN, verify=NO_TLS, timeout=60)["t"]
+            shown.extend([node.table(), node.plot()])
+        local.ask("drain").result(60)
+
+    async def serve() -> None:
+        async with headless._served(local):
+            await asyncio.to_thread(client_and_end)
+
+    async def main() -> None:
+        served = asyncio.create_task(serve())
+        if not has_table:
+            await asyncio.wait_for(served, 60)
+            return
+        await asyncio.to_thread(until, lambda: shown[1:] and shown[1].last and shown[2]._is_final)
+        assert not served.done()
+        assert shown[1].last["page"]["total"] == len(local["t"].items)
+        assert shown[1].last["page"]["note"] == wording("the last rows of an attached run")
+        assert mentions(shown[2]._drawing.note, "the last rows of an attached run")
+
+    asyncio.run(main())
+
+
+@pytest.mark.long
 def test_a_table_and_a_chart_outlive_a_killed_process_and_go_on_with_the_next(
     process: Process, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

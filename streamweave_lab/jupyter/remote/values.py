@@ -38,6 +38,8 @@ _STEP = 2000
 _DEEPEST = 20
 _LONGEST_INT = 8192
 """Bits. Python refuses to write much longer numbers with decimal digits."""
+_SEQUENCES = (str, bytes, bytearray, list, tuple, set, frozenset)
+_PLAIN_REPRS = frozenset(kind.__repr__ for kind in _SEQUENCES)
 
 _dumps = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
 
@@ -113,6 +115,8 @@ def _value(value: Any, origin: Origin, depth: int) -> Any:
     value = _as_in_tables(to_cell_value(value))
     if value is None or isinstance(value, bool):
         return value
+    if isinstance(value, _SEQUENCES) and type(value).__repr__ not in _PLAIN_REPRS and not is_split(value):
+        return hide(show(value, MOST_BYTES))  # as in tables: a `repr` of its own may leave out a password
     if isinstance(value, str):
         return hide(value)
     if isinstance(value, int | float | Decimal):

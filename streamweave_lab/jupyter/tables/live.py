@@ -17,7 +17,7 @@ from streamweave_lab.jupyter.display import keep_picture
 from streamweave_lab.jupyter.hearing import HearingWidget
 from streamweave_lab.jupyter.lab.kernel import add_widget
 from streamweave_lab.jupyter.static_view import WIDGET
-from streamweave_lab.operators.tabular import Origin
+from streamweave_lab.operators.tabular import ATTACH_AGAIN, Origin
 
 LEASE_SECONDS = 60.0
 """How long a view counts as visible after it last said so. A page that is closed says nothing."""
@@ -102,7 +102,7 @@ class SinkWidget(HearingWidget):
         if not isinstance(error, UnreachableError) or getattr(run, "detached", False):
             return f"The rows cannot be read: {error}."
         if self._origin.ended:
-            return f"The run has ended, and its last rows could not be read: {error}."
+            return f"The run has ended, and its last rows could not be read: {error}. {ATTACH_AGAIN}"
         return f"No new rows can be read: {error}. This goes on by itself when the run answers."
 
     def _shown(self, error: Exception) -> str:

@@ -14,12 +14,12 @@ from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.tables.live import LONG_REST, REST_PER_SECOND, SinkWidget, View
 from streamweave_lab.jupyter.tables.rows import Query, read_page
 from streamweave_lab.jupyter.tables.table import Table, last_page, static_table, trouble_html
-from streamweave_lab.operators.tabular import Origin
+from streamweave_lab.operators.tabular import ATTACH_AGAIN, Origin
 
 _SHORTEST_REST = 1.0
 
 _RELEASED = "The run has ended and its items were released, so the table can show only these rows."
-_GONE = "The run has ended and its process no longer answers, so the table can show only these rows."
+_GONE = f"The run and its process have ended, so the table can show only these rows. {ATTACH_AGAIN}"
 
 _WIDGETS: WeakKeyDictionary[Any, dict[tuple[str, Query], TableWidget]] = WeakKeyDictionary()
 """The widgets of each working run. A cell that runs again gets the same one."""
