@@ -77,6 +77,7 @@ from streamweave_lab.operators import (
     std,
     sum,
 )
+from streamweave_lab.operators.looking.facts import Withheld
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Sliding, Tumbling
 
 if TYPE_CHECKING:
@@ -174,6 +175,7 @@ __all__ = [
     "Window",
     "WindowJoin",
     "WindowResult",
+    "Withheld",
     "Written",
     "Zip",
     "acting",

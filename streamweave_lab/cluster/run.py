@@ -83,7 +83,7 @@ class ClusterRun(OwnRun):
             if (state := stored.value(pickled=node.pickled_state)["state"]) is not None:
                 part.restore(part.brought_up(state, stored.version))
         whole = parts[0].gathered(parts) if len(parts) > 1 else parts[0]
-        return from_run(whole, self, cluster.secrets, lambda: trouble_of(self), copied=True)
+        return from_run(whole, self, cluster.secrets, lambda: trouble_of(self), copied=True, parts=parts)
 
     async def _live(self) -> None:
         await self._cluster.live(self._make_room)

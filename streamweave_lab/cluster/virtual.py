@@ -66,7 +66,7 @@ class ShardedRun:
         nodes = [self.shards[shard][name] for shard in sorted(self.spread.places[name])]
         whole = nodes[0].gathered(nodes) if len(nodes) > 1 else nodes[0]
         secrets = next(iter(self.shards.values())).execution.secrets
-        return from_run(whole, self, secrets, lambda: trouble_of(self), copied=len(nodes) > 1)
+        return from_run(whole, self, secrets, lambda: trouble_of(self), copied=len(nodes) > 1, parts=nodes)
 
     def _ipython_key_completions_(self) -> list[str]:
         return list(self.spread.places)

@@ -52,12 +52,17 @@ def settings_of(node: Node, config_fields: Iterable[str], secrets: Secrets, *, r
     shown = {}
     for name, value in given.items():
         try:
-            text = _text(name, value, secrets, 0 if redacts or name == "items" else 2)
+            text = setting_text(name, value, secrets, 0 if redacts or name == "items" else 2)
         except user_failure():
             text = type(value).__name__
         shown[name] = text if len(text) <= LONGEST else f"{text[: LONGEST - 1]}…"
     names = {name for function in _configured(node, given) for name in _names(function)}
     return NodeSettings(shown, tuple(field for field in config_fields if names.issuperset(field.split("."))))
+
+
+def is_secret_name(name: str) -> bool:
+    """Return whether a value of this name is probably a secret."""
+    return bool(_SECRET_NAME.search(name))
 
 
 def _arguments(node: Node) -> dict[str, Any]:
@@ -82,17 +87,17 @@ def _parameters(kind: type) -> tuple[str, ...]:
     return tuple(dict.fromkeys(n for maker in makers for n in signature(maker).parameters if n not in ("self", "name")))
 
 
-def _text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
+def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
     """Write a value. Of an unknown object only the class is shown, because its `repr` may have a password."""
     kind = type(value).__name__
-    if isinstance(value, SecretStr | SecretBytes) or _SECRET_NAME.search(name):
+    if isinstance(value, SecretStr | SecretBytes) or is_secret_name(name):
         return MASK
     if isinstance(value, str | PurePath) and name != "items" and len(str(value)) <= _LONGEST_TEXT:
         return show(_without_passwords(secrets.hide(str(value))))
     if value is None or isinstance(value, int | float | range | date | timedelta | Enum):
         return secrets.hide(show(value))
     if isinstance(value, Fold):
-        return _text(name, value.parts, secrets, depth) if value.parts else f"sw.{value.name or 'Fold'}"
+        return setting_text(name, value.parts, secrets, depth) if value.parts else f"sw.{value.name or 'Fold'}"
     if (expression := expression_of(value)) is not None:  # its constants may be secrets, or values of items
         whole = _without_passwords(secrets.hide(repr(expression)))
         shows_constants = depth and not any(map(_SECRET_NAME.search, expression.fields))
@@ -116,12 +121,16 @@ def _collection(value: Any, secrets: Secrets, depth: int) -> str:
         return f"{type(value).__name__}({_named(value._asdict(), secrets, depth)})"
     # An element may be named by the one before it, as in ("Authorization", …) or ["--password", …].
     names = ["", *(each if isinstance(each, str) else "" for each in value)]
-    return f"[{', '.join(_text(name, each, secrets, depth - 1) for name, each in zip(names, value, strict=False))}]"
+    return (
+        f"[{', '.join(setting_text(name, each, secrets, depth - 1) for name, each in zip(names, value, strict=False))}]"
+    )
 
 
 def _named(values: Mapping[Any, Any], secrets: Secrets, depth: int) -> str:
-    named = ((_text("", key, secrets, 0).strip("'"), each) for key, each in islice(values.items(), _MOST_ELEMENTS))
-    return ", ".join(f"{name}={_text(name, each, secrets, max(0, depth - 1))}" for name, each in named)
+    named = (
+        (setting_text("", key, secrets, 0).strip("'"), each) for key, each in islice(values.items(), _MOST_ELEMENTS)
+    )
+    return ", ".join(f"{name}={setting_text(name, each, secrets, max(0, depth - 1))}" for name, each in named)
 
 
 def _without_passwords(text: str) -> str:

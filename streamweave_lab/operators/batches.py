@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import OrderedDict
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from operator import itemgetter
 from typing import Any
 
@@ -18,11 +18,13 @@ from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable
+from streamweave_lab.operators.looking.facts import Due, Held, Items
+from streamweave_lab.operators.looking.shelves import Shelf, Shelved
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.waiting import WaitingStep, with_times
 
 
-class Batches(WaitingStep[T, list[T]], HasTables, Divisible):
+class Batches(WaitingStep[T, list[T]], HasTables, Divisible, Shelved):
     """Sends the items of each key as a list, once there are `items` of them or the first has waited `seconds`.
 
         sw.Batches("pairs", items=2, seconds=5)  # 1, 2, 3 → [1, 2], [3]
@@ -144,6 +146,13 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible):
             self._send_list(next(iter(self._open)))
             yield
         self._set_alarm()
+
+    def _shelves(self) -> Iterable[Shelf]:
+        return (Shelf(self._open, lambda own: Held(Items("in", own[1]), None, len(own[1]))),)
+
+    def _timers_of(self, key: Any) -> Iterable[Due]:
+        is_timed = key in self._open and self._seconds < math.inf
+        return [Due("the list is sent", self._open[key][0] + self._seconds)] if is_timed else ()
 
     def _send_list(self, key: Any) -> None:
         _, items, times = self._open[key]

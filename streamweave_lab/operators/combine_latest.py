@@ -17,6 +17,7 @@ from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.holding import WAITING, HoldingNode, do_in_turns, warn_of_no_effect
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.looking.facts import Held, Item, Parts
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.waiting import with_times
 
@@ -155,6 +156,12 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
             self.holds -= 1
             self._use(self._ports[index], item, time)
             yield
+
+    def _describe_stored(self, stored: Any) -> Held:
+        return Held(Parts({port: Item(port, item) for port, item in stored.items()}))
+
+    def _waits_without_key(self) -> int:
+        return self.holds
 
     def _use(self, port: str, item: Any, time: float | None) -> None:
         try:

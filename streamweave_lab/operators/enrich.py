@@ -24,6 +24,7 @@ from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import HoldingNode, do_in_turns, warn_of_no_effect
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.looking.facts import Held, Item
 
 R_contra = TypeVar("R_contra", contravariant=True, bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
@@ -235,6 +236,12 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
             except user_failure() as error:
                 self.reject(item, error, batch.times[index] if batch.times else None)
         self.send("out", out, [batch.times[index] for index in indexes] if batch.times else None)
+
+    def _describe_stored(self, stored: Any) -> Held:
+        return Held(Item("table", stored[1]))
+
+    def _waits_without_key(self) -> int:
+        return self.holds
 
     def _keep_row(self, key: Any, timed: tuple[float, Any]) -> None:
         self._key_table.set(key, timed)

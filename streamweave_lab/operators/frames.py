@@ -1,4 +1,4 @@
-"""What a Collect, Latest, TopK or Count holds, as a pandas DataFrame or an Arrow table."""
+"""What a sink or a keyed node holds, as a pandas DataFrame or an Arrow table."""
 
 from __future__ import annotations
 
@@ -19,6 +19,9 @@ from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.item_fields import fields_or_none
 from streamweave_lab.graph.names.picking import names_of
 from streamweave_lab.graph.plain_values import PLAIN_TYPES, to_cell_value
+from streamweave_lab.graph.redaction import Redact, show_item
+from streamweave_lab.operators.looking.facts import Shown
+from streamweave_lab.operators.looking.shelves import Shelved, rows_of
 from streamweave_lab.operators.reduce import Ranking, TopK, no_key
 from streamweave_lab.operators.sinks import Collect, Latest
 from streamweave_lab.operators.windows.folds import WindowResult
@@ -53,6 +56,11 @@ def arrow_table_of(node: Any) -> Any:
     return pa.table([_arrow_array(pa, values) for values in table.values()], names=list(map(str, table)))
 
 
+def shows_shelves(node: Any) -> bool:
+    """Return whether the table of a node has its keys with their values. Latest and TopK show their items instead."""
+    return isinstance(node, Shelved) and not isinstance(node, Latest | TopK)
+
+
 # --- Items as columns ---
 
 
@@ -68,6 +76,7 @@ def _table_of(node: Any, asked: str) -> Table:
 def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None, *, keys: bool = True) -> Table:
     """Return the columns of the items, or of what `shown` makes of each. Without `keys`, these get no column.
 
+    With `shown`, the keys and values of a keyed node go through the graph's `redact` first.
     What the node holds is copied in one step, because its run may go on in another thread.
     """
 
@@ -84,7 +93,25 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
             raise NotRunningError(node.name, asked)
         has_key, held = keys and _needs_key(node._key), best.copy()
         return _columns([Ranking(key if has_key else None, each_shown(kept[::-1])) for key, (_, kept) in held.items()])
+    if shows_shelves(node):
+        if (origin := node._table_origin) is None:
+            raise NotRunningError(node.name, asked)
+        return _keyed_columns(node, show_item if shown is None else origin.redact, each_shown)
     return {"count": [node.count]}
+
+
+def _keyed_columns(node: Any, redact: Redact, tidied: Callable[[list[Any]], list[Any]]) -> Table:
+    shown, keys, bounds, values = Shown(node.name, redact, most_items=None), [], [], []
+    for shelf, key, stored in rows_of(node):
+        held = shelf.describe(stored)
+        keys.append(shown.key(key))
+        bounds.append(held.window)
+        values.append(shown.value(held.value))
+    table, moment = _columns(tidied(values)), lru_cache(maxsize=64)(as_datetime)
+    if any(bounds):
+        for name, place in (("end", 1), ("start", 0)):
+            table = _with_first(name, [each and moment(each[place]) for each in bounds], table)
+    return _with_first("key", keys, table)
 
 
 def _needs_key(key: Callable[[Any], Any] | None) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict
 from itertools import islice
 from operator import itemgetter
@@ -24,6 +24,8 @@ from streamweave_lab.operators.holding import HoldingNode, do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.join_buffer import JoinBuffer
 from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
+from streamweave_lab.operators.looking.joins import BothSidesShelf, SideShelf
+from streamweave_lab.operators.looking.shelves import Shelf, Shelved
 from streamweave_lab.operators.windows.dealing import renumbered
 from streamweave_lab.operators.windows.sizes import Tumbling
 
@@ -32,7 +34,7 @@ R = TypeVar("R", bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
 
 
-class _Join(HoldingNode, Outlet[tuple[L, R]], HasTables, Divisible, Generic[L, R]):
+class _Join(HoldingNode, Outlet[tuple[L, R]], HasTables, Divisible, Shelved, Generic[L, R]):
     """The ports and keys that both joins have."""
 
     left: In[L]
@@ -167,6 +169,9 @@ class IntervalJoin(_Join[L, R]):
         self.holds -= before - len(self._buffers[port])
         if unmatched:
             self.send(f"{port}_only", unmatched, times)
+
+    def _shelves(self) -> Iterable[Shelf]:
+        return [SideShelf(side, buffer) for side, buffer in self._buffers.items()]
 
     def _state_tables(self) -> Sequence[Table]:
         return [table for buffer in self._buffers.values() for table in buffer.tables]
@@ -313,6 +318,10 @@ class WindowJoin(_Join[L, R]):
         """Return the arguments that give the saved state its meaning."""
         # Earlier versions saved only the length. `restore` checks where the windows begin.
         return {**super().made_with(), "size": Tumbling(seconds=self._every.seconds)}
+
+    def _shelves(self) -> Iterable[Shelf]:
+        windows = self._windows.copy().items()
+        return (BothSidesShelf(items.values, self._every.bounds(start)) for start, items in windows)
 
     def _state_tables(self) -> Sequence[Table]:
         return [*self._windows.values()]

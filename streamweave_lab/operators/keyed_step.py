@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
 from itertools import chain
@@ -28,6 +28,7 @@ from streamweave_lab.operators.holding import WAITING, HoldingNode, do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode, dealt_ages
 from streamweave_lab.operators.keyed.table import KeyedTable, Table
+from streamweave_lab.operators.looking.shelves import NamedShelf, Shelf
 from streamweave_lab.operators.per_key import per_key_names
 from streamweave_lab.operators.timers import TICK, Timers, WallTime
 
@@ -338,6 +339,13 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         self._touch_keys_used()
         ages = (self._key_expiry.ages,) if self._key_expiry else ()
         return (*self._per_key_tables.values(), self._timers.table, self._timeouts.table, *ages)
+
+    def _shelves(self) -> Iterable[Shelf]:
+        timers = self._timers.shelf("on_timer", "event time"), self._timeouts.shelf("on_timeout", "clock")
+        return NamedShelf(self._values or {}), *timers
+
+    def _waits_without_key(self) -> int:
+        return self.holds if self.in_order else 0
 
     def _touch_keys_used(self) -> None:
         used, self._keys_used = self._keys_used or (), []

@@ -31,6 +31,8 @@ from streamweave_lab.operators.function import NOT_VALUES, C, Failed, FunctionNo
 from streamweave_lab.operators.holding import check_at_least_one
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.looking.facts import Held, Item, Items
+from streamweave_lab.operators.looking.so_far import so_far
 from streamweave_lab.operators.tabular import Tabular
 from streamweave_lab.operators.value_shapes import SCALARS
 from streamweave_lab.operators.windows.folds import Fold, fields_ordered
@@ -240,6 +242,9 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
                 failed.append((len(out) + len(failed), error))
         self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
 
+    def _describe_stored(self, stored: Any) -> Held:
+        return so_far(self._fold, stored) if self._fold else Held(Item("out", stored))
+
     def _copy_to_send(self, value: Any, before: Any) -> Any:
         try:
             return copy_to_send(value)
@@ -357,6 +362,9 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, OrdersFi
                 out.append(ranking)
                 indexes.append(index)
         self.send("out", out, [batch.times[index] for index in indexes] if batch.times else None)
+
+    def _describe_stored(self, stored: Any) -> Held:
+        return Held(Items("in", reversed(stored[1])), None, len(stored[1]))
 
     def _enter(self, key: Any, item: Any) -> Ranking[Any, Any] | None:
         value = self._by(item)

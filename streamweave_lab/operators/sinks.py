@@ -22,6 +22,7 @@ from streamweave_lab.operators.function import NOT_VALUES, C, FunctionNode, chec
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
+from streamweave_lab.operators.looking.facts import Held, Item
 from streamweave_lab.operators.map import check_concurrency
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.tabular import Tabular
@@ -171,6 +172,9 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
     def restore(self, state: Any) -> None:
         """Continue with these items."""
         self._items = self._keep_by_key(dict(self._load_key_ages(state)))
+
+    def _describe_stored(self, stored: Any) -> Held:
+        return Held(Item("in", stored))
 
 
 class Count(Sink[object], Tabular, Divisible):

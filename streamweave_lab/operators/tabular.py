@@ -73,6 +73,8 @@ class Origin:
     """Whether a window before the node sends early results, or sends results again for late items."""
     remote: Remote | None = None
     """Where the rows of an attached run come from. They arrive redacted."""
+    parts: Sequence[Any] = ()
+    """The node on each shard, if it was gathered from several."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Become None in a pickled node, which belongs to no run."""
@@ -172,11 +174,22 @@ class Tabular:
         return data | {"text/plain": repr(self)}, metadata
 
 
-def from_run(node: N, run: Any, secrets: Secrets, trouble: Callable[[], RunTrouble], *, copied: bool = False) -> N:
+def from_run(
+    node: N,
+    run: Any,
+    secrets: Secrets,
+    trouble: Callable[[], RunTrouble],
+    *,
+    copied: bool = False,
+    parts: Sequence[N] = (),
+) -> N:
     """Return `node`, which now knows the run that its table must follow."""
     if isinstance(node, Tabular) and (copied or node._table_origin is None or node._table_origin.run() is not run):
         columns, resent = _expected_columns(node, run.graph), _follows_resending(node, run.graph)
-        node._table_origin = Origin(ref(run), run.graph.redact, secrets, copied, trouble(), columns, resent)
+        parts = parts if len(parts) > 1 and hasattr(node, "_shelves") else ()
+        node._table_origin = Origin(
+            ref(run), run.graph.redact, secrets, copied, trouble(), columns, resent, parts=parts
+        )
     return node
 
 

@@ -20,6 +20,8 @@ from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import HoldingNode, check_at_least_one
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.looking.facts import Fact, Held, Parts
+from streamweave_lab.showing import instant
 
 
 class Take(Step[T, T]):
@@ -201,6 +203,9 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
             self.reject(item, error, time)
             return False
         return True
+
+    def _describe_stored(self, stored: Any) -> Held:
+        return Held(Parts(seen=Fact(True)) if self._forever else Parts(sent_at=Fact(instant(stored))))
 
     def _on_time(self, batch: Batch) -> Iterator[tuple[Any, Any]]:
         if not self._forever:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from heapq import heapify, heappop, heappush
 from typing import Any
 
@@ -19,11 +19,14 @@ from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable
+from streamweave_lab.operators.looking.facts import Due, Fact, Held, Item, Parts
+from streamweave_lab.operators.looking.shelves import Shelf, Shelved
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.timers import TICK, WallTime
+from streamweave_lab.showing import instant
 
 
-class _ClockStep(Step[T, T], HasTables, Divisible):
+class _ClockStep(Step[T, T], HasTables, Divisible, Shelved):
     """A step that goes by the run's clock. It saves times of day, because another process may continue from them."""
 
     def _set_rate(self, seconds: Duration, key: Callable[[T], Hashable] | Names | None) -> None:
@@ -96,6 +99,12 @@ class Throttle(_ClockStep[T]):
                 self.reject(item, error, times[index] if times else None)
         for name, chosen in indexes.items():
             self.send(name, [batch.items[i] for i in chosen], [times[i] for i in chosen] if times else None)
+
+    def _shelves(self) -> Iterable[Shelf]:
+        return (Shelf(self._sent, lambda sent: Held(Parts(sent=Fact(sent[1]), since=Fact(instant(sent[0]))))),)
+
+    def _timers_of(self, key: Any) -> Iterable[Due]:
+        return [Due("the period ends", self._sent[key][0] + self._seconds)] if key in self._sent else ()
 
     def _may_send(self, key: Any, now: float) -> bool:
         if type(key) in NOT_VALUES:
@@ -196,6 +205,12 @@ class Debounce(_ClockStep[T]):
         if self._held and not self._wakeup_set:
             self._wakeup_set = True
             self._time.wake_at(self._next_due())
+
+    def _shelves(self) -> Iterable[Shelf]:
+        return (Shelf(self._held, lambda held: Held(Item("in", held[0]))),)
+
+    def _timers_of(self, key: Any) -> Iterable[Due]:
+        return [Due("the item is sent", self._held[key][2])] if key in self._held else ()
 
     def _next_due(self) -> float:
         """Return when the first held item is due, and remove the outdated entries before it."""

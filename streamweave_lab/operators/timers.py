@@ -6,11 +6,13 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable
 from heapq import heapify, heappop, heappush
-from typing import Any
+from typing import Any, Literal
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.keyed.table import KeyedTable
+from streamweave_lab.operators.looking.facts import Due
+from streamweave_lab.operators.looking.shelves import TimerShelf
 
 _FEW = 64
 """How many cancelled entries the heap may always contain."""
@@ -81,6 +83,10 @@ class Timers:
         if not own:
             del self._of[key]
         return instant, key
+
+    def shelf(self, what: str, by: Literal["event time", "clock"]) -> TimerShelf:
+        """Return the timers by key, to look at."""
+        return TimerShelf(self._of, lambda own: (Due(what, instant, by) for instant in own))
 
     def entries(self) -> list[tuple[float, Any]]:
         """Return all timers in the order in which they were set. `Timers(entries)` is an equal copy."""

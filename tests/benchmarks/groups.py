@@ -36,10 +36,11 @@ MODULES = (
     "kafka_window",
     "backlog",
     "keys",
+    "looking",
     "windows",
 )
 NAMES = (*throughput.CONTENDERS, *MODULES)
-ONCE = ("backlog", "browser", "files_memory", "folders", "large_state", "slow_graphs")
+ONCE = ("backlog", "browser", "files_memory", "folders", "large_state", "looking", "slow_graphs")
 """These take minutes, and are measured once however many rounds are asked for."""
 
 

@@ -66,6 +66,13 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
     sees("holds it back", "flow")
     drawer.get_by_role("tab", name="Arguments").click()
     sees("least_delay", "arguments")
+    choose("so_far")
+    drawer.get_by_role("tab", name="State").click()
+    sees(r"so_far holds \d+ keys", "state")
+    drawer.get_by_role("searchbox").fill("UA")
+    sees("holds this key")
+    assert drawer.locator(".sw-state-key").all_inner_texts() == ["'UA'"]
+    drawer.get_by_role("tab", name="State").click()
     book.page.keyboard.press("Escape")
     drawer.wait_for(state="hidden")
 

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.state import StateQuestion
+from streamweave_lab.operators.looking.key_texts import key_text
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import Status
+    from streamweave_lab.status.node_contents import NodeContents
 
 A = TypeVar("A")
 
@@ -20,6 +23,22 @@ class Asking:
 
         def status(self) -> Status:
             """Return the run as it is now."""
+
+    async def state_of(self, node: str, key: Any = ...) -> NodeContents:
+        """Return what a node holds: how many keys, and the largest; or the value, open windows and timers of `key`.
+
+            await run.state_of("means", key="kitchen")
+
+        The run goes on meanwhile. The answer is text, as far as the graph's `redact` allows; `run[node].to_pandas()`
+        has the values themselves.
+
+        Raises: KeyError for an unknown node; ValueError if `redact` hides the key, if the node has no keys to look up,
+        or if the run has ended in another process.
+        """
+        found = await self._answer(StateQuestion(node, None if key is ... else key_text(key)))
+        if found.has_ended:
+            raise ValueError(found.summary)
+        return found
 
     async def _answer(self, question: Question[A]) -> A:
         """Raises: KeyError for an unknown node; ValueError if the run cannot answer."""

@@ -23,7 +23,7 @@ from streamweave_lab.graph.plain_values import PLAIN_TYPES, nanoseconds_of, to_c
 from streamweave_lab.graph.redaction import redact_error, redact_item, show_item
 from streamweave_lab.jupyter.tables.cells import is_split, values_of
 from streamweave_lab.jupyter.tables.rows import entries_of
-from streamweave_lab.operators.frames import Table, columns_of
+from streamweave_lab.operators.frames import Table, columns_of, shows_shelves
 from streamweave_lab.operators.reduce import Ranking
 from streamweave_lab.operators.tabular import Origin
 from streamweave_lab.operators.windows.folds import WindowResult
@@ -61,7 +61,7 @@ def encoded(node: Any, origin: Origin) -> list[bytes]:
     """Return the parts of a JSON document with what may be shown of a node. Raises: TooLargeError."""
     if (rows := entries_of(node, False, 0)[0]) > MOST_ROWS:
         raise TooLargeError(node, f"{rows:,} rows")
-    shown = partial(_shown, origin, f"{node.name}.in")
+    shown = _as_in_tables if shows_shelves(node) else partial(_shown, origin, f"{node.name}.in")
     table = columns_of(node, "to_pandas()", shown, keys=origin.redact is show_item)
     parts, size = [], 0
     for part in _written(table or {name: [] for name in origin.columns}, origin):

@@ -1,4 +1,4 @@
-"""Read one page of rows from a Collect, Latest, Count or TopK, while its run goes on in another thread."""
+"""Read one page of rows from a sink or a keyed node, while its run goes on in another thread."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict, dataclass
 from heapq import nlargest, nsmallest
 from itertools import islice
+from operator import itemgetter
 from secrets import token_hex
 from typing import Any, TypedDict
 
@@ -15,6 +16,7 @@ from msgspec import convert
 from streamweave_lab.graph.redaction import redact_error, redact_item, show_item
 from streamweave_lab.jupyter.tables.cells import (
     MOST_COLUMNS,
+    EventTime,
     Values,
     amount,
     is_number,
@@ -24,6 +26,10 @@ from streamweave_lab.jupyter.tables.cells import (
     value_of,
     values_of,
 )
+from streamweave_lab.operators.frames import shows_shelves
+from streamweave_lab.operators.looking.facts import Shown
+from streamweave_lab.operators.looking.shelves import Shelf, count_rows, rows_of
+from streamweave_lab.operators.looking.slices import slices_of
 from streamweave_lab.operators.reduce import TopK
 from streamweave_lab.operators.sinks import Collect, Count, Latest
 from streamweave_lab.operators.tabular import ROWS, Origin
@@ -31,9 +37,6 @@ from streamweave_lab.showing import show
 
 _SALT = token_hex(16)
 """Goes into the id of each row, so that the id does not give away a redacted key."""
-
-_GONE = object()
-"""Stands for the item of a key that has expired while the rows were read."""
 
 
 @dataclass(frozen=True)
@@ -87,7 +90,7 @@ def read_page(node: Any, origin: Origin, query: Query) -> Page:
         return page
     values, hide, end = reader_of(node, origin), origin.secrets.hide, query.start + query.rows
     if query.sort is None:
-        total, entries = entries_of(node, query.descending, end)
+        total, chosen = _count(node), list(islice(_entries(node, query.descending, query.start), query.rows))
     else:
         total, entries = entries_of(node, False, None)
         sort, missing = query.sort, (-1 if query.descending else 2, 0)  # rows without a value always come last
@@ -96,7 +99,7 @@ def read_page(node: Any, origin: Origin, query: Query) -> Page:
             entries = best(end, entries, key=lambda entry: order_of(value_of(entry[2], sort)) or missing)
         else:
             entries = best(end, entries, key=lambda entry: order_of(values(entry).get(sort)) or missing)
-    chosen = list(islice(entries, query.start, end))
+        chosen = list(islice(entries, query.start, end))
     records = [values(entry) for entry in chosen]
     names = _names(records, query)
     columns = {name: [record.get(name) for record in records] for name in names[:MOST_COLUMNS]}
@@ -140,31 +143,53 @@ def _misfit(records: list[Values], query: Query) -> str:
 
 
 def entries_of(node: Any, backwards: bool, most: int | None) -> tuple[int, Iterable[Entry]]:
-    """Return how many rows a node has, and at least the first `most` of them. A node that is still opening has none.
+    """Return how many rows a node has, and the first `most` of them. A node that is still opening has none."""
+    return _count(node), islice(_entries(node, backwards), most)
 
-    The keys of a dictionary are copied in one step, because the run may add a key at any time.
-    """
+
+def _count(node: Any) -> int:
+    if isinstance(node, Collect | Latest):
+        return len(node._items or ())
+    if isinstance(node, TopK):
+        return sum(len(items) for _, (_, items) in _pairs(vars(node).get("_best", {}), False))
+    return count_rows(node) if shows_shelves(node) else 1
+
+
+def _entries(node: Any, backwards: bool, start: int = 0) -> Iterator[Entry]:
+    """Return the rows from `start` on. They are read a few at a time, so that the run's thread never waits long."""
+    if shows_shelves(node):
+        shown = Shown(node.name, node._table_origin.redact)
+        return (_keyed_entry(shown, *row) for row in islice(rows_of(node, backwards=backwards), start, None))
     way: Any = reversed if backwards else iter
+    entries: Iterable[Entry]
     if isinstance(node, Collect):
         items = node._items or []
-        places = range(len(items))
-        return len(places), ((place, None, items[place], None) for place in way(places))
-    if isinstance(node, Latest):
-        latest = node._items or {}
-        keys = _keys(latest, way, most)
-        return len(latest), ((key, key, item, None) for key in keys if (item := latest.get(key, _GONE)) is not _GONE)
-    if isinstance(node, TopK):
-        best = vars(node).get("_best", {})
-        ranked = (entry for key in _keys(best, way, most) for entry in way(_ranked(key, *best.get(key, ((), ())))))
-        return sum(len(items) for _, items in list(best.values())), ranked
-    return 1, [(None, None, node._count or 0, None)]
+        entries = ((place, None, items[place], None) for place in way(range(len(items))))
+    elif isinstance(node, Latest):
+        entries = ((key, key, item, None) for key, item in _pairs(node._items or {}, backwards))
+    elif isinstance(node, TopK):
+        rankings = _pairs(vars(node).get("_best", {}), backwards)
+        entries = (entry for key, best in rankings for entry in way(_ranked(key, *best)))
+    else:
+        entries = [(None, None, node._count or 0, None)]
+    return islice(entries, start, None)
 
 
-def _keys(held: dict[Any, Any], way: Callable[[Any], Iterator[Any]], most: int | None) -> list[Any]:
-    try:
-        return list(islice(way(held), most))
-    except RuntimeError:  # a key was added just after the iterator was made
-        return list(islice(way(list(held)), most))
+def _pairs(held: dict[Any, Any], backwards: bool) -> Iterator[tuple[Any, Any]]:
+    return (pair for pairs in slices_of(held, backwards=backwards) for pair in pairs)
+
+
+def _keyed_entry(shown: Shown, shelf: Shelf, key: Any, stored: Any) -> Entry:
+    """Return a row of a keyed node. Its item has all its columns, already redacted."""
+    held = shelf.describe(stored)
+    row: Values = {"key": shown.key(key)}
+    if held.window:
+        row["start"], row["end"] = map(EventTime, held.window)
+    identity = key, row.get("start")
+    for name, value in values_of(shown.value(held.value)).items():
+        is_hidden = isinstance(value, BaseException) and not shown.is_open
+        row[f"{name}_" if name in row else name] = redact_error(shown.redact, value) if is_hidden else value
+    return identity, None, row, None
 
 
 def _ranked(key: Any, scores: tuple[Any, ...], items: tuple[Any, ...]) -> list[Entry]:
@@ -176,6 +201,8 @@ def reader_of(node: Any, origin: Origin) -> Callable[[Entry], Values]:
     """Return the function that gives the values of a row, as far as the graph's `redact` allows."""
     if isinstance(node, Count):
         return lambda entry: {"count": entry[2]}
+    if shows_shelves(node):
+        return itemgetter(2)
     redact, port = origin.redact, f"{node.name}.in"
 
     def read(entry: Entry) -> Values:

@@ -13,6 +13,8 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.holding import do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
+from streamweave_lab.operators.looking.facts import Due, Held
+from streamweave_lab.operators.looking.shelves import Shelf, Shelved
 from streamweave_lab.operators.timers import Alarm
 
 _TELL_EVERY = 60.0
@@ -21,7 +23,7 @@ _TELL_EVERY = 60.0
 V = TypeVar("V")
 
 
-class ExpiringNode(Node, HasTables, Divisible):
+class ExpiringNode(Node, HasTables, Divisible, Shelved):
     """A node with a table of keys, which can forget idle keys. Without `expire_after` its items take no extra work."""
 
     expired_keys: int = 0
@@ -60,6 +62,16 @@ class ExpiringNode(Node, HasTables, Divisible):
 
     def _state_tables(self) -> Sequence[Table]:
         return (self._key_table, self._key_expiry.ages) if self._key_expiry else (self._key_table,)
+
+    def _shelves(self) -> Iterable[Shelf]:
+        return (Shelf(self._key_table.values, self._describe_stored),)
+
+    def _describe_stored(self, stored: Any) -> Held:
+        """Say what a value of the node's table means."""
+        return Held(stored)
+
+    def _timers_of(self, key: Any) -> Iterable[Due]:
+        return self._key_expiry.timers_of(key) if self._key_expiry else ()
 
     def _drop_idle_key(self, key: Any) -> bool:
         """Delete the state of a key, and return whether there was any."""
@@ -120,6 +132,10 @@ class IdleKeys:
             return key
 
         return touched_key
+
+    def timers_of(self, key: Any) -> list[Due]:
+        """Return when a key will expire, unless it is used again."""
+        return [Due("expires", self._used[key] + self._seconds)] if key in self._used else []
 
     def expiring(self, now: float) -> Iterator[None]:
         """Forget the idle keys one by one, and report their number."""

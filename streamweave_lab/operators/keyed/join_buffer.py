@@ -68,6 +68,15 @@ class JoinBuffer:
             end -= 1
         return known[start:end]
 
+    def key_count(self) -> int:
+        """Return how many keys have items."""
+        return len(self._by_key)
+
+    def first_of(self, key: Any, most: int) -> tuple[int, list[Any]]:
+        """Return how many items a key has, and the earliest of them."""
+        known, start = self._by_key.get(key, []), self._forgotten.get(key, 0)
+        return len(known) - start, [self.rows[number][2] for _, number in known[start : start + most]]
+
     def forget(self, after: TimeBound, reached: float) -> Iterator[tuple[_Row, bool]]:
         """Forget the items too old to match one at `reached`, the earliest first; yield each and whether it matched."""
         touch_row, touch_matched = self.row_table.toucher(), self._matched_table.toucher()

@@ -12,6 +12,8 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.keyed.table import KeyedTable
+from streamweave_lab.operators.looking.facts import Held
+from streamweave_lab.operators.looking.shelves import Shelf
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.window_state import DuePane, WindowOptions, WindowState, free, loader, touching
@@ -141,6 +143,14 @@ class CountingState(WindowState):
     def tables(self) -> list[KeyedTable]:
         """Return the table of the panes."""
         return [self._table]
+
+    def shelves(self) -> list[Shelf]:
+        """Return the shelf of the panes."""
+        return [Shelf(self._panes, self._describe_pane)]
+
+    def _describe_pane(self, pane: _OpenPane) -> Held:
+        _, start, end, seen, _ = self._due_pane(None, *pane[3:])
+        return self.describe((start, end), seen)._replace(items=pane[1])
 
     def snapshot(self) -> Any:
         """Return the frontier and the panes."""

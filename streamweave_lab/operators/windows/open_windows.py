@@ -13,6 +13,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.exact_time import Grid, common, last_instant
 from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.keyed.table import KeyedTable
+from streamweave_lab.operators.looking.shelves import Shelf
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.sizes import Sliding, Tumbling
@@ -93,6 +94,10 @@ class EventTimeState(WindowState):
     def tables(self) -> list[KeyedTable]:
         """Return a table for each window."""
         return [window.as_table(self.fold.save) for window in self.windows.all()]
+
+    def shelves(self) -> Iterable[Shelf]:
+        """Return a shelf for each window."""
+        return (Shelf(each.panes, partial(self.describe, (each.start, each.end))) for each in self.windows.all())
 
     def snapshot(self) -> Any:
         """Return the frontier and the open windows."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import chain
 from math import inf, isfinite
 from typing import Any
@@ -10,6 +11,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.keyed.table import KeyedTable
+from streamweave_lab.operators.looking.shelves import Shelf
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.timers import TICK, WallTime
 from streamweave_lab.operators.windows import dealing
@@ -109,6 +111,10 @@ class ProcessingTimeState(WindowState):
     def tables(self) -> list[KeyedTable]:
         """Return the table of the open window."""
         return [self._table]
+
+    def shelves(self) -> list[Shelf]:
+        """Return the shelf of the open window."""
+        return [Shelf(self._panes, partial(self.describe, (self._start, self._end)))]
 
     def snapshot(self) -> Any:
         """Return the open window."""

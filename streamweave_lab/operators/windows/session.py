@@ -19,6 +19,8 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.exact_time import last_instant, plus
 from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.keyed.table import KeyedTable
+from streamweave_lab.operators.looking.facts import Held, Items
+from streamweave_lab.operators.looking.shelves import SeveralShelf, Shelf
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.folds import Fold
@@ -285,6 +287,19 @@ class SessionState(WindowState):
     def tables(self) -> list[KeyedTable]:
         """Return the table of the sessions by key."""
         return [self._table]
+
+    def shelves(self) -> list[Shelf]:
+        """Return the shelf of the sessions."""
+        return [SeveralShelf(self._sessions, self._describe_session)]
+
+    def _describe_session(self, session: OpenSession) -> Held:
+        _, start, end, _, unsent, seen = session
+        if not isinstance(self.options.how, Fold):
+            return Held(Items("in", (item for _, item in seen)), (start, end), len(seen))
+        if self._numbered:
+            return self.describe((start, end), seen[0])._replace(items=len(seen[1]))
+        held = self.describe((start, end), seen)
+        return held if self.options.allowed_lateness else held._replace(items=unsent)  # else some may have been sent
 
     def snapshot(self) -> Any:
         """Return how far the frontier counts, and the sessions."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 import warnings
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, overload
 
 from typing_extensions import TypeVar
@@ -23,6 +23,7 @@ from streamweave_lab.operators.copies import copy_state, returns_copy
 from streamweave_lab.operators.exact_time import granularity
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, Table
+from streamweave_lab.operators.looking.shelves import Shelf, Shelved
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds import Fold, WindowResult, fields_ordered
@@ -51,7 +52,7 @@ _STATES: dict[type, type[WindowState]] = {
 }
 
 
-class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisible):
+class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisible, Shelved):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -313,6 +314,9 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
     def prepare_snapshot(self) -> Iterator[None]:
         """Do nothing: the engine itself calls the fold's `save` piece by piece. A subclass may prepare more."""
         return iter(())
+
+    def _shelves(self) -> Iterable[Shelf]:
+        return self._state.shelves()
 
     def _state_tables(self) -> Sequence[Table]:
         return self._state.tables()

@@ -16,6 +16,9 @@ from streamweave_lab.operators.function import check_value
 from streamweave_lab.operators.holding import do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.table import KeyedTable
+from streamweave_lab.operators.looking.facts import Held, Items
+from streamweave_lab.operators.looking.shelves import Shelf
+from streamweave_lab.operators.looking.so_far import so_far
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.result_rows import RowLayout
@@ -124,6 +127,10 @@ class WindowState:
         """Return the tables that a snapshot has."""
         raise NotImplementedError
 
+    def shelves(self) -> Iterable[Shelf]:
+        """Return the open panes, to look at. From any thread."""
+        raise NotImplementedError
+
     def snapshot(self) -> Any:
         """Return the whole state as plain data and tables, which the caller copies."""
         raise NotImplementedError
@@ -136,6 +143,12 @@ class WindowState:
         """After a resume, keep the windows closed that ended by `promised`, the frontier promised downstream before."""
 
     # All sizes of windows use these.
+
+    def describe(self, bounds: tuple[float, float], seen: Any) -> Held:
+        """Return the value of a pane so far. A function of a Pane may do anything, so it is not called."""
+        if isinstance(how := self.options.how, Fold):
+            return so_far(how, seen, bounds)
+        return Held(Items("in", seen), bounds, len(seen))
 
     def reject_timeless(self, items: list[Any]) -> None:
         """Reject items that have no event time."""

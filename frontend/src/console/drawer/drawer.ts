@@ -17,6 +17,7 @@ import { itemsTab } from "./items.js";
 import { refusedBy, refusedTab } from "./refused.js";
 import { settingsTab } from "./settings.js";
 import { splitsTab } from "./splits.js";
+import { stateTab } from "./state.js";
 import { type Subject, subjectOf } from "./subject.js";
 import { Subscription, type Want } from "./subscription.js";
 
@@ -96,6 +97,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
     [
       { name: "Items", make: () => itemsTab(store, subject, want, redraw) },
       { name: "Refused", make: () => refusedTab(store, subject, want) },
+      { name: "State", make: () => stateTab(link, node.name), applies: () => node.role !== "source" },
       { name: "Splits", make: () => splitsTab(store, node.name, want), applies: hasSplits },
       { name: "Flow", make: () => flowTab(store, subject, ports) },
       { name: "Arguments", make: () => settingsTab(link, node.name) },

@@ -1,0 +1,99 @@
+// The tab State: what a node holds. status/node_contents.py describes the answer.
+
+import "./state.css";
+import { h, type Part, setText, setVisible } from "../dom.js";
+import { counted } from "../format.js";
+import type { Link } from "../link.js";
+import { asking, type Reply } from "./asking.js";
+
+const TYPING = 250; // milliseconds after the last key until the run is asked
+
+interface KeyContents {
+  key: string;
+  values: { value: string; window: string; items: number | null; basis: string }[];
+  timers: string[];
+  has_more: boolean;
+  bytes: number | null;
+  shard: number | null;
+}
+
+interface NodeContents {
+  summary: string;
+  keys: KeyContents[];
+  key_count: number | null;
+  attributes: [string, string][];
+}
+
+function bytesText(bytes: number): string {
+  const short = Number(bytes.toPrecision(2));
+  const power = Math.min(3, Math.floor(Math.log10(short) / 3));
+  return `${short / 1000 ** power} ${["bytes", "kB", "MB", "GB"][power]}`;
+}
+
+const code = (text: string) => h("span", { class: "sw-drawer-code" }, text);
+const soft = (text: string) => text && h("span", { class: "sw-drawer-note" }, text);
+const joined = (...parts: (string | false)[]) => parts.filter(Boolean).join(" · ");
+
+function rowOf({ key, values, timers, has_more, bytes, shard }: KeyContents): HTMLElement {
+  return h(
+    "li",
+    {},
+    h(
+      "p",
+      { class: "sw-state-key" },
+      code(key),
+      soft(joined(bytes ? bytesText(bytes) : "", shard !== null && `shard ${shard}`)),
+    ),
+    ...values.map(({ value, window, items, basis }) =>
+      h(
+        "p",
+        {},
+        window && h("span", { class: "sw-drawer-when" }, window),
+        code(value),
+        " ",
+        soft(joined(basis && `from ${basis}`, items !== null && counted(items, "item"))),
+      ),
+    ),
+    ...[...timers, ...(has_more ? ["and more"] : [])].map((text) => h("p", {}, soft(text))),
+  );
+}
+
+export function stateTab(link: Link, node: string): Part {
+  let [key, drawn] = ["", ""];
+  let typing: ReturnType<typeof setTimeout> | undefined;
+  const oninput = () => {
+    clearTimeout(typing);
+    typing = setTimeout(() => {
+      key = input.value;
+      update();
+    }, TYPING);
+  };
+  const input = h("input", {
+    class: "sw-input",
+    type: "search",
+    maxlength: 1999,
+    placeholder: "Type a key to look it up",
+    "aria-label": "Key to look up",
+    hidden: true,
+    oninput,
+  });
+  const summary = h("p", {}, "Asking the run…");
+  const list = h("ul", { class: "sw-drawer-list", "data-whole": true });
+  const element = h("div", { class: "sw-state" }, input, summary, list);
+
+  const hear = ({ found, reason }: Reply<NodeContents>) => {
+    setText(summary, found ? found.summary : `No answer: ${reason}`);
+    if (found && found.key_count !== null) setVisible(input, true);
+    const { keys = [], attributes = [] } = found ?? {};
+    const text = JSON.stringify([keys, attributes]);
+    const selection = getSelection();
+    const isCopying = document.activeElement !== input && selection?.isCollapsed === false;
+    if (text === drawn || (isCopying && list.contains(selection.anchorNode))) return;
+    drawn = text;
+    const named = attributes.map(([name, value]) => h("li", {}, code(`${name} = ${value}`)));
+    list.replaceChildren(...named, ...keys.map(rowOf));
+  };
+  const ask = asking(link, "state", element, hear);
+  const update = () => ask(key.trim() ? { node, key } : { node });
+  return { element, update, close: () => clearTimeout(typing) };
+}
