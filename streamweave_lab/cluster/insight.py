@@ -28,6 +28,6 @@ class ClusterInsight(GraphInsight):
 
     def ask(self, question: Question[T]) -> Future[T]:
         """Ask all shards a question about a node, and join their answers."""
-        if self._cluster.lifecycle.over:
+        if self._cluster.lifecycle.over or question.is_in_status:
             return at_once(lambda: question.without_nodes(self._cluster.status))
         return on_loop(self._loop, shard_verbs.ask(self._cluster, question))

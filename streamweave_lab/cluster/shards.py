@@ -17,7 +17,9 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement, placed
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.upstream import upstream_of
 from streamweave_lab.operators.exact_time import granularity
+from streamweave_lab.operators.windows.late_rule import late_rule_of
 
 
 def shard_name(graph: str, shard: int) -> str:
@@ -63,6 +65,8 @@ def graph_of_shard(
                 outgoing.adapting.add(name)
                 outgoing.later_edges |= route.later_edges
             send = sends[f"{name}.send"] = Send(name, outgoing, receivers, finder, cuts[target], route)
+            if rule := late_rule_of(plan.graph[target]):
+                send.measure_lateness(rule, upstream_of(plan.graph, target))
             edges.append(Edge(edge.source, send.in_, edge.capacity))
         if target in here:
             senders = sorted(plan.places[source])

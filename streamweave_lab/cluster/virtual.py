@@ -34,6 +34,8 @@ from streamweave_lab.operators.tabular import from_run
 from streamweave_lab.status.combined import combine, sum_counts
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.explain import Explained, explain
+from streamweave_lab.status.lateness.advice import lateness_in
+from streamweave_lab.status.lateness.answer import Lateness
 from streamweave_lab.status.trouble import trouble_of
 
 _BATCH = 256
@@ -95,6 +97,10 @@ class ShardedRun:
     def explain(self) -> Explained:
         """Explain the frontier and the bottleneck, as of the end."""
         return explain(self.status())
+
+    def lateness(self, node: str | None = None) -> Lateness:
+        """Return how late items came, a few of them, and which `lag` would keep them."""
+        return lateness_in(self.status(), node)
 
 
 def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> ShardedRun:

@@ -76,6 +76,9 @@ class Execution:
         self.secrets = Secrets()
         self.secrets.learn(config, graph)
         self.events = Events(graph.name, clock, graph.redact, self.secrets, self.lifecycle.lock)
+        for state in self.core.states:
+            if state.gauge is not None:
+                state.gauge.write = self.events.texts.item
         self.core.clean_ups.report = self.events.add
         self.peeks = Peeks(self.core, self.events)
         self.progress = ProgressReader(self.core)

@@ -454,6 +454,7 @@ def _node_status(
         backlog_growth=state.backlog_growth(counts.backlog) if isinstance(state, SplitsRunner) else None,
         server=seen.servers.get(node.name),
         delivery=seen.deliveries.get(node.name),
+        lateness=state.gauge and state.gauge.figures(),
     )
 
 

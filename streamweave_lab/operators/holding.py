@@ -12,6 +12,7 @@ from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.sizes import Tumbling
 
 WAITING = "items that wait for the frontier"
@@ -51,7 +52,7 @@ class HoldingNode(Node):
     def _advance_by_windows(self, size: Tumbling, hold: int) -> None:
         """Advance at the ends of these windows instead. Raises: GraphError if `hold` is out of range."""
         check_at_least_one(self, "hold", hold)
-        self._every = size
+        self._every, self._late_rule = size, LateRule(size)
         self._hold = hold
         self.window_granularity = size.grain
 

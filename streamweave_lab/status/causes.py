@@ -15,7 +15,7 @@ class Explanation:
     """The answer to one question about a run: a sentence, and the facts behind it."""
 
     question: str
-    """"frontier", "bottleneck", "ready", "pause", "lag", "trouble" or "checkpoint"."""
+    """"frontier", "bottleneck", "ready", "pause", "lag", "losses", "late", "trouble" or "checkpoint"."""
     sentence: str
     facts: dict[str, Any] = field(default_factory=dict)
     """For programs, ready for JSON. There is always a `cause`. Numbers are seconds or counts of items."""

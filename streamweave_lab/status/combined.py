@@ -26,6 +26,7 @@ from streamweave_lab.status.document import (
 )  # fmt: skip
 from streamweave_lab.status.ending import how_ended
 from streamweave_lab.status.lag import longest_wait
+from streamweave_lab.status.lateness.figures import merged_figures
 from streamweave_lab.status.losses import (
     LOSS_WARNINGS,
 )
@@ -87,6 +88,7 @@ def combine(
         _node(each, node_parts[name], widths[name], (advice or {}).get(name), loads, delivered.get(name))
         for name, each in graph.nodes.items()
     )
+    nodes = tuple(_with_lateness(each, graph, node_parts) for each in nodes)
     edges = tuple(_edge(each, edge_parts, widths[each.target.node.name]) for each in graph.edges)
     if there and all(how_ended(status) in ("finished", "drained") for status in there):
         # The rest was for nodes that needed no more. On one loop these receive such items, and ignore them.
@@ -132,10 +134,10 @@ def nodes_of_shard(status: Status) -> tuple[NodeStatus, ...]:
 
 def _short(node: NodeStatus) -> NodeStatus:
     """Leave out tracebacks, examples and the lists of splits, which are long, and what depends on the whole graph."""
-    if not node.refusals and node.splits is None and node.delivery is None:
+    if not node.refusals and node.splits is None and node.delivery is None and node.lateness is None:
         return node
     splits = node.splits and node.splits.model_copy(update={"listed": (), "lags": ()})
-    return node.model_copy(update={"refusals": (), "splits": splits, "delivery": None})
+    return node.model_copy(update={"refusals": (), "splits": splits, "delivery": None, "lateness": None})
 
 
 def _promises(graph: Graph, parts: Mapping[str, Sequence[NodeStatus]]) -> dict[str, str]:
@@ -220,6 +222,16 @@ def _node(
         delivery=delivery,
         **counts,
     )
+
+
+def _with_lateness(node: NodeStatus, graph: Graph, parts: Mapping[str, Sequence[NodeStatus]]) -> NodeStatus:
+    """Add how late the node's items came. Those from other shards were measured where they were sent."""
+    own = [each.lateness for each in parts.get(node.name, ())]
+    if not any(own):
+        return node
+    sends = (f"{edge.source!r}.to.{edge.target!r}{SEND}" for edge in graph.edges if edge.target.node.name == node.name)
+    sent = [each.lateness for name in sends for each in parts.get(name, ())]
+    return node.model_copy(update={"lateness": merged_figures([*own, *sent])})
 
 
 _COUNTS = ("errors", "late", "dropped", "restarts")

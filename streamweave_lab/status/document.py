@@ -10,6 +10,7 @@ from pydantic import BaseModel, ConfigDict, computed_field
 
 from streamweave_lab.graph.split_facts import SplitState
 from streamweave_lab.showing import how_many, printable, raised_where
+from streamweave_lab.status.lateness.figures import LateFigures
 from streamweave_lab.status.losses import (
     Loss,
     losses_of_node,
@@ -195,6 +196,8 @@ class NodeStatus(_Document):
     """Of a source or sink of messages."""
     delivery: Delivery | None = None
     """Of a source or sink: the weakest guarantee on the paths to it. None in the nodes of `Status.shards`."""
+    lateness: LateFigures | None = None
+    """Of a node that can find items late: how late they came. None in the nodes of `Status.shards`."""
 
     @property
     def is_away(self) -> bool:

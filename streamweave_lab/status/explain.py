@@ -24,6 +24,7 @@ from streamweave_lab.status.ending import error_of
 from streamweave_lab.status.hot_shards import hot_shard_explanations
 from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.status.lag import falls_behind, is_behind, lag_order, lag_sentence
+from streamweave_lab.status.lateness.advice import all_lateness
 from streamweave_lab.status.losses import (
     total_of,
     with_advice,
@@ -38,6 +39,7 @@ QUESTIONS = {
     "pause": "What does the pause cost?",
     "lag": "Which source is behind?",
     "losses": "What was dropped?",
+    "late": "Which lag would keep late items?",
     "trouble": "What is in trouble?",
     "checkpoint": "What is wrong with checkpoints?",
     "spread": "What cannot use all workers?",
@@ -56,7 +58,7 @@ class Explained:
         """Return the answers to one question.
 
         There is always a "frontier", a "bottleneck" and a "ready"; there is a "pause" if the run is paused, and
-        "lag", "losses", "trouble" and "checkpoint" if something is wrong.
+        "lag", "losses", "late", "trouble" and "checkpoint" if something is wrong.
         """
         return tuple(each for each in self.explanations if each.question == question)
 
@@ -91,6 +93,7 @@ def explain(status: Status) -> Explained:
             *_pause(status),
             *_lags(status),
             *_losses(status),
+            *_late(status),
             *_trouble(status),
             *_checkpoint(status),
             *spread,
@@ -132,6 +135,13 @@ def _losses(status: Status) -> Iterator[Explanation]:
     """Return what was dropped and what to do about it, if anything was."""
     if losses := status.losses:
         yield Explanation("losses", with_advice(losses), {"cause": "dropped items", "items": total_of(losses)})
+
+
+def _late(status: Status) -> Iterator[Explanation]:
+    """Return which lag would keep the late items of each node that has some."""
+    for each in all_lateness(status):
+        facts = {"cause": "late items", "node": each.node, "lags": each.lags, "seconds": each.delay}
+        yield Explanation("late", each.sentence, facts)
 
 
 def _formats(status: Status) -> Iterator[Explanation]:

@@ -33,6 +33,7 @@ from streamweave_lab.engine.core.interfaces import (
     Reported,
     RunFailed,
 )  # fmt: skip
+from streamweave_lab.engine.core.lateness.wiring import put_gauges
 from streamweave_lab.engine.core.node import NodeFailed, NodeRunner
 from streamweave_lab.engine.core.node_snapshot import capture
 from streamweave_lab.engine.core.opening import create_channel, create_runner
@@ -103,6 +104,7 @@ class Core:
             put_on_columns(self.states, self.columns.on_columns)
         for state in self.states:
             state.wired()
+        put_gauges(self.states)
         for chain in chains(self):
             chain.members[0].chain = chain
         self.judge_rows = [self.by_name[name] for name in sorted(by_row)]

@@ -50,3 +50,5 @@ def continue_counts(state: NodeRunner, counts: Mapping[str, Any]) -> None:
     state.error_kinds = {(name, file, line): count for name, file, line, count in counts.get("error_kinds", ())}
     for channel in state.ins:
         channel.sent = channel.received = counts["edges"].get(channel.name, 0)
+    if state.gauge is not None:
+        state.gauge.count_from_here()

@@ -23,7 +23,7 @@ from streamweave_lab.engine.core.interfaces import (
 from streamweave_lab.engine.core.long_work import LongWork, Pieces
 from streamweave_lab.engine.core.reopening import Reopening
 from streamweave_lab.engine.core.state_log import StateLog
-from streamweave_lab.engine.core.watermarks import Frontier
+from streamweave_lab.engine.core.watermarks import Frontier, without_watermarks
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Failure, Watermark
 from streamweave_lab.graph.node import Node, Sink
@@ -34,6 +34,7 @@ from streamweave_lab.status.losses import (
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
+    from streamweave_lab.engine.core.lateness.gauge import Gauge
 
 
 _FIRST_BATCH = 1
@@ -104,6 +105,12 @@ class NodeRunner:
 
     reopening: Reopening | None = None
     """The restart that has closed the node, and has not yet succeeded in opening it."""
+
+    gauge: Gauge | None = None
+    """Set if the node can find items late."""
+
+    reading: Channel
+    """The input of the batch that the logic has got last."""
 
     def __init__(self, core: Turns, index: int, node: Node) -> None:
         self.core, self.index, self.bit, self.node, self.kind = core, index, 1 << index, node, node.kind
@@ -282,6 +289,7 @@ class NodeRunner:
             self.taken = 0
             self.drop("stopped", n)
             return n
+        self.reading = channel
         self.process(channel.port, batch)
         if self.node._emitted:
             self.node.flush()
@@ -442,7 +450,11 @@ class NodeRunner:
     def late(self, items: list[Any], times: list[float]) -> None:
         """Count late items and send them to the port `late`. If that is not connected, drop them and count that too."""
         self.late_items += len(items)
+        if self.gauge is not None and items:
+            self.gauge.late(items, times)
         if self.outs.get("late"):
+            if self.rows_behind:
+                times = without_watermarks(times)
             self.send("late", items, times)
         else:
             self.drop("late", len(items))

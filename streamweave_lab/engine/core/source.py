@@ -9,6 +9,7 @@ from typing import Any, cast
 
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Timer, Turns
+from streamweave_lab.engine.core.lateness.trail import Trail
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.repeated_hours import first_repeated
 from streamweave_lab.engine.core.silence import Silence
@@ -35,6 +36,9 @@ class SourceRunner(NodeRunner):
 
     empty_seconds = 0.001
     """Seconds until a source that answered with an empty list is polled again."""
+
+    trail: Trail | None = None
+    """Set if a node after the source measures how late items come."""
 
     def __init__(self, core: Turns, index: int, node: Source[Any]) -> None:
         super().__init__(core, index, node)
@@ -193,9 +197,14 @@ class SourceRunner(NodeRunner):
             core.changed |= channel.receiver_bit
 
     def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
+        trail, before = self.trail, self.watermarker.newest - self.source.lag
+        sent: list[float] = []
         for entry in self.watermarker.stamp(items, times):
             if isinstance(entry, Watermark):
                 assert entry.time is not None  # noqa: S101 - a watermarker is never idle
+                if trail is not None and (trail.keeps_all or (entry.time > before and len(sent) > 1)):
+                    trail.add(sent, self.items_out["out"] - len(sent), before, entry.time)
+                before = entry.time
                 self.frontier = self.promised = max(self.frontier, entry.time)
                 self._mark_all(entry)
             else:
@@ -204,7 +213,8 @@ class SourceRunner(NodeRunner):
                 if self._changing_zone is not None and entry.times:
                     self._look_for_repeated_hour(self._changing_zone, entry.times)
                 self.items_out["out"] += len(entry)
-                self.latest = entry.times[-1] if entry.times else self.latest
+                if entry.times:
+                    sent, self.latest = entry.times, entry.times[-1]
                 for channel in self.outs["out"]:
                     channel.put(entry)
         if self.watermarker.newest > self.newest:

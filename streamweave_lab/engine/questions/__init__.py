@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.late import LateQuestion
 from streamweave_lab.engine.questions.state import StateQuestion
 
 _KINDS: tuple[type[Question[Any]], ...] = (
     # One on each line.
+    LateQuestion,
     StateQuestion,
 )
 QUESTIONS = {kind.name: kind for kind in _KINDS}

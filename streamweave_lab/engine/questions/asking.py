@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.state import StateQuestion
 from streamweave_lab.operators.looking.key_texts import key_text
+from streamweave_lab.status.lateness.advice import lateness_in
+from streamweave_lab.status.lateness.answer import Lateness
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import Status
@@ -39,6 +41,14 @@ class Asking:
         if found.has_ended:
             raise ValueError(found.summary)
         return found
+
+    def lateness(self, node: str | None = None) -> Lateness:
+        """Return how late items come, a few of them, and which `lag` would keep them. Also after the run's end.
+
+        `node` is a window or another node that goes by event time, or its source. Without it, the answer is about the
+        node that needs the most. Raises: KeyError for an unknown node; ValueError if no item can be late there.
+        """
+        return lateness_in(self.status(), node)
 
     async def _answer(self, question: Question[A]) -> A:
         """Raises: KeyError for an unknown node; ValueError if the run cannot answer."""

@@ -28,6 +28,8 @@ class Question(ABC, Generic[A]):
     """Its route is GET /<name>."""
     answer_type: ClassVar[type[Any]]
     """A frozen dataclass that can be read back from JSON."""
+    is_in_status: ClassVar[bool] = False
+    """Whether `without_nodes` gives the whole answer at any time, so that no shard is asked."""
 
     node: str
 

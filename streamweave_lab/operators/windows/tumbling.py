@@ -24,6 +24,9 @@ _GROUP_FROM = 4
 _Grouped = defaultdict[Any, list[Any]]
 """Values by key, in the order in which they arrived."""
 
+_Behind = tuple[list[Any], list[float]]
+"""Items whose windows are already due, and their event times."""
+
 _Indexes = dict[Any, list[int]]
 """The indexes in a batch of the items of each key."""
 
@@ -47,8 +50,8 @@ class TumblingState(EventTimeState):
             behind = self._take_grouped(items, times, at_once)
         else:
             behind = self._take_singly(items, times)
-        if behind:
-            self.take_behind(behind)
+        if behind[0]:
+            self.take_behind(*behind)
 
     def _without_late(self, items: list[Any], times: list[float]) -> tuple[list[Any], list[float]]:
         """Send the late items by `late`: those whose window has ended, or had when they left their source."""
@@ -61,13 +64,13 @@ class TumblingState(EventTimeState):
         ]
         if not late:
             return items, times
-        self.send_late([(items[index], float(times[index])) for index in late])
+        self.node._outbox_for("late").late([items[index] for index in late], [times[index] for index in late])
         kept = [True] * len(items)
         for index in late:
             kept[index] = False
         return list(compress(items, kept)), list(compress(times, kept))
 
-    def _take_singly(self, items: list[Any], times: list[float]) -> list[tuple[Any, float]]:
+    def _take_singly(self, items: list[Any], times: list[float]) -> _Behind:
         """Add each item to its pane, and return the items whose windows are already due.
 
         Two windows are at hand, because items go back and forth around the end of a window. An item of the first costs
@@ -79,7 +82,8 @@ class TumblingState(EventTimeState):
         first = second = OpenWindow.nowhere()
         # With a subclass of dict, `ours[k]` looks up `__getitem__` each time, and `our_pane(k)` does not.
         start, end, ours, our_pane = other_start, other_end, others, other_pane = first.at_hand()
-        behind: list[tuple[Any, float]] = []
+        behind: list[Any] = []
+        behind_times: list[float] = []
         rest, since, in_second = iter(items), len(items), 0
         for item, time in zip(rest, times, strict=True):
             try:
@@ -93,7 +97,8 @@ class TumblingState(EventTimeState):
                         in_second += 1
                         continue
                     if never < time and time < on_time:
-                        behind.append((item, time))
+                        behind.append(item)
+                        behind_times.append(time)
                         since -= 1
                         continue
                     found = windows.at(time)
@@ -115,13 +120,14 @@ class TumblingState(EventTimeState):
         first.held += since - in_second
         second.held += in_second
         self.node.holds += len(items) - len(behind)
-        return behind
+        return behind, behind_times
 
-    def take_behind(self, behind: list[tuple[Any, float]]) -> None:
+    def take_behind(self, items: list[Any], times: list[float]) -> None:
         """Take items whose windows are already due. If a window still accepts them, it is sent again with each."""
         if not self.options.allowed_lateness:
-            self.send_late(behind)
+            self.node._outbox_for("late").late(items, times)
             return
+        behind = list(zip(items, times, strict=True))
         self.send_late([(item, time) for item, time in behind if self.windows.is_closed(time)])
         for item, time in behind:
             if not self.windows.is_closed(time):
@@ -139,7 +145,7 @@ class TumblingState(EventTimeState):
 
     # The same, grouped by key, for folds that can take many values at once.
 
-    def _take_grouped(self, items: list[Any], times: list[float], at_once: AtOnce) -> list[tuple[Any, float]]:
+    def _take_grouped(self, items: list[Any], times: list[float], at_once: AtOnce) -> _Behind:
         """Do the same as `_take_singly`, with one call of the fold for all values of a key."""
         parts, behind, failed = self._group(items, times, at_once.value)
         for window, grouped in parts:
@@ -157,11 +163,12 @@ class TumblingState(EventTimeState):
 
     def _group(
         self, items: list[Any], times: list[float], value: Callable[[Any], Any]
-    ) -> tuple[list[tuple[OpenWindow, _Grouped]], list[tuple[Any, float]], Failed]:
+    ) -> tuple[list[tuple[OpenWindow, _Grouped]], _Behind, Failed]:
         """Return the values of the items by window and key; the items whose windows are already due; the failures."""
         key, on_time, never = self.options.key, self.windows.on_time, -inf
         parts: dict[float, tuple[OpenWindow, _Grouped]] = {}
-        behind: list[tuple[Any, float]] = []
+        behind: list[Any] = []
+        behind_times: list[float] = []
         failed: Failed = []
         ours = others = _Grouped(list)
         start, end = other_start, other_end = inf, never
@@ -175,7 +182,8 @@ class TumblingState(EventTimeState):
                     k, v = key(item), value(item)
                     others[k].append(v)
                 elif never < time < on_time:
-                    behind.append((item, time))
+                    behind.append(item)
+                    behind_times.append(time)
                 else:
                     window = self.windows.at(time)
                     others, other_start, other_end = ours, start, end
@@ -185,7 +193,7 @@ class TumblingState(EventTimeState):
                     ours[k].append(v)
             except user_failure() as error:
                 failed.append((len(items) - length_hint(rest) - 1, error))
-        return list(parts.values()), behind, failed
+        return list(parts.values()), (behind, behind_times), failed
 
     def _indexes(self, window: OpenWindow, items: list[Any], times: list[float], failed: Failed) -> _Indexes:
         """Return the indexes of the items in a window by key, without those that failed."""

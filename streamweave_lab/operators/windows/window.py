@@ -27,6 +27,7 @@ from streamweave_lab.operators.looking.shelves import Shelf, Shelved
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds import Fold, WindowResult, fields_ordered
+from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.on_columns.needs import fields_needed
 from streamweave_lab.operators.windows.processing_time import ProcessingTimeState
 from streamweave_lab.operators.windows.result_rows import RowLayout, learned_by_all
@@ -221,6 +222,7 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         self._early, self._row_layout = early, layout
         self._options = WindowOptions(size, how, key or no_key, allowed_lateness, early is not None, layout)
         self.window_granularity = _granularity(size, allowed_lateness)
+        self._late_rule = LateRule(size, allowed_lateness) if isinstance(size, Tumbling | Sliding | Session) else None
 
     def opened(self) -> None:
         """Start without windows."""

@@ -49,7 +49,7 @@ def _take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None
             window.held += count
         state.node.holds += len(on_time)
     if len(behind) and state.options.allowed_lateness:
-        state.take_behind(list(zip(columns.at(behind), seconds[behind].tolist(), strict=True)))
+        state.take_behind(list(columns.at(behind)), seconds[behind].tolist())
     else:
         _send_late(state, columns, times, behind)
 
@@ -125,5 +125,5 @@ def _add(state: EventTimeState, columns: Columns, by_window: Groups, windows: li
 def _send_late(state: EventTimeState, columns: Columns, times: Times, rows: Array) -> None:
     """Send rows by the port `late`. They stay columns, because mostly they are only counted."""
     if len(rows):
-        late: Any = columns.at(rows), Times(times.seconds[rows])
+        late: Any = columns.at(rows), times.at(rows)
         state.node._outbox_for("late").late(*late)

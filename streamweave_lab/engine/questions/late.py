@@ -1,0 +1,38 @@
+"""The question which lag a node needs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.status.lateness.advice import lateness_in
+from streamweave_lab.status.lateness.answer import Lateness
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.execution import Execution
+    from streamweave_lab.status.document import Status
+
+
+@dataclass(frozen=True)
+class LateQuestion(Question[Lateness]):
+    """How late the items of a node come, and which lag would keep them."""
+
+    name = "lateness"
+    answer_type = Lateness
+    is_in_status = True
+
+    async def answer(self, run: Execution) -> Lateness:
+        """Answer from the Status."""
+        from streamweave_lab.engine.snapshot import build_status  # which imports the runs that ask
+
+        return self.without_nodes(build_status(run))
+
+    def combined(self, parts: Mapping[int, Lateness]) -> Lateness:
+        """Refuse, because the Status of a cluster has joined its shards already."""
+        raise NotImplementedError
+
+    def without_nodes(self, status: Status) -> Lateness:
+        """Answer from a Status."""
+        return lateness_in(status, self.node)

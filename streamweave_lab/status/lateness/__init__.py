@@ -1,0 +1,1 @@
+"""How late items come, and which lag would keep them."""

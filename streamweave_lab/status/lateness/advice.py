@@ -1,0 +1,118 @@
+"""Choose a lag from the histogram of a node's late items, and put the trade into words."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from streamweave_lab.showing import how_many
+from streamweave_lab.status.document import NodeStatus, Status
+from streamweave_lab.status.lateness.answer import LagChoice, Lateness, percent, span, written
+from streamweave_lab.status.lateness.figures import STEPS, LateFigures
+
+ENOUGH = 0.999
+"""The share of items that the advised lag is to keep."""
+_FAR, _FEW, _LONG = 100, 0.01, 3600
+"""Outliers are at most this share of all items, or one item; so many times as late as any other; over an hour."""
+
+
+def lateness_in(status: Status, name: str | None = None) -> Lateness:
+    """Return the advice for a node; without a name, for the node that needs the greatest lag.
+
+    A source stands for the nodes after it, and a receiver of late items for their sender.
+
+    Raises: KeyError for an unknown node; ValueError if no item can be late there.
+    """
+    judges = [node for node in status.nodes if node.lateness is not None]
+    if name is not None:
+        status.node(name)
+        judges = [node for node in judges if _concerns(status, node, name)]
+        judges = [node for node in judges if node.name == name and node.late] or judges
+    if not judges:
+        where = f"in {status.graph!r}" if name is None else f"at {name!r}"
+        raise ValueError(f"no item can be late {where}; ask about a window or a join that goes by event time")
+    answers = [_advice(node.name, node.lateness) for node in judges if node.lateness is not None]
+    return max(answers, key=lambda each: (each.late > 0, each.delay, each.late))
+
+
+def all_lateness(status: Status) -> Iterator[Lateness]:
+    """Yield the advice for each node that has late items."""
+    return (_advice(node.name, node.lateness) for node in status.nodes if node.lateness and node.lateness.late)
+
+
+def _concerns(status: Status, judge: NodeStatus, name: str) -> bool:
+    if judge.name == name or (judge.lateness is not None and name in judge.lateness.lags):
+        return True
+    return any(edge.source == f"{judge.name}.late" and edge.target.rpartition(".")[0] == name for edge in status.edges)
+
+
+def _advice(node: str, figures: LateFigures) -> Lateness:
+    lags = figures.lags
+    now = LagChoice(max(lags.values(), default=0.0), 0.0, _share(figures.late, figures.items), 0)
+    choices = tuple(_choices(figures, now.lag)) if figures.late else ()
+    usual = choices[: _without_outliers(figures, now.lag)]
+    enough = (each for each in usual if each.share >= ENOUGH > now.share)
+    best = next(enough, usual[-1] if usual else now)
+    best = best if best.share > now.share else now
+    raised = {source: round(lag + best.delay, 9) for source, lag in lags.items()}
+    found = _found(node, figures, now)
+    trade = None if best is now else _trade(best, raised, is_mixed=figures.is_mixed)
+    rest = _rest(figures, choices[len(usual) :], is_advised=best is not now)
+    return Lateness(
+        node=node, sentence="; ".join(filter(None, (found, trade, rest))), lag=best.lag, share=best.share,
+        delay=best.delay, lags=raised, items=figures.items, late=figures.late, now=now, choices=choices,
+        samples=figures.samples,
+    )  # fmt: skip
+
+
+def _share(lost: int, items: int) -> float:
+    return max(0, items - lost) / items if items else float(not lost)
+
+
+def _choices(figures: LateFigures, lag: float) -> Iterator[LagChoice]:
+    lost = figures.beyond + sum(count for _, count in figures.counts)
+    for more, count in figures.counts:
+        lost -= count
+        yield LagChoice(round(lag + more, 9), more, _share(lost, figures.measured), count)
+
+
+def _without_outliers(figures: LateFigures, lag: float) -> int:
+    """Return how many steps of the histogram are below the outliers."""
+    usual, later = max(lag, figures.step), sum(count for _, count in figures.counts)
+    for index, (more, count) in enumerate(figures.counts):
+        if more > max(_FAR * usual, _LONG) and later <= max(1, _FEW * figures.measured):
+            return index
+        usual, later = max(usual, more), later - count
+    return len(figures.counts)
+
+
+def _found(node: str, figures: LateFigures, now: LagChoice) -> str:
+    if not figures.late:
+        return f"none of {how_many(figures.items, 'item')} came too late for {node}"
+    items = how_many(figures.items, "item")
+    return f"{figures.late:,} of {items} came too late for {node}, which kept {percent(now.share)}"
+
+
+def _trade(choice: LagChoice, lags: dict[str, float], *, is_mixed: bool) -> str:
+    where = " and ".join(f"lag={written(lag)} on {source}" for source, lag in lags.items())
+    keeps = f"{where} would keep {'about ' if is_mixed else ''}{percent(choice.share)}"
+    if not choice.delay:
+        return f"they were late by the lag before the resume, and {keeps}"
+    return f"{keeps}, and results would come {span(choice.delay)} later"
+
+
+def _rest(figures: LateFigures, outliers: tuple[LagChoice, ...], *, is_advised: bool) -> str | None:
+    """Return why no lag is advised for some late items, if that is so."""
+    if figures.beyond:
+        return (
+            f"no lag keeps the {how_many(figures.beyond, 'item')} that came more than {span(STEPS[-1])} late: "
+            f"check the event times, and refuse those from the future with ahead="
+        )
+    if outliers:
+        count = sum(each.items for each in outliers)
+        return (
+            f"{how_many(count, 'item')} came up to {span(outliers[-1].delay)} late, which is too long to wait for: "
+            f"check {'its event time' if count == 1 else 'their event times'}"
+        )
+    if figures.late and not is_advised:
+        return "the lag that they need is not known, because a source was idle or a shard has moved"
+    return None
