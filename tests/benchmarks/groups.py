@@ -26,6 +26,7 @@ MODULES = (
     "browser",
     "checkpoints",
     "large_state",
+    "record",
     "files",
     "files_memory",
     "folders",
@@ -40,7 +41,7 @@ MODULES = (
     "windows",
 )
 NAMES = (*throughput.CONTENDERS, *MODULES)
-ONCE = ("backlog", "browser", "files_memory", "folders", "large_state", "looking", "slow_graphs")
+ONCE = ("backlog", "browser", "files_memory", "folders", "large_state", "record", "looking", "slow_graphs")
 """These take minutes, and are measured once however many rounds are asked for."""
 
 

@@ -1,0 +1,21 @@
+"""The record that an earlier version has kept can be read, and continued."""
+
+import tarfile
+
+import pytest
+
+import streamweave_lab as sw
+from tests.promises.stored import STORED, versions_with
+from tests.recording.shop import ended, shop
+
+
+@pytest.mark.parametrize("version", versions_with("record.tar.xz"))
+def test_a_stored_record_has_its_ends_figures_and_events_and_the_next_run_adds_to_it(version, tmp_path):
+    with tarfile.open(STORED / version / "record.tar.xz") as packed:
+        packed.extractall(tmp_path, filter="data")
+    assert ended(shop(), sw.FolderStore(tmp_path)).status().previous_run.number == 3
+    runs = sw.read_record(tmp_path).runs
+    assert [run.end.how for run in runs] == ["failed", "killed", "finished", "finished"]
+    assert (runs[0].end.node, runs[0].end.error, runs[0].end.item) == ("read", "KeyError('price')", "{'cost': 2}")
+    assert [status.node("out").items_in["in"] for status in runs[2].moments()] == [0, 2]
+    assert "node.failed" in [event.event for event in runs[0].events]
