@@ -61,7 +61,7 @@ class NodeContents:
     measured: float = 1.0
     """The share of the state that was read. Below 1, a larger key, or the one asked for, may have been missed."""
     attributes: tuple[tuple[str, str], ...] = ()
-    """Of a node of your own class: the attributes that it has set since it was opened."""
+    """Of a node of your own class: the attributes that it has set, other than its arguments."""
     waiting: int = 0
     """Items that it has received, and that are in no key's value yet."""
     frontier: float | None = None

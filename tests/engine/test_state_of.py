@@ -123,6 +123,16 @@ def test_every_keyed_node_tells_its_keys_and_is_a_table(kind: str) -> None:
 
 
 @pytest.mark.parametrize("kind", KEYED)
+def test_every_keyed_node_answers_after_the_end(kind: str) -> None:
+    async def look(run: Any) -> None:
+        await run.drain()
+        whole, page, frame = await everything(run)
+        assert bool(whole.keys) == bool(page["total"]) == bool(len(frame))
+
+    looking(KEYED[kind][0](), look)
+
+
+@pytest.mark.parametrize("kind", KEYED)
 def test_nothing_is_shown_that_redact_hides(kind: str) -> None:
     async def look(run: Any) -> None:
         whole, page, _ = await everything(run)
@@ -221,12 +231,12 @@ def test_a_table_has_each_key_once_while_others_come_and_go(backwards: bool, mon
 
 
 class Tally(sw.Step[Any, Any]):
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, limits: list[int]) -> None:
         super().__init__(name)
-        self.argument = "not state"
+        self.limits, self.by_room = limits, dict[str, int]()
 
     def opened(self) -> None:
-        self.seen, self.by_room, self.password = 0, dict[str, int](), "hunter22"
+        self.seen, self.password = 0, "hunter22"
 
     def on_item(self, item: Any) -> None:
         self.seen += 1
@@ -241,8 +251,8 @@ def test_a_node_of_ones_own_shows_the_attributes_that_it_has_set() -> None:
         assert "hunter22" not in repr(whole)
         assert (await run.state_of("n", key="hall")).keys[0].values[0].value == "{by_room=-10}"
 
-    looking(Tally("n"), look)
-    assert "hall" not in repr(looking(Tally("n"), lambda run: run.state_of("n"), redact=lambda port, item: item))
+    looking(Tally("n", [1]), look)
+    assert "hall" not in repr(looking(Tally("n", [1]), lambda run: run.state_of("n"), redact=lambda port, item: item))
 
 
 def test_nodes_without_state_and_wrong_questions_get_an_answer_that_helps() -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import deque
+from types import FunctionType
 from typing import Any
 
 from streamweave_lab.graph.name_uses import NameUses
@@ -10,11 +12,15 @@ from streamweave_lab.graph.own_names import as_defined
 
 
 def own_attributes(node: Node, drawing: Node) -> dict[str, Any]:
-    """Return the attributes that the user's code has set in this run. Those of `__init__` are arguments, not state."""
-    theirs = [kind for kind in type(node).__mro__ if not kind.__module__.startswith("streamweave_lab.")]
-    uses, drawn = NameUses(member for kind in theirs for member in as_defined(kind).values()), vars(drawing)
-    return {
-        name: value
-        for name, value in vars(node).items()
-        if (name not in drawn or drawn[name] is not value) and "sets" in uses.of(name)
-    }
+    """Return the attributes that the user's code has set in this run, and its collections that are no arguments."""
+    theirs = [as_defined(kind) for kind in type(node).__mro__ if not kind.__module__.startswith("streamweave_lab.")]
+    uses, drawn = NameUses(member for members in theirs for member in members.values()), vars(drawing)
+    makers = [maker for members in theirs if isinstance(maker := members.get("__init__"), FunctionType)]
+    arguments = {name for maker in makers for name in maker.__code__.co_varnames}
+
+    def is_state(name: str, value: Any) -> bool:
+        if name not in drawn or drawn[name] is not value:
+            return True
+        return isinstance(value, dict | list | set | deque) and name.lstrip("_") not in arguments
+
+    return {name: value for name, value in vars(node).items() if is_state(name, value) and "sets" in uses.of(name)}

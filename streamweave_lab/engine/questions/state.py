@@ -222,10 +222,10 @@ class _Look:
         keys, is_complete = list[KeyContents](), True
         for key in shown:
             keys += filter(None, [(yield from self._contents(key))])
-        if not keys and self._shown.is_open:
+        if not keys:
             objects: list[Any] = []
             is_complete = bool((yield from _for_a_while(search(text, self._shelves, objects))))
-            for key in objects:
+            for key in filter(self._shown.reveals, objects):
                 keys += filter(None, [(yield from self._contents(key))])
         return replace(self._blank, keys=tuple(keys), measured=float(is_complete))
 
@@ -252,10 +252,9 @@ class _Look:
             return KeyValue(self._own_text(key if isinstance(key, str) else "", held.value))
         value = self._shown.value(held.value)
         text = self._secrets.hide(show_briefly(value, 5 * _LONGEST_VALUE))  # a secret that is cut would not be found
-        window = held.window
         return KeyValue(
             text if len(text) <= _LONGEST_VALUE else f"{text[: _LONGEST_VALUE - 1]}…",
-            f"{instant(window[0]).removesuffix(' UTC')} to {instant(window[1])}" if window else "",
+            _window_text(*held.window) if held.window else "",
             held.items,
             self._secrets.hide(held.basis) if value is held.value else "",
         )
@@ -266,6 +265,14 @@ class _Look:
         return (
             setting_text(name, shown, self._secrets, 3) if shown is value else self._secrets.hide(show_briefly(shown))
         )
+
+
+def _window_text(start: float, end: float) -> str:
+    """Return a text such as "2024-03-01 11:00:00 to 13:00:00 UTC"."""
+    first, last = instant(start), instant(end)
+    if first.endswith(" UTC"):
+        first, last = first.removesuffix(" UTC"), last.removeprefix(first[: len("2024-03-01 ")])
+    return f"{first} to {last}"
 
 
 def _timer_text(due: Due) -> str:

@@ -127,7 +127,7 @@ def misfit(node: Any, origin: Origin, query: Query) -> str:
         return ""
     if origin.remote is not None:
         return origin.remote.misfit({"table": asdict(query)})
-    sample = [entry for backwards in (False, True) for entry in islice(entries_of(node, backwards, 500)[1], 500)]
+    sample = [entry for backwards in (False, True) for entry in islice(_entries(node, backwards), 500)]
     return origin.secrets.hide(_misfit(list(map(reader_of(node, origin), sample)), query))
 
 
