@@ -81,6 +81,8 @@ from streamweave_lab.operators.looking.facts import Withheld
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Sliding, Tumbling
 
 if TYPE_CHECKING:
+    import os
+
     from streamweave_lab import testing
     from streamweave_lab.actor import acting
     from streamweave_lab.connectors.base.destination import Destination, Pending, Written
@@ -94,9 +96,10 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.run import LocalRun
     from streamweave_lab.http.mounted import Endpoints
     from streamweave_lab.http.remote_run import RemoteRun
+    from streamweave_lab.jupyter.opened_record import OpenedRecord
     from streamweave_lab.ops.log_settings import Level, LogSettings, Profile
     from streamweave_lab.ops.logs import Log
-    from streamweave_lab.recording.reading import read_record
+    from streamweave_lab.recording.reading import Record, read_record
     from streamweave_lab.state.committing import Committing
     from streamweave_lab.state.folder_store import FolderStore
     from streamweave_lab.state.postgres_store import PostgresStore
@@ -143,6 +146,7 @@ __all__ = [
     "MapAsync",
     "Merge",
     "Node",
+    "OpenedRecord",
     "Out",
     "Pane",
     "Pending",
@@ -198,6 +202,7 @@ __all__ = [
     "mean",
     "min",
     "min_by",
+    "open_record",
     "quantiles",
     "read_record",
     "rehearse",
@@ -217,6 +222,7 @@ _LATER = {
     "DestinationSink": "streamweave_lab.connectors.base.destination_sink",
     "Endpoints": "streamweave_lab.http.mounted",
     "FolderStore": "streamweave_lab.state.folder_store",
+    "OpenedRecord": "streamweave_lab.jupyter.opened_record",
     "LocalRun": "streamweave_lab.engine.run",
     "LogSettings": "streamweave_lab.ops.log_settings",
     "Pending": "streamweave_lab.connectors.base.destination",
@@ -278,6 +284,21 @@ def console(run: Run) -> Any:
     from streamweave_lab.jupyter.display import console
 
     return console(run)
+
+
+def open_record(
+    store: Store | Record | str | os.PathLike[str], graph: str | None = None, *, run: int | None = None
+) -> OpenedRecord:
+    """Return the record in a store, or at its path or URL. A notebook cell shows it in the console.
+
+    It shows the newest run and those before it. `run` chooses another: its number, or -2 for the one before the newest.
+    `graph` is needed if several graphs use the store. This takes no lease, so it also works while a run is alive.
+
+    Raises: StateError if there is no record, or if it cannot be read; ValueError if there is no such run.
+    """
+    from streamweave_lab.jupyter.opened_record import open_record
+
+    return open_record(store, graph, run=run)
 
 
 def log_to(

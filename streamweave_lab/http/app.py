@@ -51,6 +51,7 @@ from streamweave_lab.http.models import (
 )
 from streamweave_lab.http.problems import Problem, problem_of, problem_response, to_json
 from streamweave_lab.installation import VERSION
+from streamweave_lab.recording.past import Past
 from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import ConfigStatus, Status
 
@@ -188,6 +189,8 @@ TABLE: tuple[Endpoint, ...] = (
           parameters=(READER, PORT, TEXT), problems=(404, 409, 422)),
     _read("/arguments", insight_endpoints.arguments, "What a node was made with", "Secrets are masked.", NodeSettings,
           parameters=(NODE,), problems=(404,)),
+    _read("/past", insight_endpoints.past, "The last ten minutes, and the runs before this one",
+          "Oldest first: how each run ended, its last Status, and some earlier ones. Earlier runs need a store.", Past),
     *map(_question, QUESTIONS.values()),
     _rows("/table", table_endpoints.page, "One page of a node's table, as text",
           "The query may have `sort`, `descending`, `bars`, `start` (up to 10,000 if sorted), and `rows` up to 200."),

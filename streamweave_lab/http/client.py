@@ -64,11 +64,15 @@ class HttpClient:
 
     def __init__(self, url: str, bearer: Bearer, trusted: Trusted) -> None:
         self.url = url
-        self._bearer = bearer
+        self._bearer, self._trusted = bearer, trusted
         # trust_env=False: no proxy and no .netrc of the environment may come between a user and the token of a run.
         self._client = httpx.AsyncClient(
             base_url=url, auth=bearer, verify=trusted, trust_env=False, headers={"Accept": "application/json"}
         )
+
+    def another(self) -> HttpClient:
+        """Return a new client for the same address, with the same token."""
+        return HttpClient(self.url, self._bearer, self._trusted)
 
     async def get(self, path: str, wait: float = 0.0, seconds: float = ANSWER_SECONDS) -> Any:
         """Return the answer. The server may take `wait` seconds for the operation, and `seconds` more.

@@ -18,6 +18,7 @@ from streamweave_lab.errors import ConfigError, IllegalMoveError, RemoteError, S
 from streamweave_lab.http.client import RefusedRequest
 from streamweave_lab.http.older import with_causes, with_diagnosis
 from streamweave_lab.installation import VERSION
+from streamweave_lab.recording.past import Past
 from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import (
@@ -73,6 +74,15 @@ def form(document: Any) -> Form:
         found: Form = _adapter(Form).validate_python(document)
     except ValidationError:
         raise RemoteError("the form of the settings cannot be read; do both processes have the same version?") from None
+    return found
+
+
+def past(document: Any) -> Past:
+    """Return the past of a run. Raises: RemoteError if it cannot be read."""
+    try:
+        found: Past = _adapter(Past).validate_python(document)
+    except ValidationError:
+        raise RemoteError("the past cannot be read; do both processes have the same version?") from None
     return found
 
 

@@ -52,6 +52,7 @@ class Api:
         self.loop: asyncio.AbstractEventLoop | None = None
         """The server's loop, once the server runs."""
         self._turn = asyncio.Lock()
+        self.reading_past = asyncio.Lock()
 
     async def turn(self) -> None:
         """Wait for a turn of the server's loop without another answer, so that probes can come in between."""

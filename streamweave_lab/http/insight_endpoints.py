@@ -1,4 +1,4 @@
-"""The endpoints that show the latest items of a port, and answer questions about a node."""
+"""The endpoints that show the latest items of a port and the past of a run, and answer questions about a node."""
 
 from __future__ import annotations
 
@@ -11,9 +11,11 @@ from starlette.responses import Response
 
 from streamweave_lab.engine.insight import Insight, insight_into
 from streamweave_lab.engine.peek import LONGEST_TEXT, Peek
-from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.base import Question, adapter
+from streamweave_lab.engine.recorded import past_of
 from streamweave_lab.http.endpoints import LOOP_SECONDS, Answer, Api
 from streamweave_lab.http.problems import Problem, to_json
+from streamweave_lab.recording.past import Past, recent_past_in
 
 
 async def items(api: Api, request: Request) -> Response:
@@ -31,6 +33,21 @@ async def arguments(api: Api, request: Request) -> Response:
     """GET /arguments."""
     insight, node = _about_node(api, request)
     return await _answer(insight.settings(node))
+
+
+async def past(api: Api, _: Request) -> Response:
+    """GET /past."""
+    async with api.reading_past:  # one at a time, because each reads the whole record
+        body = await asyncio.to_thread(_past_as_json, api.run)
+    return Response(body, media_type="application/json")
+
+
+def _past_as_json(run: object) -> bytes:
+    found = recent_past_in(past_of(run))
+    try:
+        return adapter(Past).dump_json(found)
+    except ValueError:  # it has text that cannot be encoded, such as half a surrogate pair in an event
+        return to_json(found)
 
 
 def question(kind: type[Question[Any]]) -> Answer:

@@ -214,7 +214,8 @@ class StatusPoller:
 
     def _take(self, status: Status) -> None:
         before = self._last
-        if _shape(status) != _shape(before):
+        is_restarted = status.graph == before.graph and status.started_at != before.started_at
+        if not is_restarted and _shape(status) != _shape(before):
             raise UnreachableError(
                 f"another graph runs at {self._feed.url} now, {status.graph!r} of "
                 f"{how_many(len(status.nodes), 'node')}: attach to it again"

@@ -7,11 +7,13 @@ import os
 import weakref
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.actor import actor
+from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import History
 from streamweave_lab.durations import Duration, seconds_if_duration
@@ -38,11 +40,15 @@ from streamweave_lab.status.explain import Explained, explain
 if TYPE_CHECKING:
     from streamweave_lab.config.form import Form
     from streamweave_lab.config.model import Config
+    from streamweave_lab.recording.past import Past
 
 T = TypeVar("T")
 
 _DURATIONS = ("timeout", "verify", "seconds")
 """The arguments of verbs that are durations. They are sent as seconds."""
+_PAST_SECONDS = 60.0
+_SEQUEL_SECONDS, _SEQUEL_PAUSE = 600.0, 1.0
+"""For how long, and how often, the console of an ended run looks for the next process."""
 _THERE = "call it in the process that started the run"
 _INSTEAD = {
     "config": "its values are in run.status().config",
@@ -133,11 +139,13 @@ class RemoteRun(Asking):
         self.url = http.url
         self.loop = loop
         """The loop that sends all requests. Observers are called on it, in its thread."""
+        self._http = http
         self._poller = StatusPoller(HttpFeed(http), first, loop)
         self._caller = VerbCaller(self.name, http, self._poller)
         self._insight = partial(RemoteInsight, http, loop, self._poller.status)
         self._new_rows = partial(RemoteRows, http=http, poller=self._poller, loop=loop)
         self._rows: dict[str, RemoteRows] = {}
+        self._sequel = partial(_sequel, http, weakref.ref(self))
         weakref.finalize(self, self._poller.close).atexit = False
 
     def __repr__(self) -> str:
@@ -324,6 +332,10 @@ class RemoteRun(Asking):
         self.raise_failure()
         return self._poller.last
 
+    async def _past(self) -> Past:
+        """Ask the process for what a console shows of the time before it. Call this on `loop`."""
+        return decoding.past(await self._http.get("/past", seconds=_PAST_SECONDS))
+
     async def _settings(self) -> tuple[Form | None, History]:
         """Ask the process for what the console and reports show of its settings. Call this on `loop`."""
         return await self._caller.form(), await self._caller.history()
@@ -336,6 +348,23 @@ class RemoteRun(Asking):
     async def _report(kind: type[T], asked: Future[Any]) -> T:  # noqa: ARG004 - for type checkers
         report: T = await asyncio.wrap_future(asked)
         return report
+
+
+async def _sequel(http: HttpClient, ended: weakref.ref[RemoteRun], last: Status) -> RemoteRun | None:
+    """Return the next run of the graph at the address of an ended one, if one comes soon. Call this on its loop."""
+    http, until, found = http.another(), SYSTEM_CLOCK.now() + _SEQUEL_SECONDS, None
+    try:
+        while SYSTEM_CLOCK.now() < until and not getattr(ended(), "detached", False):
+            with suppress(RemoteError, RefusedRequest):
+                status = decoding.status(await http.get("/status"), http.url, None)
+                if status.graph == last.graph and status.started_at not in (None, last.started_at):
+                    found = RemoteRun(http, status, asyncio.get_running_loop())
+                    break
+            await asyncio.sleep(_SEQUEL_PAUSE)
+    finally:
+        if found is None:
+            await http.close()
+    return found
 
 
 def _with_reason(arguments: dict[str, Any]) -> dict[str, Any]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from contextlib import contextmanager
 from dataclasses import asdict, is_dataclass
-from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 import traitlets
@@ -19,9 +18,12 @@ from streamweave_lab.engine.snapshot import read_counters
 from streamweave_lab.errors import ConfigError, IllegalMoveError, StreamweaveError
 from streamweave_lab.jupyter import assets, frames
 from streamweave_lab.jupyter.drawer import DrawerService
+from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.findings import USUAL_TIMEOUT
-from streamweave_lab.jupyter.frames import Feed, text
+from streamweave_lab.jupyter.following import fetch_past, next_run
+from streamweave_lab.jupyter.frames import text
 from streamweave_lab.jupyter.hearing import HearingWidget
+from streamweave_lab.jupyter.opened_record import OpenedRecord
 from streamweave_lab.jupyter.questions import QuestionService
 from streamweave_lab.jupyter.report.service import Reports
 from streamweave_lab.jupyter.settings import Settings
@@ -34,7 +36,7 @@ from streamweave_lab.status.losses import (
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
     from concurrent.futures import Future
 
     from streamweave_lab.config.diff import Change, Plan
@@ -71,7 +73,8 @@ _REPORT_SECONDS = 0.02
 class Console(HearingWidget):
     """The live console of one run. Make one with `streamweave_lab.console(run)`, or by showing a run in a notebook.
 
-    It reads the run from the moment a page first has it until the run has ended.
+    It reads the run from the moment a page first has it until the run has ended. That of an attached run then goes on
+    with the next process at the same address.
     """
 
     _esm = assets.module()
@@ -86,22 +89,29 @@ class Console(HearingWidget):
 
     def __init__(self, run: Run) -> None:
         self._run: Run | None = run
-        RUNS_WITH_CONSOLES.add(run)
         self._last = status = run.status()
-        self._feed = Feed()
+        self._feed = run._feed if isinstance(run, OpenedRecord) else Feed()
+        self._fetching: asyncio.Task[None] | None = None
+        self._past_for: tuple[float, bool] | None = None
+        """When the past was last asked for: the start of the run, and whether it knew the run before."""
         self._reader = NumberReader(run.execution) if isinstance(run, LocalRun) else None
         self._timer: asyncio.TimerHandle | None = None
         self._loop = _loop_for(run)
         self._text = f"console of run {run.name!r}"
         super().__init__(topology=frames.topology(status, getattr(run, "url", None)), **self._feed.everything(status))
-        self._controls = None if self._loop is None else Controls(run, self._loop, self.send)
-        self._services = [make(run, self._loop, self._send_to_pages) for make in _SERVICES]
-        self._services.append(Reports(run, self._loop, self._send_to_pages, partial(tuple, self._feed.history)))
+        self._serve_for(run)
         self.on_msg(self._on_message)
-        if self._loop is None or status.state in ENDED:
+        if self._loop is None or status.state in ENDED or self._feed.recorded:
             self._release()
         else:
             run.on_end(self._on_end)
+
+    def _serve_for(self, run: Run) -> None:
+        self._run = run
+        RUNS_WITH_CONSOLES.add(run)
+        self._controls = None if self._loop is None else Controls(run, self._loop, self.send)
+        self._services = [make(run, self._loop, self._send_to_pages) for make in _SERVICES]
+        self._services.append(Reports(run, self._loop, self._send_to_pages, self._feed))
 
     def __repr__(self) -> str:
         return f"<{self._text}>"
@@ -163,8 +173,7 @@ class Console(HearingWidget):
 
     def _send_present(self) -> None:
         with self._report_errors():
-            whole = self._feed.everything(self.status())
-            self.send({"present": whole["present"]}, [whole["history"]])
+            self.send(*self._feed.whole_message(self.status()))
 
     def _read(self) -> None:
         """Read the run, send what has changed, and schedule the next time."""
@@ -179,7 +188,35 @@ class Console(HearingWidget):
             if seen.state in ENDED:
                 return  # `_show_end` sends the last state
             self._send_changes(seen, now, None if local is None else local.read())
+            self._ask_for_past(self._run, seen)
         self._timer = self._loop.call_later(self._feed.interval(now), self._read)
+
+    def _ask_for_past(self, run: Run, seen: Status | Counters) -> None:
+        """Ask once for each run, and again if it learns only later how the run before ended."""
+        if (started := seen.started_at) is not None and self._past_for != (started, True):
+            known = started, any(event.event == "run.previous" for event in seen.events)
+            if known != self._past_for:
+                self._past_for = known
+                self._fetch(self._add_past(run))
+
+    def _fetch(self, work: Coroutine[Any, Any, None]) -> None:
+        """Do `work` in a task, in place of the one before."""
+        if self._fetching is not None:
+            self._fetching.cancel()
+        self._fetching = asyncio.ensure_future(work, loop=self._loop)
+
+    async def _add_past(self, run: Run) -> None:
+        past = await fetch_past(run)
+        with self._report_errors():
+            if self._feed.take_past(past, run.status(), SYSTEM_CLOCK.now()):
+                self._send_present()
+
+    async def _go_on(self, coming: Awaitable[Run | None]) -> None:
+        """Show the next process of an attached run that has ended."""
+        if (run := await coming) is not None and self.comm is not None:
+            self._serve_for(run)
+            run.on_end(self._on_end)
+            self._send_everything()
 
     @contextmanager
     def _report_errors(self) -> Iterator[None]:
@@ -213,6 +250,8 @@ class Console(HearingWidget):
             return
         self._last = self._run.status()
         self._send_changes(self._last, SYSTEM_CLOCK.now())
+        if self._timer is not None and (coming := next_run(self._run, self._last)) is not None:  # a page has it
+            self._fetch(self._go_on(coming))
         self._release()
         whole = self._feed.everything(self._last)
         self.set_trait("present", whole["present"])  # so that a notebook saved with its widgets has the result

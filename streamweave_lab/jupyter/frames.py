@@ -1,4 +1,4 @@
-"""Turn a Status into messages for the console in the browser, and decide when to send them.
+"""Turn a Status into messages for the console in the browser. `feed.py` decides when to send them.
 
 All numbers of one moment are a frame: one buffer of little-endian float64, which `console/frames.ts` decodes. The
 browser computes rates and shares from the difference between two frames. So frames may be skipped, and the history of a
@@ -17,15 +17,13 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.engine.counters import Counters
 from streamweave_lab.engine.numbers import NODE_STATES, Numbers, or_nan
 from streamweave_lab.jupyter.findings import enough_seconds
-from streamweave_lab.jupyter.history import History
-from streamweave_lab.jupyter.shard_rows import Row, ShardNews, settled, shard_rows
 from streamweave_lab.showing import show
 from streamweave_lab.status.document import shards_text
-from streamweave_lab.status.ending import ENDED, ending
+from streamweave_lab.status.ending import ending
 from streamweave_lab.status.hot_shards import hot_shard_warnings
 from streamweave_lab.status.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
 from streamweave_lab.status.lag import longest_wait
-from streamweave_lab.status.progress import ProgressMeter, progress_of
+from streamweave_lab.status.progress import progress_of
 from streamweave_lab.status.shards import shard_troubles
 from streamweave_lab.status.splits import splits_of
 
@@ -34,8 +32,7 @@ if TYPE_CHECKING:
 
     from streamweave_lab.status.document import ConfigStatus, EventStatus, Status, WorkAhead
 
-
-# --- A Status as messages ---
+EVENTS_KEPT = 200
 
 
 def topology(status: Status, url: str | None = None) -> dict[str, Any]:
@@ -81,6 +78,21 @@ def frame(status: Status | Counters, numbers: Numbers | None = None) -> bytes:
     return b"".join([Struct(f"{len(part)}d").pack(*part) for part in (head, counts, clocks, tail)])
 
 
+def layout(status: Status) -> dict[tuple[str, ...], int]:
+    """Return the place of each number in a frame, by keys such as ("parse", "errors") and ("parse", "out", "sent")."""
+    keys: list[tuple[str, ...]] = [(name,) for name in ("wall", "uptime", "loop lag", "frontier", "newest")]
+    edges = [f"{edge.source} → {edge.target}" for edge in status.edges]
+    for n in status.nodes:
+        keys += [(n.name, name) for name in ("frontier", "errors", "late")]
+        keys += [(n.name, port, "received") for port in n.items_in] + [(n.name, port, "sent") for port in n.items_out]
+        keys += [(n.name, name) for name in ("held", "dropped", "backlog", "total")]
+    keys += [(edge, name) for edge in edges for name in ("queued", "capacity", "peak", "dropped", "waits")]
+    keys += [(n.name, name) for n in status.nodes for name in ("state", "busy", "blocked")]
+    keys += [(edge, "waited") for edge in edges]
+    keys += [(name,) for name in ("done", "total", "estimated", "seconds left")]
+    return {key: place for place, key in enumerate(keys)}
+
+
 def without_clocks(packed: bytes, numbers: Numbers) -> bytes:
     """Return the part of a frame that changes only when something happens."""
     return packed[3 * 8 : 8 * (5 + len(numbers.counts))]
@@ -106,12 +118,12 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "slowest": status.bottleneck_node,
         "standstill": status.standstill and status.standstill.model_dump(),
         "waiting": _waiting(waiting_in(status)),
-        "to_drain": _to_drain(status.to_drain),
+        "to_drain": to_drain(status.to_drain),
         "holder": status.frontier_held_by,
         "split": status.frontier_split and status.frontier_split.model_dump(exclude={"state"}),
         "in_splits": list(status.splits) if isinstance(status, Counters) else list(splits_of(status)),
-        "ends": _ends(status),
-        "behind": _behind(status),
+        "ends": ends(status),
+        "behind": behind(status),
         "columns": _columns_notes(status),
         "started": status.started_at,
         "ended": status.ended_at,
@@ -130,7 +142,7 @@ def _columns_notes(status: Status | Counters) -> Mapping[str, str]:
     return {node.name: node.columns_note for node in status.nodes if node.columns_note}
 
 
-def _ends(status: Status | Counters) -> dict[str, Any]:
+def ends(status: Status | Counters) -> dict[str, Any]:
     """Return the server and the guarantee of each source and sink; nothing if none of them has a server."""
     if isinstance(status, Counters):
         servers, deliveries = status.servers, status.deliveries
@@ -146,7 +158,7 @@ def _ends(status: Status | Counters) -> dict[str, Any]:
     }  # fmt: skip
 
 
-def _behind(status: Status | Counters) -> dict[str, int]:
+def behind(status: Status | Counters) -> dict[str, int]:
     """Return the lag of each source in whole seconds, so that the summary rarely changes."""
     splits = status.splits if isinstance(status, Counters) else splits_of(status)
     waits = ((name, longest_wait(each.lags)) for name, each in splits.items())
@@ -160,7 +172,8 @@ def _waiting(waiting: Waiting | None) -> dict[str, Any] | None:
     return {"node": ahead.node, "seconds": round(ahead.seconds), "text": waiting.sentence, "drops": waiting.will_drop}
 
 
-def _to_drain(ahead: WorkAhead | None) -> dict[str, Any] | None:
+def to_drain(ahead: WorkAhead | None) -> dict[str, Any] | None:
+    """Return what a drain would have to wait for, if that is notable."""
     if ahead is None or ahead.seconds < NOTABLE_SECONDS:  # it changes all the time, and nobody needs to know
         return None
     return {"node": ahead.node, "items": ahead.items, "seconds": ceil(ahead.seconds), "enough": enough_seconds(ahead)}
@@ -218,198 +231,3 @@ def _value(values: dict[str, Any], name: str) -> Any:
     for part in name.split("."):
         found = found[part]
     return found
-
-
-# --- When to send them ---
-
-FRAME_SECONDS = 0.25
-UNSEEN_SECONDS = 1.0
-"""The pace while nobody watches. Frames are then only kept for the history."""
-SETTLE_SECONDS = 2.5
-"""Frames continue this long after the last change, until rates and shares have settled."""
-CLUSTER_SETTLE_SECONDS = 5.5
-"""The same for a cluster, whose rates a page smooths over five seconds."""
-BEAT_SECONDS = 2.0
-"""While nothing changes, a short message says this often that the event loop is alive."""
-LEASE_SECONDS = 60.0
-"""A page that vanishes without notice counts as watching for this long. Pages that watch report every 20 s."""
-EVENTS_KEPT = 200
-
-Message = tuple[dict[str, Any], list[bytes]]
-
-
-class Viewers:
-    """The pages that watch one console. Safe to use from any thread."""
-
-    def __init__(self) -> None:
-        self._until: dict[str, float] = {}
-        self._chosen: dict[str, frozenset[str]] = {}
-
-    def note(self, page: str, visible: bool, now: float, nodes: Iterable[str] = ()) -> bool:
-        """Note whether a page is visible, and the nodes chosen there. Return True if it is the first that watches."""
-        before = self.watching(now)
-        self._chosen[page] = frozenset(nodes)
-        if visible:
-            self._until[page] = now + LEASE_SECONDS
-        else:
-            self._until.pop(page, None)
-        return visible and not before
-
-    def chosen(self, now: float) -> frozenset[str]:
-        """Return the nodes that are chosen on the pages that watch."""
-        pages = [page for page, until in tuple(self._until.items()) if until > now]
-        return frozenset().union(*(self._chosen[page] for page in pages))
-
-    def watching(self, now: float) -> bool:
-        """Return whether any page watches."""
-        return any(until > now for until in tuple(self._until.values()))
-
-
-class _NewEvents:
-    """Finds the events that are new. It compares values, because each Status of a remote run has new objects."""
-
-    def __init__(self) -> None:
-        self._last: tuple[EventStatus, ...] = ()
-        self._known: set[tuple[float, str, str]] = set()
-
-    def among(self, newest_first: tuple[EventStatus, ...]) -> list[dict[str, Any]]:
-        """Return the entries of the events that the last call did not have."""
-        if newest_first is self._last:
-            return []
-        keys = [(event.at, event.event, event.message) for event in newest_first]
-        new = [event for event, key in zip(newest_first, keys, strict=True) if key not in self._known]
-        self._last, self._known = newest_first, set(keys)
-        return events(new)[:EVENTS_KEPT]
-
-
-class Feed:
-    """Decides which message the pages get each time the run is read. Does no I/O."""
-
-    def __init__(self) -> None:
-        self.viewers = Viewers()
-        self.history = History()
-        self._meter = ProgressMeter()
-        self._kept_at = self._changed_at = self._sent_at = float("-inf")
-        self._last_change: Any = None
-        self._summary: dict[str, Any] = {}
-        self._unsent, self._unkept = _NewEvents(), _NewEvents()
-        self._config: Any = None
-        self._started: float | None = None
-        self._shards = ShardNews()
-        self._chosen: frozenset[str] = frozenset()
-        """The nodes whose numbers the pages have for each shard."""
-        self._resumed: EventStatus | None = None
-        self._resumed_at: float | None = None
-        """The uptime at which the run was last resumed."""
-        self._slots: list[tuple[str, int]] = []
-        """Of the last whole Status. They change only when shards come or go."""
-        self._is_over = False
-
-    def interval(self, now: float) -> float:
-        """Return the seconds until the run should be read again."""
-        return FRAME_SECONDS if self.viewers.watching(now) else UNSEEN_SECONDS
-
-    def next_message(self, status: Status | Counters, now: float, numbers: Numbers | None = None) -> Message | None:
-        """Return the message to send now, or None. With `numbers`, the status needs no nodes and edges."""
-        ended = status.state in ENDED
-        if not isinstance(status, Counters) and status.progress is None:  # an older release
-            status = status.model_copy(update={"progress": self._meter.follow(status)})
-        numbers = numbers or numbers_of(status)
-        packed = frame(status, numbers)
-        self._note_run(status)
-        self._chosen = self.viewers.chosen(now)
-        rows = self._rows(status)
-        if now - self._kept_at > 0.9 or (ended and not self._is_over):
-            self._kept_at = now
-            self.history.add(now, packed, self._summary_of(status), reversed(self._unkept.among(status.events)))
-        self._note_change(status, without_clocks(packed, numbers), rows, now)
-        if ended:
-            if self._is_over:
-                return None
-            self._is_over = True
-        elif not self.viewers.watching(now):
-            return None
-        elif now - self._changed_at > (CLUSTER_SETTLE_SECONDS if rows else SETTLE_SECONDS):
-            if now - self._sent_at < BEAT_SECONDS:
-                return None
-            self._sent_at = now
-            return {"beat": True, **self._shards.changes(rows)}, []
-        self._sent_at = now
-        return {**self._news(status), **self._shards.changes(rows)}, [packed]
-
-    def everything(self, status: Status) -> dict[str, Any]:
-        """Return what a new page needs: the present state, and the frames of the last ten minutes."""
-        self._note_run(status)
-        kept, past = self.history.replay()
-        return {
-            "present": {
-                "summary": self._summary_of(status),
-                "events": events(status.events)[:EVENTS_KEPT],
-                "config": settings(status.config),
-                "shards": self._rows(status),
-                "past": past,
-            },
-            "history": b"".join([*kept, frame(status)]),
-        }
-
-    def _note_run(self, status: Status | Counters) -> None:
-        """Forget the frames of an earlier run, and note the slots of this one and when it is resumed.
-
-        That moment is noted as an uptime, as in frames, because the wall clock of events may be set back.
-        """
-        if status.started_at != self._started:  # the process was restarted and has a new run
-            self._started, self._resumed, self._resumed_at = status.started_at, None, None
-            self.history.clear()
-            self._shards.forget()
-        if not isinstance(status, Counters):
-            self._slots = [(node.name, node.slots) for node in status.nodes if node.slots]
-        resumed = next((event for event in status.events if event.event == "run.resumed"), None)
-        if resumed != self._resumed:
-            self._resumed, self._resumed_at = resumed, None if resumed is None else status.uptime
-
-    def _rows(self, status: Status | Counters) -> dict[str, Row]:
-        """Return the shards. Those of an ended run have all their nodes, so that pages need not ask for them."""
-        if isinstance(status, Counters):
-            return {}
-        return shard_rows(status, None if status.state in ENDED else self._chosen)
-
-    def _note_change(self, status: Status | Counters, counts: bytes, rows: dict[str, Row], now: float) -> None:
-        change = (
-            counts,
-            settled(rows),
-            status.state,
-            status.reasons,
-            status.stale_seconds is None,
-            status.events[:1],
-            status.bottleneck_node,
-            status.standstill,
-            status.frontier_split,
-            _ends(status),
-            _behind(status),
-            waiting_in(status),
-            _to_drain(status.to_drain),
-        )
-        if change != self._last_change:
-            self._last_change, self._changed_at = change, now
-
-    def _summary_of(self, status: Status | Counters) -> dict[str, Any]:
-        return {**summary(status), "resumed": self._resumed_at, "slots": self._slots}
-
-    def _news(self, status: Status | Counters) -> dict[str, Any]:
-        """Return everything besides numbers that has changed since the last frame."""
-        content: dict[str, Any] = {"frame": True}
-        now = self._summary_of(status)
-        if now != self._summary:
-            self._summary = content["summary"] = now
-        if new := self._unsent.among(status.events):
-            content["events"] = new
-        if (config := _identity(status)) != self._config:
-            self._config = config
-            content["config"] = settings(status.config)
-        return content
-
-
-def _identity(status: Status | Counters) -> Any:
-    """Return what differs between two configurations, or after a reload, without reading all values."""
-    config = status.config
-    return config and (config.version, config.sha256, config.reloads)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import deque
+from math import inf
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
@@ -22,7 +23,9 @@ _FREQUENT_SECONDS = 10.0
 Entry = dict[str, Any]
 
 
-class _Moment(NamedTuple):
+class Moment(NamedTuple):
+    """A frame, with its time and the summary of that time."""
+
     at: float
     frame: bytes
     summary: Entry
@@ -32,7 +35,10 @@ class History:
     """Frames, oldest first, with the summary and events of their time. One thread writes; any thread may read."""
 
     def __init__(self) -> None:
-        self.clear()
+        self._moments: list[Moment] = []
+        self._rare: deque[tuple[float, Entry]] = deque(maxlen=_EVENTS)
+        self._frequent: deque[tuple[float, Entry]] = deque(maxlen=_EVENTS)
+        self._due: dict[tuple[str, str | None], float] = {}
 
     def __len__(self) -> int:
         return len(self._moments)
@@ -40,26 +46,31 @@ class History:
     def __iter__(self) -> Iterator[bytes]:
         return (moment.frame for moment in self._moments)
 
-    def clear(self) -> None:
-        """Forget everything."""
-        self._moments: list[_Moment] = []
-        self._rare: deque[tuple[float, Entry]] = deque(maxlen=_EVENTS)
-        self._frequent: deque[tuple[float, Entry]] = deque(maxlen=_EVENTS)
-        self._due: dict[tuple[str, str | None], float] = {}
+    def prepend(self, moments: Iterable[Moment], events: Iterable[tuple[float, Entry]]) -> None:
+        """Add what is older than the first frame, oldest first. The events that came with that frame are replaced."""
+        first = self._moments[0].at if self._moments else inf
+        later = sorted((kept for kept in (*self._rare, *self._frequent) if kept[0] > first), key=lambda kept: kept[0])
+        self._moments = [*(moment for moment in moments if moment.at < first - 0.9), *self._moments]
+        self._rare, self._frequent, self._due = deque(maxlen=_EVENTS), deque(maxlen=_EVENTS), {}
+        for at, event in (*(each for each in events if each[0] <= first), *later):
+            self._note(at, event)
 
     def add(self, now: float, frame: bytes, summary: Entry, events: Iterable[Entry]) -> None:
         """Keep a frame, and the events since the one before, oldest first."""
         first = bisect_left(self._moments, now - HISTORY_SECONDS, key=lambda moment: moment.at)
-        kept = [*self._moments[first:], _Moment(now, frame, summary)]
+        kept = [*self._moments[first:], Moment(now, frame, summary)]
         if len(kept) > max(HISTORY_BYTES // len(frame), 2 * _NEWEST):
             del kept[min(range(1, len(kept) - _NEWEST), key=lambda i: kept[i + 1].at - kept[i - 1].at)]
         self._moments = kept
         for event in events:
-            if event["event"] not in _FREQUENT:
-                self._rare.append((now, event))
-            elif now >= self._due.get(kind := (event["event"], event["node"]), now):
-                self._due[kind] = now + _FREQUENT_SECONDS
-                self._frequent.append((now, event))
+            self._note(now, event)
+
+    def _note(self, now: float, event: Entry) -> None:
+        if event["event"] not in _FREQUENT:
+            self._rare.append((now, event))
+        elif now >= self._due.get(kind := (event["event"], event["node"]), now):
+            self._due[kind] = now + _FREQUENT_SECONDS
+            self._frequent.append((now, event))
 
     def replay(self) -> tuple[list[bytes], dict[str, Entry]]:
         """Return the frames, and by the index of a frame what changed with it: fields of the summary, and events."""

@@ -22,6 +22,9 @@ ENDED = frozenset({"stopped", "failed"})
 End = Literal["finished", "drained", "timed_out", "suspended", "not_suspended", "stopped", "failed"]
 """The ways in which a run can end. "timed_out" is a drain, and "not_suspended" a suspend, that did not succeed."""
 
+KILLED = "run.killed"
+"""The event that is added to the last Status of a killed run when that is shown."""
+
 _END_EVENTS = frozenset({"run.stopped", "run.failed", "run.drained", "run.drain_timed_out"})
 _PLACE = re.compile(r'File "([^"]+)", line (\d+), in (.+)')
 
@@ -67,7 +70,7 @@ def error_of(status: Status) -> str:
 def failure_of(status: Status) -> EventStatus | None:
     """Return the event that says why a run failed: that of the node, or of the run if no node failed."""
     newest = _newest(status)
-    return newest.get("node.failed") or newest.get("run.failed")
+    return newest.get(KILLED) or newest.get("node.failed") or newest.get("run.failed")
 
 
 def _newest(status: Status) -> dict[str, EventStatus]:
@@ -152,7 +155,7 @@ def _console_words(status: Status, how: End) -> tuple[str, Tone, str]:
     kept = status.checkpoint
     match how:
         case "failed":
-            return "Failed", "failed", failure_text(status)
+            return "Killed" if KILLED in _newest(status) else "Failed", "failed", failure_text(status)
         case "timed_out":
             return "Drain ran out of time", "short", _held_by(status)
         case "drained":

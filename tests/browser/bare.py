@@ -14,7 +14,7 @@ import json
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.jupyter import assets, frames
-from streamweave_lab.jupyter.frames import Feed
+from streamweave_lab.jupyter.feed import Feed
 from tests.browser.cells import DRAWN, open_tab
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.browser.cells import items_in, wait_for_more
+from tests.browser.cells import items_in, open_tab, wait_for_more
 from tests.http.helpers import Process
 
 if TYPE_CHECKING:
@@ -61,6 +61,17 @@ def test_a_run_of_another_process_is_watched_lost_found_and_drained(lab: Lab, tm
     process.send(signal.SIGCONT)
     console.get_by_text("Ready", exact=True).wait_for(timeout=120_000)
     goes_on()
+
+    # It is killed and restarted: the charts go on, and mark that.
+    process.kill()
+    process.start()
+    says("The run before")
+    open_tab(console, "Charts").locator("[data-restarts='1']").first.wait_for(timeout=120_000)
+    open_tab(console, "Ports")
+    console.locator("button[data-do='show-end']").click()
+    says("An earlier run, which started")
+    console.locator("button[data-do='latest-run']").click()
+    console.get_by_text("Ready", exact=True).wait_for()
 
     # The difference that a reload would make comes from the other process.
     process.settings.write_text("schema_version = 1\nlimit = 30\n")

@@ -6,7 +6,8 @@ from itertools import pairwise
 from typing import Any
 
 from streamweave_lab import Status
-from streamweave_lab.jupyter.frames import EVENTS_KEPT, LEASE_SECONDS, Feed, frame
+from streamweave_lab.jupyter.feed import LEASE_SECONDS, Feed
+from streamweave_lab.jupyter.frames import EVENTS_KEPT, frame
 from streamweave_lab.jupyter.history import HISTORY_BYTES, HISTORY_SECONDS, History
 from streamweave_lab.status.document import EventStatus, NodeStatus
 
@@ -188,11 +189,13 @@ def test_pages_are_told_the_uptime_of_the_last_resume_whatever_the_clock_says() 
     assert "summary" not in third[0]
 
 
-def test_frames_of_an_earlier_run_are_forgotten_when_its_process_was_started_again() -> None:
+def test_frames_of_an_earlier_run_are_kept_apart_when_its_process_was_started_again() -> None:
     feed = watched()
     for second in range(5):
         feed.next_message(seen(second, uptime=50.0 + second, started_at=1.0), now=float(second))
     again = seen(1, uptime=1.0, started_at=100.0)
     feed.next_message(again, now=5.0)
     assert len(feed.history) == 1
-    assert len(feed.everything(again)["history"]) == 2 * len(frame(seen()))
+    whole = feed.everything(again)
+    assert len(whole["history"]) == 8 * len(frame(seen()))
+    assert whole["present"]["past"]["6"]["run"] == 1

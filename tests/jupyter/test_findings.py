@@ -7,7 +7,7 @@ import base64
 import re
 
 from streamweave_lab.engine.snapshot import read_counters
-from streamweave_lab.jupyter import frames
+from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.findings import drain_warning
 from streamweave_lab.jupyter.lab import runs
 from streamweave_lab.jupyter.magics import StatusTable, WeaveMagics
@@ -34,7 +34,7 @@ def test_a_saved_picture_marks_a_silent_source() -> None:
 
 def test_frames_of_a_local_run_keep_the_slots_although_counters_have_no_nodes() -> None:
     async def main() -> None:
-        run, feed = shop().start(), frames.Feed()
+        run, feed = shop().start(), Feed()
         feed.everything(run.status())
         feed.viewers.note("page", True, 0.0)
         await asyncio.sleep(3)

@@ -13,7 +13,7 @@ from streamweave_lab.http.remote_run import RemoteRun, attach
 from streamweave_lab.jupyter import frames
 from streamweave_lab.jupyter.console import Console
 from streamweave_lab.jupyter.display import run_bundle
-from streamweave_lab.jupyter.frames import Feed
+from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.static_view import static_view
 from tests.jupyter.runs import Limits, waiting
 from tests.jupyter.test_controls import Desk

@@ -7,7 +7,7 @@ import re
 from typing import Any
 
 from streamweave_lab import Status
-from streamweave_lab.jupyter.frames import Feed
+from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.magics import StatusTable
 from streamweave_lab.jupyter.static_view import static_view
 from tests.messages import wording

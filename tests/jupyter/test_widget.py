@@ -10,7 +10,7 @@ import pytest
 from comm.base_comm import BaseComm
 
 from streamweave_lab.jupyter.console import Console
-from streamweave_lab.jupyter.frames import FRAME_SECONDS
+from streamweave_lab.jupyter.feed import FRAME_SECONDS
 from tests.jupyter.runs import Limits, finished, sieve, waiting
 from tests.messages import wording
 from tests.status.example import on_cluster

@@ -1,15 +1,20 @@
-// The tab Charts: throughput, event time and lag over the last ten minutes.
+// The tab Charts: throughput, event time and lag over the last ten minutes, or over a record.
 
 import { Chart, type ChartOptions, MOST_LINES, rateChart } from "../shared/chart.js";
-import { h, type Part, setLongText, setVisible } from "./dom.js";
+import { button, h, type Part, setLongText, setText, setVisible } from "./dom.js";
 import { bareTime, duration } from "./format.js";
 import type { Selection } from "./selection.js";
 import type { Store } from "./store.js";
-import type { Moment } from "./timeline.js";
+import { type Moment, SECONDS_KEPT } from "./timeline.js";
 
 export function chartsPanel(store: Store, selection: Selection): Part {
   const chart = (lines: Record<string, (moment: Moment) => number>, options: Omit<ChartOptions, "names" | "data">) => {
-    const data = () => ({ moments: store.seconds, lines: Object.values(lines).map((read) => store.seconds.map(read)) });
+    const data = () => {
+      const moments = store.charted();
+      const begins = (i: number) => i > 0 && moments[i].run !== moments[i - 1].run; // no line joins two runs
+      const values = Object.values(lines).map((read) => moments.map((moment, i) => (begins(i) ? NaN : read(moment))));
+      return { moments, lines: values };
+    };
     return new Chart(store, { names: Object.keys(lines), data, timed: true, ...options });
   };
   const throughput = throughputChart(store, selection);
@@ -59,6 +64,10 @@ function throughputChart(store: Store, selection: Selection): Part {
     oninput: () => update(),
   });
   const [note, place] = [h("p", { class: "sw-sentence" }), h("div")];
+  const span = button("", "span", () => {
+    store.span = store.span === SECONDS_KEPT ? Infinity : SECONDS_KEPT;
+    store.goTo(store.moment);
+  });
   let chart: Required<Part> | undefined;
   let drawn = "";
   const update = () => {
@@ -83,10 +92,18 @@ function throughputChart(store: Store, selection: Selection): Part {
       chart = rateChart(store, lines.slice(0, MOST_LINES), 150);
       place.replaceChildren(chart.element);
     }
+    setText(span, store.span === SECONDS_KEPT ? "Whole record" : "Last ten minutes");
+    setVisible(span, store.recorded !== null);
     chart?.update();
   };
   return {
-    element: h("div", {}, h("div", { class: "sw-table-tools" }, filter, note), h("h3", {}, "Items a second"), place),
+    element: h(
+      "div",
+      {},
+      h("div", { class: "sw-table-tools" }, filter, span, note),
+      h("h3", {}, "Items a second"),
+      place,
+    ),
     update,
     close: () => chart?.close(),
   };

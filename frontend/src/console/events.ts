@@ -2,7 +2,6 @@
 
 import { Table } from "../shared/table.js";
 import { h, type Part, setText, setVisible } from "./dom.js";
-import { clock } from "./format.js";
 import type { RunEvent } from "./messages.js";
 import type { Store } from "./store.js";
 
@@ -15,8 +14,8 @@ export function isTrouble(store: Store, { level, event, node }: RunEvent): boole
 export function eventsPanel(store: Store): Part {
   const indexes = new Map<string | null, number>(store.topology.nodes.map(({ name }, i) => [name, i]));
   // Only the newest events about refused items are kept, but all refused items are counted.
-  const timesOf = ({ event, node, times }: RunEvent) =>
-    Math.max(times, (event === REFUSED && store.last?.errors[indexes.get(node) ?? -1]) || 0);
+  const timesOf = ({ event, node, times, earlier }: RunEvent) =>
+    Math.max(times, (event === REFUSED && !earlier && store.last?.errors[indexes.get(node) ?? -1]) || 0);
   const whole = h("p", { class: "sw-message", role: "status", hidden: true });
   let chosen: RunEvent | null = null;
   const table = new Table<RunEvent>({
@@ -26,12 +25,12 @@ export function eventsPanel(store: Store): Part {
     selected: (event) => event === chosen,
     onSelect: (event) => {
       chosen = event === chosen ? null : event;
-      setText(whole, `${clock(event.at)} ${event.event}: ${messageOf(event)}`);
+      setText(whole, `${store.timeText(event.at)} ${event.event}: ${messageOf(event)}`);
       setVisible(whole, chosen !== null);
       table.update();
     },
     columns: [
-      { title: "Time", width: 72, value: ({ at }) => at, text: ({ at }) => clock(at) },
+      { title: "Time", width: store.hasDates ? 150 : 72, value: ({ at }) => at, text: ({ at }) => store.timeText(at) },
       {
         title: "Level",
         width: 72,

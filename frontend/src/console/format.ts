@@ -77,6 +77,19 @@ export function clock(seconds: number): string {
   return new Date(seconds * 1000).toTimeString().slice(0, 8);
 }
 
+// The date and the time of day where the browser is, such as "2026-03-01 04:15:00".
+export function dated(seconds: number): string {
+  const day = iso(seconds - 60 * new Date(seconds * 1000).getTimezoneOffset())?.slice(0, 10);
+  return `${day ?? ""} ${clock(seconds)}`;
+}
+
+// The time zone of `clock` and `dated`, such as "UTC+1".
+export function zone(seconds: number): string {
+  const ahead = -new Date(seconds * 1000).getTimezoneOffset();
+  const [hours, minutes] = [Math.floor(Math.abs(ahead) / 60), Math.abs(ahead) % 60];
+  return ahead ? `UTC${ahead > 0 ? "+" : "−"}${hours}${minutes ? `:${minutes}` : ""}` : "UTC";
+}
+
 // In ISO 8601; null if the time is out of range for a Date.
 export function iso(seconds: number): string | null {
   const date = new Date(Math.floor(seconds) * 1000);

@@ -1,7 +1,7 @@
 // The first line of the strip, which says whether the run is well, and the notice that says why there is no news.
 
 import { h, type Part, setAttribute, setText, setVisible } from "./dom.js";
-import { capital, clock, duration } from "./format.js";
+import { capital, duration } from "./format.js";
 import type { GraphNode } from "./messages.js";
 import { SILENT, type Store } from "./store.js";
 import { icon } from "./tones.js";
@@ -47,11 +47,19 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
     setText(rest, factsOf(store));
     setAttribute(facts, "title", facts.textContent);
     setVisible(past, store.moment !== null);
-    if (store.moment !== null && store.last) setText(past, `as at ${clock(store.last.clock)}`);
+    if (store.moment !== null && store.last) setText(past, `as at ${store.timeText(store.last.clock)}`);
     const { ending, kept, losses, waiting } = store.summary;
-    const shown = store.over ? (ending?.sentence ?? "") : reasonsOf(store).join(" · ");
+    const shown = store.over
+      ? (ending?.sentence ?? "")
+      : store.end
+        ? `the run ${store.end.told}`
+        : reasonsOf(store).join(" · ");
     setText(reasons, sentence(shown, store.topology.nodes));
-    setAttribute(reasons, "data-tone", !store.over && (kept?.problem || losses?.length) ? "warning" : tone);
+    setAttribute(
+      reasons,
+      "data-tone",
+      !store.over && !store.end && (kept?.problem || losses?.length) ? "warning" : tone,
+    );
     setVisible(reasons, shown !== "" && !isUnknown(store)); // the notice says why there is no news
     setText(waits, waiting ? `${capital(waiting.text)}.` : "");
     setAttribute(waits, "data-tone", waiting?.drops ? "short" : "warning");
@@ -83,6 +91,7 @@ function healthOf(store: Store) {
     over,
     summary: { state, ready, ending },
   } = store;
+  if (store.end) return store.end;
   if (isUnknown(store)) return gone ? { tone: "ended", word: "Gone" } : { tone: "lost", word: "No news" };
   if (over) return ending ?? { tone: "ended", word: state };
   if (ready) return { tone: "ok", word: "Ready" };
@@ -96,7 +105,7 @@ function stateText(store: Store) {
     summary: { state, drain },
   } = store;
   if (over) return "";
-  if (isUnknown(store)) return `${state} when it was last heard of`;
+  if (isUnknown(store) || store.end) return `${state} when it was last heard of`;
   return state === "draining" && drain ? `draining: ${drain.phase}` : state;
 }
 
@@ -104,9 +113,9 @@ function factsOf(store: Store) {
   const before = stateText(store) ? " · " : "";
   const { url, host } = store.topology;
   const parts = [
-    `${before}${store.over ? "ran" : store.gone ? "was up" : "up"} ${duration(store.uptime())}`,
-    url ? `at ${url}` : (HOSTS[host] ?? host),
+    `${before}${store.over ? "ran" : store.gone || store.end ? "was up" : "up"} ${duration(store.uptime())}`,
   ];
+  if (!store.recorded) parts.push(url ? `at ${url}` : (HOSTS[host] ?? host));
   if (store.config && store.moment === null) parts.push(`configuration version ${store.config.version}`);
   const { kept } = store.summary;
   if (kept?.problem) parts.push("last checkpoint failed");
@@ -129,6 +138,7 @@ function whyNoNews(store: Store): string {
   const [silence, stale] = [store.silence(), store.stale()];
   const { url, host } = store.topology;
   const last = "These are the last known numbers.";
+  if (store.recorded) return "";
   if (store.gone) return "The kernel is gone. These are the last known numbers of the run.";
   if (silence > SILENT) {
     const meanwhile =
@@ -146,5 +156,5 @@ function whyNoNews(store: Store): string {
 
 // Whether the present is shown and nobody knows it. Earlier moments are known even if the kernel is gone.
 function isUnknown(store: Store): boolean {
-  return store.moment === null && (store.unheard() || (store.gone && !store.over));
+  return store.moment === null && !store.recorded && (store.unheard() || (store.gone && !store.over));
 }

@@ -22,7 +22,9 @@ export interface View {
 
 export class Link {
   readonly page = Math.random().toString(36).slice(2);
-  readonly store: Store;
+  /** It is replaced if the process is restarted with another graph. The views are then made again. */
+  store: Store;
+  readonly onNewGraph = new Set<() => void>();
   private readonly waiting = new Map<string, OnAnswer>();
   private readonly views = new Set<View>();
   private readonly readers = new Set<(content: Content) => void>();
@@ -31,8 +33,9 @@ export class Link {
   private pressed = 0;
 
   constructor(private readonly model: Model) {
-    this.store = new Store(model.get("topology") as Topology);
-    this.store.replace(model.get("present") as Present, viewOf(model.get("history") as ArrayBufferView));
+    const present = model.get("present") as Present;
+    this.store = new Store({ ...(model.get("topology") as Topology), ...present.shape });
+    this.store.replace(present, viewOf(model.get("history") as ArrayBufferView));
     this.listeners = [
       ["msg:custom", (content, buffers) => this.receive(content, (buffers ?? []).map(viewOf))],
       ["comm:close", () => this.store.lost()],
@@ -56,10 +59,18 @@ export class Link {
     return () => this.readers.delete(listener);
   }
 
+  private replace(present: Present, history: DataView) {
+    const topology = { ...this.store.topology, ...present.shape };
+    const isOther = JSON.stringify(topology) !== JSON.stringify(this.store.topology);
+    if (isOther) this.store = new Store(topology);
+    this.store.replace(present, history);
+    if (isOther) for (const listener of this.onNewGraph) listener();
+  }
+
   private receive(content: Content, buffers: DataView[]) {
     this.store.gone = false;
     if (content.frame) this.store.frame(content, buffers[0]);
-    else if (content.present) this.store.replace(content.present, buffers[0]);
+    else if (content.present) this.replace(content.present, buffers[0]);
     else if (content.beat) this.store.beat(content);
     else if (content.unreadable) this.store.changed(content.unreadable);
     else if (content.answer) this.answer(content as Answer, buffers);

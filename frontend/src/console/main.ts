@@ -14,6 +14,7 @@ import { Link, type Model } from "./link.js";
 import { portsPanel } from "./ports.js";
 import { pressurePanel } from "./pressure.js";
 import { progressPanel } from "./progress.js";
+import { isBad, runsNotice, runsPanel } from "./runs.js";
 import { Selection } from "./selection.js";
 import { awayCount, serversPanel } from "./servers.js";
 import { settingsPanel } from "./settings/panel.js";
@@ -25,9 +26,10 @@ import { tiles } from "./tiles.js";
 function page(link: Link, selection: Selection, redraw: () => void) {
   const { store } = link;
   const [controls, slider] = [buttons(link, store), timeSlider(store)];
-  const [head, news, figures] = [
+  const [head, news, runs, figures] = [
     header(store, controls.element, controls.outcome),
     notice(store),
+    runsNotice(store),
     tiles(store, selection),
   ];
   const stage: Part[] = [graphPanel(store, selection), drawerPanel(link, store, selection)];
@@ -45,13 +47,19 @@ function page(link: Link, selection: Selection, redraw: () => void) {
       {
         name: "Events",
         make: () => eventsPanel(store),
-        troubles: () => store.events.filter((event) => isTrouble(store, event)).length,
+        troubles: () => store.events.filter((event) => !event.earlier && isTrouble(store, event)).length,
       },
       {
         name: "Shards",
         make: () => shardsPanel(store),
         applies: () => store.shards.size > 0,
         troubles: () => store.live.shards?.troubles.length ?? 0,
+      },
+      {
+        name: "Runs",
+        make: () => runsPanel(store),
+        applies: () => store.earlier.length > 0,
+        troubles: () => store.earlier.filter(isBad).length,
       },
       { name: "Charts", make: () => chartsPanel(store, selection) },
       { name: "Settings", make: () => settingsPanel(link, store) },
@@ -64,12 +72,13 @@ function page(link: Link, selection: Selection, redraw: () => void) {
     { class: "sw-console", role: "region", tabindex: -1, "aria-label": `console of run ${store.topology.graph}` },
     h("div", { class: "sw-strip" }, head.element, figures.element),
     news.element,
+    runs.element,
     controls.place,
     h("div", { class: "sw-stage" }, ...stage.map((part) => part.element)),
     below.element,
   );
   keepKeys(root);
-  const parts: Part[] = [below, ...stage, head, controls, news, figures, slider]; // those that measure the page come first
+  const parts: Part[] = [below, ...stage, head, controls, news, runs, figures, slider]; // those that measure the page come first
   return { root, parts };
 }
 
@@ -147,7 +156,16 @@ export default () => {
       return () => link.close();
     },
     render({ el }: { el: HTMLElement }) {
-      return render(link, el);
+      let close = render(link, el);
+      const again = () => {
+        close();
+        close = render(link, el);
+      };
+      link.onNewGraph.add(again);
+      return () => {
+        link.onNewGraph.delete(again);
+        close();
+      };
     },
   };
 };

@@ -1,4 +1,6 @@
-// What jupyter/frames.py and jupyter/console.py send, besides the numbers of a frame.
+// What jupyter/feed.py and jupyter/console.py send, besides the numbers of a frame.
+
+import type { Refusal } from "./drawer/subscription.js";
 
 export interface GraphNode {
   name: string;
@@ -87,6 +89,8 @@ export interface RunEvent {
   node: string | null;
   asked: string | null;
   times: number;
+  /** Whether it is of a run before the one that is shown. */
+  earlier?: boolean;
 }
 
 export interface Config {
@@ -118,9 +122,39 @@ export interface News {
   shards?: Record<string, Partial<Shard> | null>;
 }
 
+/** How a run ended; see jupyter/earlier.py. */
+export interface ShownEnd {
+  word: string;
+  tone: string;
+  /** Words that follow "the run". */
+  told: string;
+  is_bad: boolean;
+  number: number | null;
+  started_at: number | null;
+  at: number;
+  uptime: number;
+  has_ending: boolean;
+  traceback: string | null;
+}
+
+export interface EarlierRun extends ShownEnd {
+  events: RunEvent[];
+  refusals: Refusal[];
+  /** The nodes that the graph has gained and lost since. */
+  added: string[];
+  removed: string[];
+}
+
 export interface Present extends News {
-  /** What changed with the frames of the history, by their index. */
-  past?: Record<number, { summary?: Partial<Summary>; events?: RunEvent[] }>;
+  /** What changed with the frames of the history, by their index. `run` is set where the next run begins. */
+  past?: Record<number, { summary?: Partial<Summary>; events?: RunEvent[]; run?: number }>;
+  /** It rises when the past becomes known and at each restart. The following fields come with it. */
+  edition?: number;
+  shape?: Omit<Topology, "url">;
+  earlier?: EarlierRun[];
+  left_out?: number;
+  /** Set if this is a record, in which nothing changes. */
+  recorded?: ShownEnd | null;
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: each verb and each service has fields of its own, which its caller knows

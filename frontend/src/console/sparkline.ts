@@ -2,6 +2,7 @@
 
 import { setAttribute, svg } from "./dom.js";
 import type { Store } from "./store.js";
+import { lastOf } from "./timeline.js";
 
 const [LEAST, MOST] = [20, 120]; // seconds shown: the time since the start, up to two minutes
 const GAP = 2.5;
@@ -26,9 +27,12 @@ export function sparkline(store: Store) {
     const wanted = `${store.seconds.at(-1)?.clock} ${ports}`;
     if (wanted === drawn) return;
     drawn = wanted;
-    const { moments, rates } = store.series(ports, MOST);
+    const { moments, rates } = store.series(ports, lastOf(store.seconds, MOST));
     const times = moments.map(({ uptime }) => uptime);
-    const d = path(times, rates);
+    const d = path(
+      times,
+      rates.map((rate) => rate || 0),
+    );
     setAttribute(element, "data-quiet", !rates.some((rate) => rate > 0));
     setAttribute(line, "d", d);
     setAttribute(area, "d", d && `${d}V${HEIGHT}H${x(times, 0)}z`);

@@ -2,9 +2,21 @@
 // After `goTo`, numbers, summary and events are those of that moment; `live`, `config` and `shards` stay the present.
 
 import { markOf } from "./findings.js";
+import { clock, dated } from "./format.js";
 import { type Column, Decoder, type Port, portsOf, stateName } from "./frames.js";
-import type { Config, Fields, News, Present, RunEvent, Shard, Summary, Topology } from "./messages.js";
-import { growth, lastOf, type Moment, SECONDS_KEPT, SMOOTH, Timeline, withEvents } from "./timeline.js";
+import type {
+  Config,
+  EarlierRun,
+  Fields,
+  News,
+  Present,
+  RunEvent,
+  Shard,
+  ShownEnd,
+  Summary,
+  Topology,
+} from "./messages.js";
+import { acrossRuns, growth, lastOf, type Moment, SECONDS_KEPT, SMOOTH, Timeline, withEvents } from "./timeline.js";
 
 const SHARE_WINDOW = 2.3; // seconds
 const RATE_WINDOW = 1.1;
@@ -42,7 +54,15 @@ export class Store {
   shards = new Map<string, Shard>();
   /** The report of the last Step, until the run is resumed. */
   step: Fields | null = null;
-  /** The uptime that is shown; null for the present. */
+  /** Oldest first, and how many more there were. */
+  earlier: EarlierRun[] = [];
+  leftOut = 0;
+  /** How the run ended, if this is a record. */
+  recorded: ShownEnd | null = null;
+  edition = 0;
+  /** How many seconds the charts show. */
+  span = SECONDS_KEPT;
+  /** The `at` of the moment that is shown; null for the present. */
   moment: number | null = null;
   timeline = new Timeline();
   /** One moment a second, and all of the last seconds, up to the one that is shown. */
@@ -56,6 +76,7 @@ export class Store {
   private readonly smooth: boolean;
   private readonly wired: Set<string>;
   private liveEvents: RunEvent[] = [];
+  private before: { run: number; events: RunEvent[] } | null = null;
   private rated: Moment[] = [];
   private paced: Moment[] = [];
   private heardAt = performance.now();
@@ -83,7 +104,35 @@ export class Store {
   }
 
   get events(): RunEvent[] {
-    return this.moment !== null && this.last ? this.last.events : this.liveEvents;
+    const own = this.moment !== null && this.last ? this.last.events : this.liveEvents;
+    if (this.before?.run !== this.run) this.before = { run: this.run, events: eventsBefore(this) };
+    return this.run ? [...own, ...this.before.events] : own;
+  }
+
+  /** The index of the run that is shown: one of `earlier`, or one more for the latest. */
+  get run(): number {
+    return this.last?.run ?? this.earlier.length;
+  }
+
+  /** The run that is shown, unless it is the latest. */
+  get earlierRun(): EarlierRun | null {
+    return this.earlier[this.run] ?? null;
+  }
+
+  /** How the run ended, if the last moment of an earlier or recorded run is shown. */
+  get end(): ShownEnd | null {
+    const { seconds, ends } = this.timeline;
+    if (this.moment !== null && this.last !== seconds.at(ends[this.run] ?? -1)) return null;
+    return this.earlierRun ?? this.recorded;
+  }
+
+  /** Whether moments may be of another day. */
+  get hasDates(): boolean {
+    return this.recorded !== null || this.earlier.length > 0;
+  }
+
+  timeText(wall: number): string {
+    return this.hasDates ? dated(wall) : clock(wall);
   }
 
   /** Whether the run had ended at the moment that is shown. */
@@ -91,33 +140,37 @@ export class Store {
     return OVER.has(this.summary.state);
   }
 
-  /** Whether the run has ended by now. */
+  /** Whether the run has ended by now. Nothing more is heard of a record. */
   get ended(): boolean {
-    return OVER.has(this.live.state);
+    return OVER.has(this.live.state) || this.recorded !== null;
   }
 
   // --- Messages ---
 
   replace(present: Present, history: DataView): void {
-    if (present.summary?.started !== this.live.started) this.clear();
+    const isNew = (present.edition ?? 0) !== this.edition;
+    if (isNew) this.begin(present);
     [this.shards, this.liveEvents] = [new Map(), []];
     const known = this.timeline.recent.at(-1)?.uptime ?? -1; // up to there the page may have more frames than the kernel
     this.apply(present);
-    let [summary, events] = [this.live, [] as RunEvent[]];
+    let [summary, events, run] = [this.live, [] as RunEvent[], 0];
     const frames = this.decoder.all(history);
     for (const [i, frame] of frames.entries()) {
       const then = present.past?.[i];
+      if (then?.run) events = [];
+      if (then?.run && isNew) this.timeline.restart();
+      run = then?.run ?? run;
       if (then) [summary, events] = [{ ...summary, ...then.summary }, withEvents(events, then.events)];
       if (i === frames.length - 1) [summary, events] = [this.live, this.liveEvents];
-      if (frame.uptime >= known) this.timeline.add(frame, summary, events);
+      else if (present.past?.[i + 1]?.run) events = this.earlier[run].events;
+      if (run === this.timeline.ends.length && frame.uptime >= known) this.timeline.add(frame, summary, events);
     }
+    if (this.recorded) this.timeline.keepLast();
     this.frameAt = performance.now();
     this.changed();
   }
 
   frame(content: News, view: DataView): void {
-    const { summary } = content;
-    if (summary && summary.started !== this.live.started) this.clear(); // the process was restarted and has a new run
     this.apply(content);
     const [frame, before] = [this.decoder.one(view), this.timeline.recent.at(-1)?.uptime ?? -1];
     if (frame.uptime >= before || this.ended) this.timeline.add(frame, this.live, this.liveEvents);
@@ -151,7 +204,12 @@ export class Store {
     this.goTo(null);
   }
 
-  /** Show the run as it was at this uptime, or with null as it is. */
+  /** Show the last moment of a run. */
+  goToEnd(run: number): void {
+    this.goTo(this.timeline.seconds[this.timeline.ends[run]]?.at ?? null);
+  }
+
+  /** Show the run as it was at the moment with this `at`, or with null as it is. */
   goTo(moment: number | null): void {
     this.moment = moment;
     this.seconds = moment === null ? this.timeline.seconds : this.timeline.until(moment);
@@ -175,9 +233,10 @@ export class Store {
     this.liveEvents = withEvents(this.liveEvents, events);
   }
 
-  private clear(): void {
-    this.moment = null;
-    [this.timeline, this.shards, this.liveEvents] = [new Timeline(), new Map(), []];
+  private begin({ edition = 0, earlier = [], left_out = 0, recorded = null }: Present): void {
+    [this.edition, this.earlier, this.leftOut, this.recorded] = [edition, earlier, left_out, recorded];
+    this.span = recorded ? Infinity : SECONDS_KEPT;
+    [this.moment, this.before, this.timeline] = [null, null, new Timeline(this.span)];
   }
 
   // --- Numbers for the parts ---
@@ -186,14 +245,22 @@ export class Store {
     return growth(this.rated, ({ items }) => items[port], this.smooth);
   }
 
-  /** The items a second of these ports together, at each moment of the last `seconds`. */
-  series(ports: number[], seconds = SECONDS_KEPT): { moments: Moment[]; rates: number[] } {
-    const all = lastOf(this.seconds, seconds);
+  /** The items a second of these ports together, at each moment but the first; NaN where a run begins or lacks them. */
+  series(ports: number[], all = this.charted()): { moments: Moment[]; rates: number[] } {
+    const names = ports.map((port) => this.topology.nodes[this.ports[port].node].name);
+    const lacks = this.earlier.map(({ added }) => names.every((name) => added.includes(name)));
     const moments = all.slice(1);
-    const rates = moments.map((_, i) =>
-      growth(lastOf(all, this.smooth ? SMOOTH : 0, i + 1), itemsAt(ports), this.smooth),
+    const rates = moments.map(({ run }, i) =>
+      run !== all[i].run || lacks[run]
+        ? NaN
+        : growth(lastOf(all, this.smooth ? SMOOTH : 0, i + 1), itemsAt(ports), this.smooth),
     );
     return { moments, rates };
+  }
+
+  /** The moments that charts show. */
+  charted(): Moment[] {
+    return acrossRuns(this.seconds, this.span);
   }
 
   capacity(edge: number): number {
@@ -290,6 +357,21 @@ export class Store {
   unheard(): boolean {
     return this.unreadable !== null || this.stale() !== null || this.silence() > SILENT;
   }
+}
+
+/** The events of the runs before the one that is shown, newest first, with one for each restart. */
+function eventsBefore({ earlier, run, live }: Store): RunEvent[] {
+  return earlier
+    .slice(0, run)
+    .map(({ at, word, events }, i) => {
+      const message = `a new run began; the one before: ${word}, ${dated(at)}`;
+      const began = (earlier[i + 1] ? earlier[i + 1].started_at : live.started) ?? at;
+      const restart = { at: began, event: "run.restarted", level: "info", message };
+      const all = [{ ...restart, error: null, node: null, asked: null, times: 1 }, ...events];
+      return all.map((event) => ({ ...event, earlier: true }));
+    })
+    .reverse()
+    .flat();
 }
 
 function itemsAt(ports: number[]): (moment: Moment) => number {

@@ -1,4 +1,4 @@
-// The moments of the last ten minutes, and rates between them.
+// The moments of the last ten minutes and of earlier runs, and rates between them.
 // Times are compared by uptime, because the wall clock may be changed during a run.
 
 import type { Frame } from "./frames.js";
@@ -9,6 +9,10 @@ export const SECONDS_KEPT = 600;
 export const SMOOTH = 5;
 
 export interface Moment extends Frame {
+  /** Its run, counted from the oldest that is kept. Counters begin at 0 in each. */
+  run: number;
+  /** Its uptime, plus those of the runs before. */
+  at: number;
   /** Like `wall`, but it never goes back. */
   clock: number;
   summary: Summary;
@@ -20,33 +24,66 @@ export class Timeline {
   recent: Moment[] = [];
   /** At most one moment a second. */
   seconds: Moment[] = [];
+  /** For each earlier run, the index of its last moment in `seconds`. */
+  ends: number[] = [];
   private ahead = -Infinity;
+  private before = 0;
+
+  /** Of the present run it keeps `span` seconds. */
+  constructor(private readonly span = SECONDS_KEPT) {}
+
+  /** End a run, and keep its moments. Those that are added from now on are of the next. */
+  restart(): void {
+    this.keepLast();
+    this.ends.push(this.seconds.length - 1);
+    [this.recent, this.before] = [[], (this.seconds.at(-1)?.at ?? 0) + 1];
+  }
+
+  /** Have the newest moment among the seconds, but not just after another, where one batch would look like a high rate. */
+  keepLast(): void {
+    const [last, kept] = [this.recent.at(-1), this.seconds.at(-1)];
+    if (!last || last === kept) return;
+    if (kept?.run === last.run && last.uptime - kept.uptime < 0.9) this.seconds.pop();
+    this.seconds.push(last);
+  }
 
   add(frame: Frame, summary: Summary, events: RunEvent[]): void {
     const { recent, seconds } = this;
     const last = recent.at(-1);
     if (last && frame.uptime === last.uptime && frame.wall === last.wall && summary === last.summary) return; // a remote run has not answered again
     this.ahead = Math.max(this.ahead, frame.wall - frame.uptime);
-    const moment = Object.assign(frame, { clock: this.ahead + frame.uptime, summary, events });
+    const [run, at] = [this.ends.length, this.before + frame.uptime];
+    if (!last) this.ahead = Math.max(frame.wall, (seconds.at(-1)?.clock ?? -Infinity) + 0.01) - frame.uptime;
+    const moment = Object.assign(frame, { run, at, clock: this.ahead + frame.uptime, summary, events });
     if (last && frame.uptime <= last.uptime) recent.pop();
     recent.push(moment);
     while (recent.length > 2 && recent[0].uptime < frame.uptime - SMOOTH) recent.shift();
-    if (frame.uptime - (seconds.at(-1)?.uptime ?? -Infinity) < 0.9) return;
+    if (last && at - (seconds.at(-1)?.at ?? -Infinity) < 0.9) return;
     seconds.push(moment);
-    while (seconds.length > 2 && seconds[1].uptime <= frame.uptime - SECONDS_KEPT) seconds.shift();
+    const first = (this.ends.at(-1) ?? -1) + 1;
+    while (seconds.length > first + 2 && seconds[first + 1].at <= at - this.span) seconds.splice(first, 1);
   }
 
-  /** The moments up to this uptime; at least the oldest two, which a rate needs. */
-  until(uptime: number): Moment[] {
-    return this.seconds.filter((moment, i) => i < 2 || moment.uptime <= uptime);
+  /** The moments up to this `at`; at least the oldest, and with a second one of its run if it is older than that. */
+  until(at: number): Moment[] {
+    const least = at < this.seconds[0]?.at && this.seconds[1]?.run === this.seconds[0].run ? 2 : 1;
+    return this.seconds.filter((moment, i) => i < least || moment.at <= at);
   }
 }
 
-/** The moments of the `seconds` before the one at index `end`; at least two if there are two. */
+/** The moments of the `seconds` before the one at index `end`; at least two if there are two. All are of its run. */
 export function lastOf(moments: Moment[], seconds: number, end = moments.length - 1): Moment[] {
-  let first = Math.max(0, end - 1);
-  while (first > 0 && moments[first - 1].uptime >= moments[end].uptime - seconds) first -= 1;
+  const belongs = (i: number) => i >= 0 && moments[i].run === moments[end].run;
+  let first = belongs(end - 1) ? end - 1 : Math.max(0, end);
+  while (belongs(first - 1) && moments[first - 1].at >= moments[end].at - seconds) first -= 1;
   return moments.slice(first, end + 1);
+}
+
+/** The moments of the last `seconds` in which a run was up, also those of earlier runs. */
+export function acrossRuns(moments: Moment[], seconds: number): Moment[] {
+  const from = (moments.at(-1)?.at ?? 0) - seconds;
+  const first = moments.findIndex(({ at }) => at >= from);
+  return moments.slice(Math.max(0, Math.min(first, moments.length - lastOf(moments, 0).length)));
 }
 
 /**

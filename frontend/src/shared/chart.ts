@@ -4,7 +4,7 @@ import "uplot/dist/uPlot.min.css";
 import "./chart.css";
 import uPlot from "uplot";
 import { button, h, type Part, setAttribute, setText, setVisible, svg } from "../console/dom.js";
-import { clock, rate } from "../console/format.js";
+import { clock, dated, rate } from "../console/format.js";
 import type { Store } from "../console/store.js";
 import type { Moment } from "../console/timeline.js";
 
@@ -65,6 +65,7 @@ export class Chart implements Part {
   });
   private plot?: uPlot;
   private zoom: [number, number] | null = null;
+  private restarts: number[] = [];
   private width = 0;
   private ink = "";
   private drawn = "";
@@ -101,17 +102,19 @@ export class Chart implements Part {
   update = (): void => {
     if (!this.width) return;
     this.ink = getComputedStyle(this.box).color;
-    const state = `${this.store.seconds.at(-1)?.clock} ${this.width} ${this.ink} ${this.zoom}`;
+    const state = `${this.store.seconds.at(-1)?.clock} ${this.width} ${this.ink} ${this.zoom} ${this.store.span} ${this.store.edition}`;
     if (state === this.drawn) return;
     this.drawn = state;
     const { moments, lines } = this.options.data();
     const times = moments.map((moment) => moment.clock);
+    this.restarts = moments.flatMap(({ run }, i) => (i > 0 && run !== moments[i - 1].run ? [times[i]] : []));
     this.plot ??= new uPlot(this.settings(), undefined, this.box);
     if (this.plot.width !== this.width) this.plot.setSize({ width: this.width, height: this.plot.height });
     this.plot.setData([times, ...lines.map((line) => line.map((value) => (Number.isFinite(value) ? value : null)))]);
     const span = times.length ? `from ${clock(times[0])} to ${clock(times[times.length - 1])}` : "without points";
     setAttribute(this.box, "aria-label", `${this.options.label} ${span}`);
     setAttribute(this.box, "data-points", times.length);
+    setAttribute(this.box, "data-restarts", this.restarts.length);
     this.showValues(this.plot);
   };
 
@@ -132,12 +135,32 @@ export class Chart implements Part {
     const at = cursor.idx ?? data[0].length - 1;
     setText(
       this.time,
-      data[0][at] === undefined ? "A chart needs two seconds of the run." : `at ${clock(data[0][at])}`,
+      data[0][at] === undefined ? "A chart needs two seconds of the run." : `at ${this.store.timeText(data[0][at])}`,
     );
     for (const [i, element] of this.values.entries()) {
       const value = data[i + 1]?.[at] ?? null;
       setText(element, value === null ? "–" : this.options.format(value));
     }
+  }
+
+  /** Draw an upright line where a run begins after another, with a word if there is room. */
+  private markRestarts(plot: uPlot): void {
+    const { ctx, bbox } = plot;
+    const [scale, end] = [devicePixelRatio, bbox.left + bbox.width];
+    const places = this.restarts.map((at) => plot.valToPos(at, "x", true)).filter((x) => x >= bbox.left && x <= end);
+    ctx.save();
+    Object.assign(ctx, {
+      fillStyle: this.ink,
+      font: `${11 * scale}px system-ui`,
+      textAlign: "left",
+      textBaseline: "bottom",
+    });
+    for (const [i, x] of places.entries()) {
+      ctx.fillRect(x, bbox.top, scale, bbox.height);
+      if ((places[i + 1] ?? end) - x > 44 * scale)
+        ctx.fillText("restart", x + 4 * scale, bbox.top + bbox.height - 2 * scale);
+    }
+    ctx.restore();
   }
 
   private settings(): uPlot.Options {
@@ -170,7 +193,11 @@ export class Chart implements Part {
       padding: [8, 26, 0, 0],
       legend: { show: false },
       cursor: { y: false, points: { show: false }, drag: { setScale: false } },
-      hooks: { setCursor: [(plot) => this.showValues(plot)], setSelect: [onSelect] },
+      hooks: {
+        setCursor: [(plot) => this.showValues(plot)],
+        setSelect: [onSelect],
+        draw: [(plot) => this.markRestarts(plot)],
+      },
       scales: { x: { range: timeRange }, y: { range: valueRange } },
       axes: [
         {
@@ -178,7 +205,7 @@ export class Chart implements Part {
           size: 22,
           space: 80,
           incrs: SECONDS,
-          values: (_, ticks) => ticks.map(clock),
+          values: (_, ticks) => ticks.map((at) => tickText(at, ticks)),
         },
         {
           ...axis,
@@ -200,6 +227,11 @@ export class Chart implements Part {
       ],
     };
   }
+}
+
+/** Over more than half a day, a time of day needs its date. */
+function tickText(at: number, ticks: number[]): string {
+  return ticks[ticks.length - 1] - ticks[0] > 43_200 ? dated(at).slice(5, 16) : clock(at);
 }
 
 function dashOf(line: number): number[] {

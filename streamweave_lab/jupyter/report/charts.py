@@ -11,11 +11,12 @@ from bokeh.models import ColumnDataSource, DatetimeTickFormatter, HoverTool, Num
 from bokeh.plotting import figure
 
 from streamweave_lab.jupyter.report.markup import Html, note, tag
-from streamweave_lab.jupyter.report.series import Series, items_of, series_of
+from streamweave_lab.jupyter.report.series import Series, items_of, joined, series_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
+    from streamweave_lab.jupyter.earlier import KeptRun
     from streamweave_lab.status.document import Status
 
 _COLOURS = ("#0072b2", "#009e73", "#7a68c9", "#56b4e9", "#cc79a7", "#5b6675")
@@ -25,9 +26,9 @@ _PEAKS = "Peak of each queue, % of capacity"
 _NO_RATES = "There are no rates over time: they are recorded only once a console has shown the run for some seconds."
 
 
-def charts(status: Status, frames: Sequence[bytes]) -> tuple[list[Html], list[str]]:
+def charts(status: Status, frames: Sequence[bytes], earlier: Sequence[KeptRun] = ()) -> tuple[list[Html], list[str]]:
     """Return the places of the charts, and the scripts that draw them, BokehJS first."""
-    series = series_of(status, frames)
+    series = joined([*(series_of(run.last, tuple(run.history)) for run in earlier), series_of(status, frames)])
     over_time = list(_over_time(status, series)) if len(series.times) > 1 else []
     places, items = [], []
     for i, (title, drawn) in enumerate([*over_time, *_totals(status)]):
@@ -36,7 +37,8 @@ def charts(status: Status, frames: Sequence[bytes]) -> tuple[list[Html], list[st
         items.append({**json_item(drawn), "target_id": f"chart-{i}"})
     library = files("bokeh").joinpath("server", "static", "js", "bokeh.min.js").read_text(encoding="utf-8")
     data = json.dumps(items).replace("<", "\\u003c")  # a name must not end the script
-    said = "An upright line marks a change of the settings. Click a name to hide its line."
+    gaps = "A gap in the lines is a restart. " if earlier else ""
+    said = f"{gaps}An upright line marks a change of the settings. Click a name to hide its line."
     parts = [
         note(said if over_time else _NO_RATES),
         tag("noscript", "The charts need JavaScript. Their totals are also in the account below."),
@@ -53,7 +55,8 @@ def _over_time(status: Status, series: Series) -> Iterator[tuple[str, Any]]:
         "Queued items": series.queued,
     }
     for title, lines in every.items():
-        totals = {name: sum(line) for name, line in lines.items() if any(line) or lines is series.rates}
+        sums = {name: sum(value for value in line if value > 0) for name, line in lines.items()}  # without NaN
+        totals = {name: total for name, total in sums.items() if total or lines is series.rates}
         if totals:
             names, which = _largest(totals, len(_COLOURS))
             yield title + which, _lines(series.times, {name: lines[name] for name in names}, changes)

@@ -13,18 +13,20 @@ from weakref import WeakKeyDictionary
 
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
+from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.report import sections
 from streamweave_lab.jupyter.report.markup import Html, note, tag
 from streamweave_lab.jupyter.settings_reader import Reading, reader_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Iterable, Sequence
 
     from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.jupyter.earlier import KeptRun
     from streamweave_lab.status.document import Status
 
-FRAMES: WeakKeyDictionary[Run, Callable[[], Iterable[bytes]]] = WeakKeyDictionary()
-"""For each run that has a console: a function that returns the console's frames, oldest first."""
+FEEDS: WeakKeyDictionary[Run, Feed] = WeakKeyDictionary()
+"""For each record, and each run that has a console: what keeps its frames and the runs before it."""
 
 
 def write_report(run: Run, path: str | os.PathLike[str]) -> Path:
@@ -34,16 +36,18 @@ def write_report(run: Run, path: str | os.PathLike[str]) -> Path:
         raise FileNotFoundError(f"the report cannot be written to {file}: create the folder {file.parent} first")
     if file.is_dir():
         raise IsADirectoryError(f"the report cannot be written to the folder {file}: name a file, such as run.html")
-    frames = tuple(FRAMES.get(run, tuple)())
-    file.write_bytes(report_of(reader_of(run).read(), frames))
+    file.write_bytes(report_of(reader_of(run).read(), FEEDS.get(run)))
     return file
 
 
-def report_of(read: Reading, frames: Sequence[bytes] = ()) -> bytes:
-    """Return a report as HTML in UTF-8. With the `frames` of a console, it also has charts over time."""
-    status = read.status
-    charts, scripts = _charts(status, frames)
+def report_of(read: Reading, feed: Feed | None = None) -> bytes:
+    """Return a report as HTML in UTF-8. With a `feed`, it also has charts over time, and the runs before."""
+    status, feed = read.status, feed or Feed()
+    earlier = feed.earlier
+    charts, scripts = _charts(status, tuple(feed.history), earlier)
+    ends = [run.shown_end() for run in earlier]
     parts = {
+        **({"Runs": sections.earlier_runs(earlier, feed.left_out)} if earlier else {}),
         "Graph": sections.graph(status),
         "Failures": sections.failures(status),
         "Charts": charts,
@@ -62,17 +66,17 @@ def report_of(read: Reading, frames: Sequence[bytes] = ()) -> bytes:
         f'<meta http-equiv="Content-Security-Policy" content="{policy}">'
         f'<meta name="viewport" content="width=device-width, initial-scale=1">'
         f"<title>Report of run {escape(status.graph)}</title><style>{style}</style></head>\n"
-        f"<body>{tag('header', *sections.summary(status), links)}\n{main}\n"
+        f"<body>{tag('header', *sections.summary(status, ends), links)}\n{main}\n"
         f"{''.join(f'<script>{script}</script>' for script in scripts)}</body></html>\n"
     )
     return page.encode(errors="backslashreplace")
 
 
-def _charts(status: Status, frames: Sequence[bytes]) -> tuple[Iterable[Html], list[str]]:
+def _charts(status: Status, frames: Sequence[bytes], earlier: Sequence[KeptRun]) -> tuple[Iterable[Html], list[str]]:
     """Return the charts and their scripts. A report is wanted when things go wrong, so it also works without Bokeh."""
     try:
         with needing("a report with charts", "console"):
             from streamweave_lab.jupyter.report.charts import charts
     except MissingExtraError as error:
         return [note(f"There are no charts: {error}")], []
-    return charts(status, frames)
+    return charts(status, frames, earlier)

@@ -17,15 +17,16 @@ from streamweave_lab.status.losses import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from streamweave_lab.config.form import Setting
     from streamweave_lab.config.history import Version
+    from streamweave_lab.jupyter.earlier import KeptRun, ShownEnd
     from streamweave_lab.jupyter.settings_reader import Reading
     from streamweave_lab.status.document import EventStatus, NodeStatus, Status
 
 
-def summary(status: Status) -> Iterator[Html]:
+def summary(status: Status, before: Sequence[ShownEnd] = ()) -> Iterator[Html]:
     """Yield the name and state of the run, its main numbers, and what `explain` says while it runs."""
     end = ending(status)
     word = end.word if end else f"{status.state}, {'ready' if status.ready else 'not ready'}"
@@ -45,7 +46,30 @@ def summary(status: Status) -> Iterator[Html]:
         yield tag("p", end.sentence, class_=tone)
     yield tag("dl", *(tag("div", tag("dt", name), tag("dd", text)) for name, text in _figures(status)))
     for each in () if end else explain(status).explanations:
-        yield tag("p", tag("strong", QUESTIONS[each.question]), " ", each.sentence)
+        if each.question != "previous" or not before:
+            yield tag("p", tag("strong", QUESTIONS[each.question]), " ", each.sentence)
+    yield from _last_bad_end(before)
+
+
+def _last_bad_end(ends: Sequence[ShownEnd]) -> Iterator[Html]:
+    """Yield how the last of these runs ended that ended badly, because a restart hides that."""
+    if (end := next((end for end in reversed(ends) if end.is_bad), None)) is not None:
+        yield tag("p", f"{'The run before' if end is ends[-1] else 'An earlier run'} {end.told}", class_="bad")
+
+
+def earlier_runs(runs: Sequence[KeptRun], left_out: int) -> Iterator[Html]:
+    """Yield how the runs before ended, and the failures of those that ended badly."""
+    ends = [(run, run.shown_end()) for run in reversed(runs)]
+    more = f"; {how_many(left_out, 'more run')} did not fit" if left_out else ""
+    yield table(f"The runs before this one, newest first{more}", ("Run", "Started", "End", "Ran", "How", "The run …"), (
+        (str(end.number or ""), _moment(end.started_at), _moment(end.at), duration(end.uptime),
+         tag("span", end.word, class_="bad" if end.is_bad else ""), end.told)
+        for _, end in ends
+    ))  # fmt: skip
+    for run, end in ends:
+        if end.is_bad:
+            title = tag("summary", f"The failures and events of the run that ended at {_time(end.at)}")
+            yield tag("details", title, *failures(run.last), *events(run.last))
 
 
 def _figures(status: Status) -> Iterator[tuple[str, str]]:

@@ -5,12 +5,13 @@ from __future__ import annotations
 from array import array
 from dataclasses import dataclass
 from itertools import pairwise
+from math import nan
 from typing import TYPE_CHECKING
 
 from streamweave_lab.jupyter.frames import frame
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from streamweave_lab.status.document import NodeStatus, Status
 
@@ -35,6 +36,21 @@ class Series:
 def items_of(node: NodeStatus) -> int:
     """Return how many items a source has sent, or another node has received."""
     return sum((node.items_out if node.role == "source" else node.items_in).values())
+
+
+def joined(runs: Sequence[Series]) -> Series:
+    """Return the lines of runs, oldest first. NaN parts two runs, and stands where a run lacks a node or edge."""
+    runs = [run for run in runs if run.times]
+
+    def lines(of: Callable[[Series], dict[str, list[float]]]) -> dict[str, list[float]]:
+        names = dict.fromkeys(name for run in reversed(runs) for name in of(run))
+        return {
+            name: [value for run in runs for value in (nan, *of(run).get(name, [nan] * len(run.times)))][1:]
+            for name in names
+        }
+
+    times = [at for run in runs for at in (run.times[0], *run.times)][1:]
+    return Series(times, lines(lambda run: run.rates), lines(lambda run: run.refused), lines(lambda run: run.queued))
 
 
 def series_of(status: Status, frames: Sequence[bytes]) -> Series:

@@ -4,36 +4,35 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.jupyter.answering import Result, answer_in_thread
-from streamweave_lab.jupyter.report.page import FRAMES, report_of
+from streamweave_lab.jupyter.feed import Feed
+from streamweave_lab.jupyter.report.page import FEEDS, report_of
 from streamweave_lab.jupyter.settings_reader import reader_of
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable
 
     from streamweave_lab.engine.protocol import Run
 
 
 class Reports:
-    """Answers with the report of a run as a buffer. `frames` returns the console's frames, also for `run.report()`."""
+    """Answers with the report of a run as a buffer. `feed` is the console's, and also serves `run.report()`."""
 
     verbs = frozenset({"report"})
 
     def __init__(
-        self, run: Run, loop: AbstractEventLoop | None, send: Callable[..., None],
-        frames: Callable[[], Iterable[bytes]] = tuple,
-    ) -> None:  # fmt: skip
+        self, run: Run, loop: AbstractEventLoop | None, send: Callable[..., None], feed: Feed | None = None
+    ) -> None:
         self._reader, self._loop, self._send = reader_of(run), loop, send
-        self._frames = FRAMES[run] = frames
+        self._feed = FEEDS[run] = feed or Feed()
 
     def handle(self, message: dict[str, Any]) -> None:
         """Begin to make the report, without waiting for it."""
-        answer_in_thread(str(message["id"]), partial(self._report, tuple(self._frames())), self._loop, self._send)
+        answer_in_thread(str(message["id"]), self._report, self._loop, self._send)
 
     def news(self) -> dict[str, Any]:
         """Add nothing to frames."""
@@ -43,7 +42,7 @@ class Reports:
         """Keep what a report of the ended run needs."""
         self._reader.keep()
 
-    def _report(self, frames: tuple[bytes, ...]) -> Result:
+    def _report(self) -> Result:
         read = self._reader.read()
         graph, now = re.sub(r"\W+", "-", read.status.graph)[:60], datetime.fromtimestamp(SYSTEM_CLOCK.wall(), UTC)
-        return {"name": f"{graph}-{now:%Y%m%d-%H%M%S}.html"}, [report_of(read, frames)]
+        return {"name": f"{graph}-{now:%Y%m%d-%H%M%S}.html"}, [report_of(read, self._feed)]

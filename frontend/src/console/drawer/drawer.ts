@@ -21,6 +21,7 @@ import { stateTab } from "./state.js";
 import { type Subject, subjectOf } from "./subject.js";
 import { Subscription, type Want } from "./subscription.js";
 
+const OF_EARLIER_RUN = "Refused and Flow show the earlier run. The other tabs show the latest one.";
 const LEAST_SEEN = 330; // pixels: the heading, the tabs and the first answer
 
 export function drawerPanel(link: Link, store: Store, selection: Selection): Required<Part> {
@@ -48,7 +49,7 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
     onScreen && !document.hidden ? subscription.want(wanted[0], wanted[1]) : subscription.want();
   const update = () => {
     const { current } = selection;
-    const chosen = current ? `${current.kind} ${current.name} ${store.live.started}` : "";
+    const chosen = current ? `${current.kind} ${current.name} ${store.live.started} ${store.earlierRun?.at}` : "";
     if (chosen !== shown) {
       sheet?.close?.();
       [shown, sheet, opener] = [chosen, null, document.activeElement as HTMLElement | null];
@@ -123,6 +124,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
     h("span", { class: "sw-soft sw-short" }, subject.kind === "node" ? node.kind : subject.kind),
     button("Close", "close-drawer", shut),
     facts,
+    store.earlierRun ? h("p", { class: "sw-drawer-note" }, OF_EARLIER_RUN) : "",
     columns,
     outside,
     found,

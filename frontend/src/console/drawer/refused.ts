@@ -108,7 +108,9 @@ export function refusedTab(store: Store, { refusers, node }: Subject, want: Want
     say();
   };
   const update = () => {
-    want({ refusers }, hear);
+    const { earlierRun } = store;
+    if (earlierRun) hear({ refusals: earlierRun.refusals.filter((each) => refusers.includes(each.node)) });
+    else want({ refusers }, hear);
     say();
   };
   return { element: h("div", {}, note, list), update };

@@ -1,0 +1,96 @@
+// Earlier runs and records: the lines at the top that say how runs ended, and the tab Runs.
+
+import "./runs.css";
+import { Table } from "../shared/table.js";
+import { button, h, type Part, setAttribute, setText, setVisible } from "./dom.js";
+import { counted, dated, duration, zone } from "./format.js";
+import type { ShownEnd } from "./messages.js";
+import type { Store } from "./store.js";
+
+export function isBad(end: ShownEnd): boolean {
+  return end.is_bad;
+}
+
+function whenText({ at, has_ending }: ShownEnd): string {
+  return `${has_ending ? "ended" : "was last heard of"} ${dated(at)} ${zone(at)}`;
+}
+
+/** Which run is shown and when it ended, its traceback, and the way to the last earlier run that ended badly. */
+export function runsNotice(store: Store): Part {
+  const [shown, trace] = [h("p", { "data-note": "run" }), h("pre", { tabindex: 0 })];
+  const traceback = h("details", {}, h("summary", {}, "Traceback"), trace);
+  const before = h("span");
+  let offered = -1;
+  const go = button("Show", "show-end", () => store.goToEnd(offered));
+  const back = button("Back to the latest run", "latest-run", () => store.goTo(null));
+  const earlier = h("p", { class: "sw-before" }, before, go, back);
+  const element = h("div", { class: "sw-runs", hidden: true }, shown, traceback, earlier);
+  const update = () => {
+    const { run, end, earlierRun } = store;
+    const told = earlierRun ?? store.recorded;
+    setVisible(element, told !== null || store.earlier.length > 0);
+    setText(shown, told ? runText(store, told) : "");
+    setVisible(shown, told !== null);
+    setText(trace, end?.traceback ?? "");
+    setVisible(traceback, Boolean(end?.traceback));
+    const bad = store.earlier.findLastIndex((each, i) => i < run && isBad(each));
+    offered = bad >= 0 ? bad : run - 1;
+    const other = store.earlier[offered];
+    setText(before, other ? beforeText(store.earlier, offered, run) : "");
+    setAttribute(earlier, "data-tone", other?.tone);
+    setVisible(before, Boolean(other));
+    setVisible(go, Boolean(other));
+    setVisible(back, earlierRun !== null);
+    setVisible(earlier, Boolean(other || earlierRun));
+  };
+  return { element, update };
+}
+
+function runText(store: Store, told: ShownEnd): string {
+  const { added = [], removed = [] } = store.earlierRun ?? {};
+  const name = store.earlierRun ? "An earlier run" : "A record. This run";
+  const started = told.started_at === null ? "" : ` started ${dated(told.started_at)} and`;
+  const whole = told.number === null ? "" : `; sw.open_record(store, run=${told.number}) shows that graph`;
+  const differences = [removed.length && `with ${removed.join(", ")}`, added.length && `without ${added.join(", ")}`];
+  const other = differences.some(Boolean)
+    ? ` Its graph was one ${differences.filter(Boolean).join(" and ")}${whole}.`
+    : "";
+  return `${name}${store.earlierRun ? ", which" : ""}${started} ${whenText(told)}.${other}`;
+}
+
+function beforeText(ends: ShownEnd[], index: number, shown: number): string {
+  const others = ends.slice(0, index).filter(isBad).length;
+  const more = others ? ` ${counted(others, "run")} before it also ended badly; see the tab Runs.` : "";
+  return `${index === shown - 1 ? "The run before" : "An earlier run"} ${ends[index].told}.${more}`;
+}
+
+export function runsPanel(store: Store): Part {
+  const note = h("p", { class: "sw-sentence" });
+  const all = () => (store.recorded ? [...store.earlier, store.recorded] : store.earlier);
+  const table = new Table<ShownEnd>({
+    label: "Runs",
+    note,
+    trouble: isBad,
+    selected: (end) => end === (store.earlierRun ?? store.recorded),
+    onSelect: (end) => store.goToEnd(all().indexOf(end)),
+    columns: [
+      { title: "Run", width: 56, numeric: true, value: ({ number }) => number },
+      {
+        title: "End",
+        hint: "or when it was last heard of",
+        width: 150,
+        value: ({ at }) => at,
+        text: ({ at }) => dated(at),
+      },
+      { title: "Ran", width: 96, numeric: true, value: ({ uptime }) => uptime, text: ({ uptime }) => duration(uptime) },
+      { title: "How", width: 130, value: ({ word }) => word },
+      { title: "The run …", value: ({ told }) => told },
+    ],
+  });
+  const update = () => {
+    const more = store.leftOut ? ` ${counted(store.leftOut, "more run")} did not fit.` : "";
+    setText(note, `Click a run to see its end.${more}`);
+    table.update(all().toReversed());
+  };
+  return { element: h("div", {}, table.element), update };
+}

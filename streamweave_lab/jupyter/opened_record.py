@@ -1,0 +1,95 @@
+"""OpenedRecord: a recorded run with the console, the Status, the explanation and the report of a live one."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, cast
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.errors import StateError
+from streamweave_lab.jupyter.display import run_bundle
+from streamweave_lab.jupyter.feed import Feed
+from streamweave_lab.jupyter.report.markup import tag
+from streamweave_lab.jupyter.report.page import FEEDS, write_report
+from streamweave_lab.recording.past import past_in
+from streamweave_lab.recording.reading import Record, RecordedRun, read_record
+from streamweave_lab.showing import show
+from streamweave_lab.status.causes import Explanation
+from streamweave_lab.status.explain import Explained, explain
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.state.store import Store
+    from streamweave_lab.status.document import Status
+
+_MOMENTS = 1500
+
+
+def open_record(
+    store: Store | Record | str | os.PathLike[str], graph: str | None = None, *, run: int | None = None
+) -> OpenedRecord:
+    """See `streamweave_lab.open_record`."""
+    record = store if isinstance(store, Record) else read_record(store, graph)
+    if graph not in (None, record.graph):
+        raise StateError(f"this is the record of graph {record.graph!r}, not of {graph!r}; leave graph= out")
+    return OpenedRecord(record, _index_of(run, record))
+
+
+def _index_of(run: object, record: Record) -> int:
+    numbers = [each.end.number for each in record.runs]
+    if run is None:
+        return next((i for i in reversed(range(len(numbers))) if record.runs[i].last_status()), len(numbers) - 1)
+    if type(run) is int and run in numbers:
+        return numbers.index(run)
+    if type(run) is int and -len(numbers) <= run < 0:
+        return len(numbers) + run
+    there = f"run {numbers[0]}" if len(numbers) == 1 else f"the runs {numbers[0]} to {numbers[-1]}"
+    raise ValueError(f"run={show(run)}: the record has {there}; give a number, or count back from -1 for the newest")
+
+
+class OpenedRecord:
+    """A recorded run and those before it, as they were when `sw.open_record` read them. A cell shows its console."""
+
+    def __init__(self, record: Record, index: int) -> None:
+        self.name = record.graph
+        self.runs: tuple[RecordedRun, ...] = record.runs
+        """All runs of the record, oldest first. The `end` of each says how it ended."""
+        self._record, self._feed = record, Feed()
+        past, end = past_in(record.runs[: index + 1], _MOMENTS), record.runs[index].end
+        if not past.runs or past.runs[-1].end != end:
+            raise StateError(f"the figures of run {end.number} cannot be read; choose another with run=. {record}")
+        last = self._feed.take_record(past)
+        if last.ended_at is None:
+            age, said = max(0.0, SYSTEM_CLOCK.wall() - last.taken_at), f"no news: this is a record; the run {end}"
+            last = last.model_copy(
+                update={"stale_seconds": age, "ready": False, "reasons": (said,), "causes": ("no_news",)}
+            )
+        self._status = last
+        FEEDS[cast("Run", self)] = self._feed  # it has what consoles and reports need of a run that has ended
+
+    def __repr__(self) -> str:
+        return repr(self._record)
+
+    def _repr_mimebundle_(self, **_: Any) -> Any:
+        data, metadata = run_bundle(cast("Run", self))
+        return data | {"text/plain": repr(self), "text/html": data["text/html"] + tag("pre", repr(self))}, metadata
+
+    def status(self) -> Status:
+        """Return the last Status of the run. That of a killed run is "failed"; that of one that goes on is stale."""
+        return self._status
+
+    def explain(self) -> Explained:
+        """Explain the last moment of the run and its end, and how earlier runs ended if that was badly."""
+        found, before = explain(self._status), self._status.previous_run
+        ends = (run.end for run in reversed(self._feed.earlier) if run.end and run.end.is_bad)
+        earlier = (
+            Explanation("previous", f"run {end.number} {end.sentence}", {"cause": end.how, "run": end.number})
+            for end in ends
+            if before is None or end.number != before.number
+        )
+        return Explained(found.graph, (*found.explanations, *earlier))
+
+    def report(self, path: str | os.PathLike[str]) -> Path:
+        """Write the report of the run, with the earlier runs, as one HTML file. Return its path. Raises: OSError."""
+        return write_report(cast("Run", self), path)
