@@ -37,6 +37,8 @@ CLI_OPTIONS = {
     r"pass config= to start": "start it with --config FILE",
     r"load it with \w+\.load\(path\) to reload it": "start it with --config FILE to reload it",
     r"start it with a configuration from Config\.load\(path\)": "start it with --config FILE",
+    r" with graph=": " with --graph NAME",
+    r"started with record=False": "started with --record off",
     r"with verify=": "with --ca FILE",
     r"allow yours with hosts=": "start the run with --allow-host NAME",
     r"give port=0 to take a free one": "take a free one with --serve 0",

@@ -103,6 +103,7 @@ COMMANDS = {
     "checkpoints": Entry(
         f"{PACKAGE}.checkpoints:checkpoints", "List and rehearse the checkpoints and savepoints in a store."
     ),
+    "report": Entry(f"{PACKAGE}.report:report", "Say how the runs in a store ended, and write their report."),
     "cluster": Entry(f"{PACKAGE}.cluster:cluster", "Look at a graph on several workers while none of them answers."),
     "config": Entry(f"{PACKAGE}.config:config", "Show, compare and roll back configurations."),
     "runbook": Entry(f"{PACKAGE}.runbook:runbook", "List the runbooks, or open the one for an alert."),
