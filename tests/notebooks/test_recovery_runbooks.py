@@ -13,10 +13,12 @@ from pathlib import Path
 import nbformat
 import pytest
 
+import streamweave_lab as sw
 from streamweave_lab.runbooks import FireDrill, Incident
 from streamweave_lab.runbooks import incident as incident_module
-from streamweave_lab.runbooks.endings import last_ending
+from streamweave_lab.runbooks.endings import last_ending, record_in
 from streamweave_lab.runbooks.recovery import intact, propose_steps
+from tests.recording.shop import ended, shop
 
 RUNBOOKS = Path(__file__).parents[2] / "notebooks" / "runbooks"
 GRAPH = "streamweave_lab.runbooks.orders:graph"
@@ -75,6 +77,16 @@ async def follow(name, drill, **parameters):
 def test_the_log_says_how_the_last_process_ended(events, has_ended, kind, field):
     lines = [f"May 01 host shop[7]: {json.dumps({field: event})}" for event in events.split()]
     assert last_ending("\n".join(["Started shop.", "{cut off", "{}", *lines]), has_ended=has_ended).kind == kind
+
+
+def test_the_record_says_how_the_last_process_ended_if_the_log_does_not(tmp_path, capsys):
+    assert [asyncio.run(record_in(store)) for store in ("", str(tmp_path))] == [None, None]
+    assert len(capsys.readouterr().out.splitlines()) == 2
+    for rows, kind in [([{}], "node_failed"), ([], "planned")]:
+        ended(shop(*rows), sw.FolderStore(tmp_path))
+        record = asyncio.run(record_in(str(tmp_path)))
+        assert last_ending("", record=record).kind == kind
+    assert last_ending(json.dumps({"event": "run.failed"}), record=record).kind == "failed"
 
 
 def test_a_repair_with_a_missing_command_proposes_none_of_its_steps(incident, capsys):
