@@ -25,6 +25,7 @@ from streamweave_lab.cluster.shard_config import until_acknowledged
 from streamweave_lab.cluster.shard_log import ShardLog
 from streamweave_lab.cluster.user_code.load import SentModules, other_installation
 from streamweave_lab.engine.events import KEPT
+from streamweave_lab.engine.profiling.sources import SENT
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import IllegalMoveError, user_failure
 from streamweave_lab.showing import show_error
@@ -162,6 +163,7 @@ def _load(packed: PackedJob, rivals: list[_HostedJob]) -> str | None:
             others = [job.packed.code for job in tuple(_JOBS.values())]
             _MODULES.make_way(packed.code, others)
             _MODULES.serve(packed.id, packed.code)
+            SENT.update(packed.code.sources)
         _JOBS[packed.id] = _HostedJob(packed)
     except user_failure() as error:
         _MODULES.withdraw(packed.id)

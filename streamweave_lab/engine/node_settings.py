@@ -32,6 +32,8 @@ _USER = re.compile(r"(?<=://).*@", re.DOTALL)
 _QUERY = re.compile(r"(://[^?#]*[?#]).+", re.DOTALL)
 _AMBIGUOUS = re.compile(r"://[^?#]*[?#].*@", re.DOTALL)
 """A URL with a "?" in its password, or an "@" in its query."""
+_IN_CODE = re.compile(r"""(\"{3}|'{3}|["'])(?:\\.|(?!\1).)*(?:\1|$)|#.*""")
+"""A text in quotes, which may go on in the next line, or a comment."""
 _MOST_ELEMENTS = 12
 _LONGEST_TEXT = 2000
 
@@ -138,6 +140,12 @@ def _without_passwords(text: str) -> str:
     if _AMBIGUOUS.search(text):
         return f"{text.partition('://')[0].rpartition(' ')[2]}://{MASK}"
     return _ASSIGNED.sub(rf"\1{MASK}", _QUERY.sub(rf"\1{MASK}", _USER.sub(f"{MASK}@", text)))
+
+
+def code_without_passwords(line: str) -> str:
+    """Mask the texts in a line of code if it has a word such as `token`, and else the passwords in them."""
+    names_a_secret = _SECRET_NAME.search(line) or "bearer" in line.lower()
+    return _IN_CODE.sub(lambda found: f'"{MASK}"' if names_a_secret else _without_passwords(found[0]), line)
 
 
 def _configured(node: Node, arguments: Mapping[str, Any]) -> list[Any]:

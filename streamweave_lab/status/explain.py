@@ -35,6 +35,7 @@ QUESTIONS = {
     "format": "How are files read?",
     "frontier": "What holds the frontier?",
     "bottleneck": "What is the bottleneck?",
+    "profile": "Which line is slow?",
     "ready": "Is it ready?",
     "pause": "What does the pause cost?",
     "lag": "Which source is behind?",
@@ -64,7 +65,7 @@ class Explained:
 
     def __str__(self) -> str:
         width = max((len(each.question) for each in self.explanations), default=0)
-        lines = [self.graph, *(f"  {each.question.ljust(width)}  {each.sentence}" for each in self.explanations)]
+        lines = [self.graph, *(f"  {each.question.ljust(width)}  {each.sentence}" for each in self._shown())]
         return printable("\n".join(lines))
 
     __repr__ = __str__
@@ -73,9 +74,17 @@ class Explained:
         rows = "".join(
             f'<tr><th style="text-align:left">{escape(QUESTIONS.get(each.question, each.question))}</th>'
             f'<td style="text-align:left">{escape(each.sentence)}{_facts_as_html(each.facts)}</td></tr>'
-            for each in self.explanations
+            for each in self._shown()
         )
         return f"<table><caption>{escape(self.graph)}</caption><tbody>{rows}</tbody></table>"
+
+    def _shown(self) -> Iterator[Explanation]:
+        """Yield the explanations, and after a slow node how to find its slow line."""
+        for each in self.explanations:
+            yield each
+            if each.question == "bottleneck" and each.facts.get("cause") == "slow node" and "trouble" not in each.facts:
+                how = f"await run.profile({each.facts['node']!r}) finds the slow line while the run goes on"
+                yield Explanation("profile", how)
 
 
 def explain(status: Status) -> Explained:

@@ -73,6 +73,10 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
     sees("holds this key")
     assert drawer.locator(".sw-state-key").all_inner_texts() == ["'UA'"]
     drawer.get_by_role("tab", name="State").click()
+    choose("parse")
+    drawer.get_by_role("tab", name="Profile").click()
+    drawer.get_by_role("button", name="Profile").click()
+    sees("parse (was busy for|did too little)", "profile")
     book.page.keyboard.press("Escape")
     drawer.wait_for(state="hidden")
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import runpy
 import signal
 import sqlite3
 from collections.abc import Callable
@@ -86,6 +87,24 @@ def test_nothing_is_lost_or_counted_twice_when_a_worker_is_killed(tmp_path: Path
             "numbers": 0, "total": TOTAL, "totals": TOTAL,
         }  # fmt: skip
         assert any(event.event == "worker.lost" for event in status.events)
+
+    asyncio.run(main())
+
+
+@pytest.mark.long
+def test_a_profile_on_workers_has_the_text_of_a_function_that_was_sent_without_a_module(tmp_path: Path) -> None:
+    (script := tmp_path / "script.py").write_text("def slow(n):\n    n += 1\n    return -n in range(9) or -n in MANY\n")
+    slow = runpy.run_path(str(script), {"MANY": [*range(100_000)]}, "__main__")["slow"]
+
+    async def main() -> None:
+        chain = sw.Replay("numbers", range(10**9)) >> sw.Map("slow", slow) >> sw.Count("done")
+        run = sw.Graph("profiled", chain).start(workers=1, shards=2)
+        await until(run, lambda status: any(status.node("slow").items_in.values()))
+        script.unlink()
+        first = (await run.profile("slow", 1)).lines[0]
+        await run.stop()
+        assert (first.file, first.line, first.text) == ("script.py", 3, "return -n in range(9) or -n in MANY")
+        assert "ended" in (await run.profile("slow")).summary
 
     asyncio.run(main())
 

@@ -39,6 +39,11 @@ def test_it_is_a_run_and_its_status_goes_on(run: RemoteRun) -> None:
     until(lambda: run.status().node("board").items_in["in"] > before.node("board").items_in["in"] + 20)
 
 
+def test_a_profile_names_a_line_of_the_other_process(run: RemoteRun) -> None:
+    first = asyncio.run(run.profile("ticks", 0.5)).lines[0]
+    assert (first.file, first.text, first.waits) == ("served.py", "await asyncio.sleep(0.005)", True)
+
+
 def test_what_cannot_be_sent_or_done_there_is_refused_with_the_remedy(run: RemoteRun) -> None:
     async def main() -> None:
         with pytest.raises(StateError, match=wording("no checkpoint without a store")):

@@ -20,6 +20,7 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 from warnings import catch_warnings
 
+from streamweave_lab.engine.profiling.sources import Source, own_sources
 from streamweave_lab.graph.graph import Graph
 
 _NEVER = frozenset(
@@ -45,6 +46,8 @@ class UserCode:
     modules: dict[str, SentModule] = field(default_factory=dict, repr=False)
     installed: dict[str, str] = field(default_factory=dict)
     """The digests of installed packages, by name."""
+    sources: dict[str, Source] = field(default_factory=dict, repr=False)
+    """The cells and scripts whose functions are sent without a module, for profiles."""
 
     def differs_from(self, other: UserCode) -> list[str]:
         """Return the modules that both have, in different versions."""
@@ -61,9 +64,14 @@ def pack_with_code(value: object, graph: Graph) -> tuple[bytes, UserCode]:
     import cloudpickle
 
     named: set[str] = set()
+    files: set[str] = set()
 
     class Noting(cloudpickle.Pickler):  # type: ignore[misc] # cloudpickle has no types
         def reducer_override(self, part: Any) -> Any:
+            if isinstance(part, CodeType):  # newer versions of cloudpickle drop its file name, which profiles need
+                files.add(part.co_filename)
+                make, fields = self.dispatch_table[CodeType](part)
+                return make, tuple(part.co_filename if _is_placeholder(each) else each for each in fields)
             reduced = super().reducer_override(part)
             if isinstance(part, ModuleType):
                 named.add(part.__name__)
@@ -75,7 +83,11 @@ def pack_with_code(value: object, graph: Graph) -> tuple[bytes, UserCode]:
 
     Noting(data := BytesIO()).dump(value)
     installed = {name: digest for name in _packages_of_nodes(graph) if (digest := digest_of(name))}
-    return data.getvalue(), UserCode(_with_imports(named), installed)
+    return data.getvalue(), UserCode(_with_imports(named), installed, own_sources(files))
+
+
+def _is_placeholder(field: object) -> bool:
+    return isinstance(field, str) and field == "<dynamic-code>"
 
 
 @cache

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
-from threading import Condition, Thread
+from threading import Condition, Thread, get_ident
 from typing import Any, TypeVar
 
 from streamweave_lab.state.outcome import outcome_of
@@ -21,6 +21,10 @@ class OwnThread:
         self._calls: deque[tuple[Callable[[], Any], Future[Any]]] = deque()
         self._changed = Condition()
         self._is_alive = self._is_released = False
+        self.ident: int | None = None
+        """That of the thread, while there is one."""
+        self.before_call: Callable[[], None] | None = None
+        """Is called in the thread before each call, for a profile."""
 
     def submit(self, call: Callable[[], T]) -> Future[T]:
         """Return the future of a call. The first one starts the thread."""
@@ -41,10 +45,13 @@ class OwnThread:
             self._changed.notify()
 
     def _serve(self) -> None:
+        self.ident = get_ident()
         while True:
             with self._changed:
                 self._changed.wait_for(lambda: self._calls or self._is_released)
                 if not self._calls:
-                    self._is_alive = False
+                    self._is_alive, self.ident = False, None
                     return
+            if (prepare := self.before_call) is not None:
+                prepare()
             outcome_of(*self._calls.popleft())

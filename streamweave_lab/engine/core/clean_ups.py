@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from contextlib import suppress
+from contextvars import ContextVar
 from functools import partial
 from threading import Timer
 from typing import Any
@@ -14,6 +15,9 @@ from streamweave_lab.engine.core.contained_exits import adopt_closing_generators
 
 CLEAN_UP_SECONDS = 5.0
 """How long the tasks of a node may take to end. Also in virtual time these are real seconds, which a network needs."""
+
+TASK_OF: ContextVar[tuple[int, str] | None] = ContextVar("task_of", default=None)
+"""In the tasks of a node, and in those that its code starts: the id of the run's clean-ups, and the node's name."""
 
 
 class CleanUps:
@@ -27,6 +31,7 @@ class CleanUps:
 
     def begin_task(self, node: str) -> None:
         """Call this first in a task of a node, so that the generators which its code leaves open are waited for too."""
+        TASK_OF.set((id(self), node))
         contain_exits()
         adopt_closing_generators(partial(self._adopt, node))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
 from itertools import islice
 from queue import Empty, SimpleQueue
@@ -67,6 +68,8 @@ class WorkerQueue(threading.Thread):
         self.node, self.owner = name, owner
         self.given = 0
         """How many batches the worker has now. The owner counts them."""
+        self.before_call: Callable[[], None] | None = None
+        """Is called in the thread before each batch, for a profile."""
         self._todo: SimpleQueue[WorkBatch] = SimpleQueue()
         self._stopped = False
 
@@ -101,6 +104,8 @@ class WorkerQueue(threading.Thread):
         while (work := self._next(wait=True)) is not _NO_MORE:
             if work is None:
                 continue
+            if (prepare := self.before_call) is not None:
+                prepare()
             began = SYSTEM_CLOCK.now()
             work.out, work.failed = call_each(work.program.watched, work.items)
             work.seconds = SYSTEM_CLOCK.now() - began

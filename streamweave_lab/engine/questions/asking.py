@@ -5,15 +5,20 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from streamweave_lab.durations import as_seconds
 from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.profile import ProfileQuestion
 from streamweave_lab.engine.questions.state import StateQuestion
 from streamweave_lab.operators.looking.key_texts import key_text
 from streamweave_lab.status.lateness.advice import lateness_in
 from streamweave_lab.status.lateness.answer import Lateness
 
 if TYPE_CHECKING:
+    from datetime import timedelta
+
     from streamweave_lab.status.document import Status
     from streamweave_lab.status.node_contents import NodeContents
+    from streamweave_lab.status.profile import Profile
 
 A = TypeVar("A")
 
@@ -49,6 +54,16 @@ class Asking:
         node that needs the most. Raises: KeyError for an unknown node; ValueError if no item can be late there.
         """
         return lateness_in(self.status(), node)
+
+    async def profile(self, node: str, seconds: float | str | timedelta = 3) -> Profile:
+        """Watch a node for `seconds`, at most 60, and return the lines of your code with their share of its time.
+
+        For the last half second the node is much slower. An idle, paused or ended run gives a profile without lines,
+        whose `summary` says why.
+
+        Raises: KeyError for an unknown node; ValueError for a wrong number of seconds.
+        """
+        return await self._answer(ProfileQuestion(node, as_seconds("profile", "seconds", seconds)))
 
     async def _answer(self, question: Question[A]) -> A:
         """Raises: KeyError for an unknown node; ValueError if the run cannot answer."""

@@ -14,6 +14,7 @@ import { tabs } from "../tabs.js";
 import { workOf } from "../tones.js";
 import { frontierText } from "./frontier.js";
 import { itemsTab } from "./items.js";
+import { profileTab } from "./profile.js";
 import { refusedBy, refusedTab } from "./refused.js";
 import { settingsTab } from "./settings.js";
 import { splitsTab } from "./splits.js";
@@ -101,6 +102,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
       { name: "State", make: () => stateTab(link, node.name), applies: () => node.role !== "source" },
       { name: "Splits", make: () => splitsTab(store, node.name, want), applies: hasSplits },
       { name: "Flow", make: () => flowTab(store, subject, ports) },
+      { name: "Profile", make: () => profileTab(link, node.name) },
       { name: "Arguments", make: () => settingsTab(link, node.name) },
       { name: "By shard", make: () => nodeShards(store, { node: node.name }), applies: () => store.shards.size > 0 },
     ],

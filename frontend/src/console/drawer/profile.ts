@@ -1,0 +1,78 @@
+// The tab Profile: the lines of the user's code in which a node spends its time.
+
+import "./profile.css";
+import { button, h, type Part, setAttribute, setStyle, setText } from "../dom.js";
+import { percent } from "../format.js";
+import type { Link } from "../link.js";
+import { askOnce, type Reply } from "./asking.js";
+
+/** As in status/profile.py. */
+interface Line {
+  file: string;
+  line: number;
+  function: string;
+  text: string;
+  calls: string;
+  waits: boolean;
+  is_exact: boolean;
+  share: number;
+}
+
+interface Profile {
+  summary: string;
+  lines: Line[];
+}
+
+const SECONDS = [3, 10, 30];
+
+function placeOf({ file, line, function: name, is_exact }: Line): string {
+  if (!line) return is_exact ? "outside your code" : "outside your code, or at the end of your function";
+  return `${file}, line ${line}${is_exact ? "" : " or just before"}, in ${name}`;
+}
+
+function rowOf(line: Line): HTMLElement {
+  const bar = h("span", { class: "sw-profile-bar" });
+  setStyle(bar, "width", `${100 * line.share}%`);
+  const where = `${line.waits ? "awaits at " : ""}${placeOf(line)}${line.calls && ` → ${line.calls}`}`;
+  return h(
+    "li",
+    {},
+    h("strong", {}, percent(line.share)),
+    h(
+      "div",
+      {},
+      line.text && h("div", { class: "sw-drawer-code" }, line.text),
+      h("span", { class: "sw-drawer-when" }, where),
+      bar,
+    ),
+  );
+}
+
+export function profileTab(link: Link, node: string): Part {
+  const length = h("select", { "aria-label": "Length of the profile" });
+  length.append(...SECONDS.map((seconds) => h("option", { value: seconds }, `for ${seconds} s`)));
+  const said = h("p", { role: "status" });
+  const list = h("ol", { class: "sw-drawer-list", "aria-label": `Lines of ${node}` });
+  let [isBusy, answer] = [false, ""];
+  const hear = ({ found, reason }: Reply<Profile>) => {
+    [isBusy, answer] = [false, found ? found.summary : `${node} was not profiled: ${reason}.`];
+    list.replaceChildren(...(found?.lines ?? []).map(rowOf));
+    update();
+  };
+  const start = button("Profile", "profile", () => {
+    if (isBusy || link.store.ended) return;
+    [isBusy, answer] = [true, `Watching ${node} for ${length.value} s…`];
+    list.replaceChildren();
+    update();
+    askOnce(link, "profile", { node, seconds: Number(length.value) }, hear);
+  });
+  const update = () => {
+    const offer = link.store.ended
+      ? "The run has ended. A node can be profiled only while it runs."
+      : `Finds the lines of your code in which ${node} spends its time. It slows the node for about half a second.`;
+    setText(said, answer || offer);
+    // A disabled button would lose the focus, and the next key would reach the notebook.
+    setAttribute(start, "aria-disabled", (isBusy || link.store.ended) && "true");
+  };
+  return { element: h("div", { class: "sw-profile" }, h("div", {}, start, length), said, list), update };
+}

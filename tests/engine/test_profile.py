@@ -1,0 +1,258 @@
+"""A profile names the slow line. The planted shares are so far apart that a busy machine cannot change their order."""
+
+import asyncio
+import os
+import re
+import signal
+import sys
+import threading
+import time
+from contextlib import asynccontextmanager
+
+import pytest
+from pydantic import SecretStr
+
+import streamweave_lab as sw
+from streamweave_lab.engine.node_settings import code_without_passwords
+from streamweave_lab.testing.loop import run_virtual
+
+SECONDS = 0.5
+MANY, FEW = list(range(200_000)), list(range(2_000))
+PATTERN = re.compile(r"[a-c]\d")
+
+
+def quick_loop_then_search(n):
+    for i in range(10):
+        n += i
+    found = -1 in FEW  # slow
+    return n, found
+
+
+def search_then_loop(n):
+    found = -1 in MANY  # slow
+    for i in range(500):
+        n += i
+    return n, found
+
+
+def loop_then_system_call(n):
+    n = sum([i * i for i in range(20_000)])  # slow
+    os.access(".", os.R_OK)
+    return n
+
+
+def regex(n):
+    text = "a" * 50_000
+    n = PATTERN.search(text)  # slow
+    return sorted(FEW), n
+
+
+def sleeps(n):
+    n = sorted(FEW)
+    time.sleep(0.02)  # slow
+    return n
+
+
+def is_known(n):
+    return n in MANY  # slow
+
+
+def with_helper(n):
+    known = is_known(-1)
+    return sorted(FEW), known
+
+
+async def computes(n):
+    found = -1 in MANY  # slow
+    return found, n
+
+
+class Own(sw.Step[int, int]):
+    """A node of the user's."""
+
+    def on_item(self, item):
+        found = -1 in MANY  # slow
+        self.emit(self.out, item + found)
+
+
+def slow_rows():
+    while True:
+        yield -1 in MANY  # slow
+
+
+@asynccontextmanager
+async def running(*nodes, **how):
+    chain = nodes[0] if isinstance(nodes[0], sw.Source) else sw.Replay("numbers", range(10**12)) >> nodes[0]
+    for node in nodes[1:]:
+        chain = chain >> node
+    run = sw.Graph("planted", chain if isinstance(nodes[-1], sw.Sink) else chain >> sw.Count("done")).start(**how)
+    try:
+        await run.started()
+        yield run
+    finally:
+        await run.stop()
+
+
+def profile_of(*nodes, seconds=SECONDS, loop=asyncio.run):
+    async def main():
+        async with running(*nodes) as run:
+            return await run.profile("slow", seconds)
+
+    return loop(main())
+
+
+@pytest.fixture(autouse=True)
+def leaves_the_process_as_it_was():
+    """Meanwhile the suite's alarm and a coverage tool's trace function are away, so that ours are tested."""
+    alarm, timer = signal.signal(signal.SIGALRM, signal.SIG_DFL), signal.setitimer(signal.ITIMER_REAL, 0)
+    trace, interval = sys.gettrace(), sys.getswitchinterval()
+    sys.settrace(None)
+    yield
+    left = sys.gettrace(), signal.signal(signal.SIGALRM, alarm), signal.setitimer(signal.ITIMER_REAL, *timer)
+    sys.settrace(trace)
+    assert left == (None, signal.SIG_DFL, (0, 0))
+    for thread in threading.enumerate():
+        if thread.name == "streamweave-profile":
+            thread.join(10)
+    assert sys.getswitchinterval() == pytest.approx(interval, rel=0.01)
+
+
+PLANTED = {
+    "short calls": lambda: sw.Map("slow", quick_loop_then_search),
+    "an operator before a loop": lambda: sw.Map("slow", search_then_loop),
+    "a loop before a system call": lambda: sw.Map("slow", loop_then_system_call),
+    "a call in C": lambda: sw.Map("slow", regex),
+    "a sleep": lambda: sw.ForEach("slow", sleeps),
+    "a helper": lambda: sw.Map("slow", with_helper),
+    "a lambda": lambda: sw.Filter("slow", lambda n: -n not in MANY),  # slow
+    "a thread": lambda: sw.Map("slow", search_then_loop, workers=1, on="threads"),
+    "fifty slots": lambda: sw.MapAsync("slow", computes, concurrency=50),
+    "a class": lambda: Own("slow"),
+    "a source": lambda: sw.Replay("slow", slow_rows()),
+}
+
+
+@pytest.mark.parametrize("case", PLANTED)
+def test_the_slow_line_comes_first(case):
+    profile = profile_of(PLANTED[case]())
+    first = next(line for line in profile.lines if not line.waits)
+    assert first.text.endswith("# slow"), profile
+    assert first.file == "test_profile.py"
+
+
+def test_waits_are_divided_among_the_awaits_also_within_a_task_that_is_awaited():
+    async def fetch():
+        await asyncio.sleep(0.4)
+
+    async def look_up(n):
+        await asyncio.sleep(0.1)
+        await asyncio.wait_for(fetch(), 5)
+        return n
+
+    profile = profile_of(sw.MapAsync("slow", look_up, concurrency=3), seconds=10, loop=run_virtual)
+    long, short = [line for line in profile.lines if line.waits]
+    assert (long.function, long.text, long.calls) == ("fetch", "await asyncio.sleep(0.4)", "asyncio.sleep")
+    assert (long.share, short.share) == pytest.approx((0.8, 0.2), abs=0.1)
+    assert "It waits" in profile.summary
+
+
+def test_explain_points_to_the_profile_of_the_bottleneck():
+    async def main():
+        async with running(sw.MapAsync("slow", lambda n: asyncio.sleep(0.1, n), concurrency=1)) as run:
+            await asyncio.sleep(3)
+            return run.explain()
+
+    assert "await run.profile('slow')" in str(run_virtual(main()))
+
+
+def test_profiles_at_once_see_only_their_own_nodes_and_a_cancelled_one_leaves_nothing():
+    async def main():
+        async with running(sw.Map("a", search_then_loop), sw.Map("b", with_helper)) as run:
+            cancelled = asyncio.create_task(run.profile("a", 60))
+            profiles = await asyncio.gather(*(run.profile(node, SECONDS) for node in "aab"))
+            cancelled.cancel()
+            while run.execution.core.watched:  # noqa: ASYNC110 - it has no event
+                await asyncio.sleep(0.01)
+            return [{line.function for line in profile.lines} - {""} for profile in profiles]
+
+    first, second, other = asyncio.run(main())
+    assert first == second == {"search_then_loop"}
+    assert "is_known" in other
+    assert "search_then_loop" not in other
+
+
+def test_a_debugger_and_the_alarm_of_the_user_are_left_alone():
+    def debugger(*_):
+        return None
+
+    alarms = []
+    signal.signal(signal.SIGALRM, lambda *_: alarms.append(1))
+    sys.settrace(debugger)
+    try:
+        first = profile_of(sw.Map("slow", sleeps)).lines[0]
+        assert sys.gettrace() is debugger
+    finally:
+        sys.settrace(None)
+        signal.signal(signal.SIGALRM, signal.SIG_DFL)
+    assert first.text.endswith("# slow")
+    assert "or just before" in first.place
+    assert not alarms
+
+
+def test_a_run_that_ends_meanwhile_gives_what_was_seen():
+    profile = profile_of(sw.Replay("few", range(20)), sw.Map("slow", sleeps), seconds=60)
+    assert profile.seconds < 50
+    assert profile.lines[0].text.endswith("# slow")
+
+
+def test_a_node_that_cannot_be_measured_says_why():
+    async def main():
+        nodes = sw.Replay("rare", range(9), every=60), sw.Map("slow", abs), sw.Map("apart", str, workers=1)
+        async with running(*nodes) as run:
+            profiles = [await run.profile("slow", 0.1), await run.profile("apart")]
+            for wrong in (0, 61, float("nan")):
+                with pytest.raises(ValueError, match="seconds"):
+                    await run.profile("slow", wrong)
+            with pytest.raises(KeyError, match="slw"):
+                await run.profile("slw")
+            await run.pause()
+            profiles.append(await run.profile("slow"))
+        return [*profiles, await run.profile("slow")]
+
+    for profile, why in zip(
+        asyncio.run(main()), ["few items or none", "other processes", "paused", "ended"], strict=True
+    ):
+        assert not profile.lines
+        assert why in profile.summary
+
+
+def test_secrets_are_hidden_and_code_stays_text():
+    class Settings(sw.Config):
+        word: SecretStr = SecretStr("open-sesame")
+
+    async def waits(n):
+        await asyncio.sleep(1, ["open-sesame", "<b>"])
+
+    async def main():
+        async with running(sw.MapAsync("slow", waits, concurrency=1), config=Settings()) as run:
+            return await run.profile("slow", "5s")
+
+    profile = run_virtual(main())
+    assert "sesame" not in str(profile) + profile._repr_html_()
+    assert "<b>" in str(profile)
+    assert "<b>" not in profile._repr_html_()
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        'connect("postgresql://me:hunter2@db/shop", timeout=3)',
+        "get('https://shop.example/a?sig=hunter2', timeout=3)",
+        """get(url, headers={"Authorization": 'Bearer hunter2'}, timeout=3)""",
+        'log_in(password="hun\\"ter2", timeout=3)  # hunter2',
+    ],
+)
+def test_passwords_that_are_written_in_a_line_are_masked(line):
+    shown = code_without_passwords(line)
+    assert "ter2" not in shown
+    assert "timeout=3" in shown
