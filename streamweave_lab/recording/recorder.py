@@ -136,8 +136,8 @@ class Recorder:
 
     def _take(self, status: Status, is_urgent: bool, pause: float) -> None:
         now, seen = SYSTEM_CLOCK.now(), (_activity(status), self.signal)
+        is_urgent |= status.state != self._pulse.state  # also the end, after which there is no other look
         self._pulse = pulse = self._pulse_of(status)
-        is_urgent |= pulse.how != "running"  # no look follows the one that finds the end
         events = [self._heard.popleft() for _ in range(len(self._heard))]
         has_grown = (pulse.memory_bytes or 0) > _MEMORY_STEP * self._written_memory
         was_idle, self._is_idle = self._is_idle, seen == self._seen and not (events or is_urgent or has_grown)

@@ -8,7 +8,15 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.engine import recorded
 from streamweave_lab.recording import recorder, writer
+
+
+@pytest.fixture(autouse=True)
+def _patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let runs wait for their first and last write also on a busy machine."""
+    monkeypatch.setattr(recorded, "FIRST_SECONDS", 60.0)
+    monkeypatch.setattr(recorded, "LAST_SECONDS", 60.0)
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,6 +15,7 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
+from streamweave_lab.engine.recorded import note_signal
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import book
 from streamweave_lab.recording.entries import unpacked
@@ -93,6 +95,26 @@ def test_a_process_that_gets_sigkill_leaves_its_figures_and_the_next_run_says_th
     assert bool(counted(store)) == (when == "later")
     assert "run.started" in [event.event for event in killed.events]
     assert "was killed or crashed" in str(ended(shop(), store).explain())
+
+
+@pytest.mark.usefixtures("hurried")
+def test_the_record_names_the_line_that_blocks_the_loop_and_the_signal_that_waits(store):
+    def blocking(_):
+        note_signal(runs[0], "SIGTERM")
+        for _ in range(3000):
+            if (end := sw.read_record(store).runs[0].end).blocked_in and end.signal:
+                seen.append(end)
+                break
+            threading.Event().wait(0.02)
+
+    async def main():
+        runs.append(shop(1, read=blocking).start(store=store))
+        await runs[0].done()
+
+    runs, seen = [], []
+    asyncio.run(main())
+    (end,) = seen
+    assert (end.blocked_by, end.blocked_in.endswith("in blocking"), end.signal) == ("node read", True, "SIGTERM")
 
 
 def test_a_crash_loop_keeps_its_first_and_last_runs_and_names_the_first_cause(store, monkeypatch):
