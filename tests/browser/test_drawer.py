@@ -80,6 +80,10 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
     book.page.keyboard.press("Escape")
     drawer.wait_for(state="hidden")
 
+    console.locator("[data-do='why-late']").click(timeout=60_000)
+    sees(r"lag=\d+ on departures would keep", "late")
+    sees("Some late items")
+
     console.locator("[data-do='pause']").click()
     console.locator("[data-do='step']").click()
     choose("departures.out -> parse.in")

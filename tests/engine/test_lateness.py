@@ -55,6 +55,11 @@ def test_without_late_items_the_present_lag_is_advised_and_explain_is_silent() -
     assert run.explain().of("late") == ()
 
 
+def test_the_status_of_a_run_with_an_endless_lag_can_be_read_back() -> None:
+    status = graph_of(rows(), lag=float("inf")).run_to_end().status()
+    assert sw.Status.model_validate_json(status.model_dump_json()).node("tens").lateness is None
+
+
 def test_bad_questions_are_refused() -> None:
     run = graph_of(rows()).run_to_end()
     with pytest.raises(KeyError, match="nobody"):

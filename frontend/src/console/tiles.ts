@@ -150,15 +150,18 @@ function inputTile(store: Store): Part {
 
 /** Only dropped items are trouble. The others went to a port that the graph has connected for them. */
 function refusedTile(store: Store, selection: Selection): Part {
-  const why = button("Why?", "why-refused", () => {
-    const errors = [...(store.last?.errors ?? [])];
-    selection.select({ kind: "node", name: store.topology.nodes[errors.indexOf(Math.max(...errors))].name });
-  });
+  const openMost = (column: "errors" | "late") => () => {
+    const counts = [...(store.last?.[column] ?? [])];
+    selection.select({ kind: "node", name: store.topology.nodes[counts.indexOf(Math.max(...counts))].name });
+  };
+  const [why, lag] = [button("Why?", "why-refused", openMost("errors")), button("Late?", "why-late", openMost("late"))];
   const { element, set } = tile("Refused items", why);
+  why.after(lag);
   const update = () => {
     const [errors, late] = [sum(store.last?.errors), sum(store.last?.late)];
     const dropped = sum(store.last?.dropped) + sum(store.last?.lost); // on edges, and by nodes
     setVisible(why, errors > 0);
+    setVisible(lag, late > 0);
     const mayBeMore = (store.summary.losses ?? []).some(({ cause }) => cause === "pipe" || cause === "input");
     const refused = `${counted(errors, "error")} · ${count(late)} late`;
     setAttribute(element, "data-trouble", dropped > 0 || mayBeMore);

@@ -31,8 +31,6 @@ class LateItem:
     item: str
     time: float
     """Its event time."""
-    frontier: float
-    """How far event time had come at least when it arrived."""
     at: float
     """When it arrived, in seconds of wall time."""
 

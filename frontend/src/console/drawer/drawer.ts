@@ -14,6 +14,7 @@ import { tabs } from "../tabs.js";
 import { workOf } from "../tones.js";
 import { frontierText } from "./frontier.js";
 import { itemsTab } from "./items.js";
+import { hasLateItems, lateTab } from "./late.js";
 import { profileTab } from "./profile.js";
 import { refusedBy, refusedTab } from "./refused.js";
 import { settingsTab } from "./settings.js";
@@ -99,6 +100,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
     [
       { name: "Items", make: () => itemsTab(store, subject, want, redraw) },
       { name: "Refused", make: () => refusedTab(store, subject, want) },
+      { name: "Late", make: () => lateTab(link, node.name), applies: () => hasLateItems(store, subject.node) },
       { name: "State", make: () => stateTab(link, node.name), applies: () => node.role !== "source" },
       { name: "Splits", make: () => splitsTab(store, node.name, want), applies: hasSplits },
       { name: "Flow", make: () => flowTab(store, subject, ports) },
@@ -112,7 +114,8 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
   body.element.querySelector("[role=tablist]")?.setAttribute("aria-label", `Details of ${subject.name}`);
   for (const panel of body.element.querySelectorAll("[role=tabpanel]")) panel.setAttribute("tabindex", "0");
   const hasRefused = subject.refusalsFirst && subject.refusers.some((name) => refusedBy(store, name));
-  const first = hasRefused ? "Refused" : hasSplits() && "Splits";
+  const isLate = subject.kind === "node" && Boolean(store.last?.late[subject.node]);
+  const first = hasRefused ? "Refused" : isLate ? "Late" : hasSplits() && "Splits";
   if (first) body.element.querySelector<HTMLElement>(`[data-tab=${first}]`)?.click();
   const title = subject.name.replace(" -> ", " → ");
   const facts = h("p", { class: "sw-drawer-note" });

@@ -103,7 +103,7 @@ class Gauge:
         clock, wanted = state.core.clock, SAMPLES - len(self._samples) or 1
         port = f"{state.node.name}.{state.reading.port}"
         new = [
-            LateItem(write(port, item), float(time), float(getattr(time, "watermark", state.frontier)), clock.wall())
+            LateItem(write(port, item), float(time), clock.wall())
             for item, time in zip(items[:wanted], times[:wanted], strict=True)
         ]
         self._samples, self._sample_due = (*reversed(new), *self._samples)[:SAMPLES], clock.now() + 1

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
+from math import inf
 
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.lateness.gauge import Gauge, Way
@@ -23,6 +24,8 @@ def put_gauges(states: Sequence[NodeRunner]) -> None:
         # The sending end of an edge between shards has been told about the whole graph.
         told: Upstream | None = getattr(state.node, "_upstream", None) if state.node.hears_marks else None
         lags, is_mixed = told or upstream_of(state.core.graph, state.node.name)
+        if inf in lags.values():  # no window closes, and JSON has no such number
+            continue
         gauge = state.gauge = Gauge(state, rule, lags, is_mixed=is_mixed)
         for channel in state.ins:
             if told or not _is_from_shards(states[channel.sender]):

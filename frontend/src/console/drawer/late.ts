@@ -1,0 +1,85 @@
+// The tab Late: how late items come, and which lag would keep them. status/lateness/answer.py describes the answer.
+
+import "./late.css";
+import { h, type Part, setStyle, setText, setVisible } from "../dom.js";
+import { count, eventTime } from "../format.js";
+import { nodeOf } from "../layout.js";
+import type { Link } from "../link.js";
+import type { Store } from "../store.js";
+import { asking, type Reply } from "./asking.js";
+
+interface Row {
+  late_by: string;
+  items: number;
+  lag: string;
+  keeps: string;
+  is_advised: boolean;
+}
+
+interface Lateness {
+  sentence: string;
+  rows: Row[];
+  samples: { item: string; time: number }[];
+}
+
+const HEADS = ["Late by under", "Items", "Lag", "Would keep"];
+
+/** Whether a node has late items, receives those of another, or is a source before one that has some. */
+export function hasLateItems({ topology: { nodes, edges }, last }: Store, node: number): boolean {
+  const late = new Set(nodes.filter((_, index) => last?.late[index]).map(({ name }) => name));
+  if (!late.size) return false;
+  const { name, role } = nodes[node];
+  const reached = new Set([name]);
+  for (const each of reached) {
+    for (const { source, target } of edges) {
+      if (role === "source" && nodeOf(source) === each) reached.add(nodeOf(target));
+    }
+  }
+  const senders = edges.filter(({ source, target }) => source.endsWith(".late") && nodeOf(target) === name);
+  return [...reached, ...senders.map(({ source }) => nodeOf(source))].some((each) => late.has(each));
+}
+
+function rowOf({ late_by, items, lag, keeps, is_advised }: Row, most: number): HTMLElement {
+  const bar = h("span", { class: "sw-late-bar" });
+  setStyle(bar, "width", `${(100 * items) / most}%`);
+  return h(
+    "tr",
+    { "data-advised": is_advised },
+    h("td", {}, late_by),
+    h("td", {}, h("div", {}, h("span", {}, count(items)), h("span", {}, bar))),
+    h("td", {}, lag),
+    h("td", {}, keeps),
+    h("td", {}, is_advised && "advised"),
+  );
+}
+
+export function lateTab(link: Link, node: string): Part {
+  const [sentence, body] = [h("p", {}, "Asking the run…"), h("tbody")];
+  const heads = h("tr", {}, ...HEADS.map((head) => h("th", { scope: "col" }, head)), h("td"));
+  const table = h("table", { "aria-label": "How late items came", hidden: true }, h("thead", {}, heads), body);
+  const list = h("ol", { class: "sw-drawer-list" });
+  const samples = h("div", { hidden: true }, h("p", { class: "sw-drawer-note" }, "Some late items"), list);
+  const element = h("div", { class: "sw-late" }, sentence, table, samples);
+  const hear = ({ found, reason }: Reply<Lateness>) => {
+    const selection = getSelection();
+    if (selection?.isCollapsed === false && element.contains(selection.anchorNode)) return; // somebody copies
+    setText(sentence, found ? `${found.sentence.replaceAll(" %", "\u00a0%")}.` : `No answer: ${reason}`);
+    const { rows = [], samples: items = [] } = found ?? {};
+    const most = Math.max(...rows.map((row) => row.items));
+    body.replaceChildren(...rows.map((row) => rowOf(row, most)));
+    list.replaceChildren(
+      ...items.map(({ item, time }) =>
+        h(
+          "li",
+          {},
+          h("span", { class: "sw-drawer-when" }, `event time ${eventTime(time)}`),
+          h("p", { class: "sw-drawer-code" }, item),
+        ),
+      ),
+    );
+    setVisible(table, rows.length > 0);
+    setVisible(samples, items.length > 0);
+  };
+  const ask = asking(link, "lateness", element, hear);
+  return { element, update: () => ask({ node }) };
+}
