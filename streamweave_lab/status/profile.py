@@ -75,13 +75,14 @@ class Profile:
     def _repr_html_(self) -> str:
         left, rows = 'style="text-align:left"', ""
         for heading, lines in self._sections():
-            rows += f'<tr><th colspan="4" {left}>{heading}</th></tr>'
+            rows += f'<tr><th colspan="3" {left}>{heading}</th></tr>'
             for line in lines:
                 bar = f'<div style="background:currentColor;opacity:.6;height:8px;width:{line.share * 80:.0f}px"></div>'
-                calls = line.calls and f" → {line.calls}"
+                code = line.text and f"<code>{escape(line.text)}</code><br>"
+                place = escape(line.place + (line.calls and f" → {line.calls}"))
                 rows += (
                     f'<tr><td style="white-space:nowrap">{_percent(line.share)}</td><td>{bar}</td>'
-                    f"<td {left}><code>{escape(line.text)}</code></td><td {left}>{escape(line.place + calls)}</td></tr>"
+                    f"<td {left}>{code}<small>{place}</small></td></tr>"
                 )
         # Without these classes a notebook would take the text between two dollar signs for a formula.
         return f'<div class="tex2jax_ignore mathjax_ignore"><p>{escape(self.summary)}</p><table>{rows}</table></div>'

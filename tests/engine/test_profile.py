@@ -75,6 +75,44 @@ class Own(sw.Step[int, int]):
         self.emit(self.out, item + found)
 
 
+class Splits(sw.SplitSource[int]):
+    """A source that is read in a thread of its own."""
+
+    def splits(self):
+        return ["only"]
+
+    def reader(self):
+        return Reader()
+
+
+class Reader(sw.SplitReader):
+    def add(self, split, position):
+        self.at = 0
+
+    def read(self, splits, limit, timeout):
+        self.at += 1
+        time.sleep(0.02)  # slow
+        yield sw.Chunk("only", [self.at], self.at)
+
+
+class Ledger(sw.DestinationSink):
+    """A sink that writes in a thread of its own."""
+
+    def destination(self):
+        return Book()
+
+
+class Book:
+    def row(self, item):
+        return [item]
+
+    def write(self, pending):
+        time.sleep(0.3)  # slow
+
+    def close(self):
+        pass
+
+
 def slow_rows():
     while True:
         yield -1 in MANY  # slow
@@ -129,6 +167,7 @@ PLANTED = {
     "fifty slots": lambda: sw.MapAsync("slow", computes, concurrency=50),
     "a class": lambda: Own("slow"),
     "a source": lambda: sw.Replay("slow", slow_rows()),
+    "a source with splits": lambda: Splits("slow"),
 }
 
 
@@ -138,6 +177,11 @@ def test_the_slow_line_comes_first(case):
     first = next(line for line in profile.lines if not line.waits)
     assert first.text.endswith("# slow"), profile
     assert first.file == "test_profile.py"
+
+
+def test_the_thread_of_a_sink_is_seen():
+    profile = profile_of(sw.Replay("rows", range(9), every=0.05), Ledger("slow"), seconds=30)
+    assert profile.lines[0].text.endswith("# slow"), profile
 
 
 def test_waits_are_divided_among_the_awaits_also_within_a_task_that_is_awaited():

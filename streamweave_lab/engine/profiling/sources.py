@@ -18,7 +18,8 @@ from streamweave_lab.engine.profiling.stacks import CALLER, LIBRARY, PACKAGE, US
 from streamweave_lab.graph.node import Node
 
 _PACKAGE = Path(__file__).parents[2]
-_NOT_FILES = ("<frozen ", "<string>", "<attrs ")
+_GENERATED = ("<chain>", "<string>", "<attrs ")
+"""Code whose names would tell the user nothing."""
 
 
 class Source(NamedTuple):
@@ -58,10 +59,10 @@ def places_for(node: Node | None) -> Places:
         *((f"{_PACKAGE / folder}{os.sep}", USER) for folder in ("examples", "runbooks")),
         (f"{_PACKAGE / 'engine' / 'core'}{os.sep}", CALLER),
         *((str(module.__file__), CALLER) for module in (asyncio.events, asyncio.runners)),
-        *((start, PACKAGE) for start in (f"{_PACKAGE}{os.sep}", "<chain>")),
+        *((start, PACKAGE) for start in (f"{_PACKAGE}{os.sep}", *_GENERATED)),
         *((start, USER) for package in sorted(packages) for start in _files_of(package)),
         *((f"{folder}{os.sep}", LIBRARY) for folder in sorted(libraries)),
-        *((start, LIBRARY) for start in _NOT_FILES),
+        ("<frozen ", LIBRARY),
     )
 
 

@@ -115,7 +115,8 @@ class Tracer:
         for spot, seconds in self._samples.items():
             whole = sum(weights.get(stop := _stop_of(spot), {}).values())
             if not whole or _UNEXPLAINED * whole / traced < self._seconds[stop] / sampled:
-                found.append((spot, seconds, spot.code is None and (stop not in weights or not self._has_own_code())))
+                is_little = self._seconds[stop] <= sampled / _UNEXPLAINED
+                found.append((spot, seconds, spot.code is None and (is_little or not self._has_own_code())))
                 continue
             for step, weight in weights[stop].items():
                 if step == stop:
