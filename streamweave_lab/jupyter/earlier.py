@@ -67,7 +67,7 @@ class KeptRun:
         heard, end = self.heard, self.end
         if end is None or end.how != "killed" or heard.state in ENDED:
             return heard
-        at, said = max(heard.taken_at, end.heard_at or 0.0), f"the run {end.sentence}"  # an idle run records no moments
+        at, said = max(heard.taken_at, end.heard_at or 0.0), f"it {end.sentence}"  # an idle run records no moments
         event = EventStatus(at=at, event=KILLED, level="error", message=said)
         return heard.model_copy(update={
             "state": "failed", "ready": False, "reasons": (said,), "causes": ("failed",), "taken_at": at,
