@@ -10,7 +10,7 @@ from streamweave_lab.graph.svg import GraphLook, NodeLook, Tone, draw_html_image
 from streamweave_lab.jupyter.findings import findings, guarantee_findings, marks, server_findings
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.document import shards_text
-from streamweave_lab.status.ending import ENDED, ending
+from streamweave_lab.status.ending import ENDED, KILLED, ending
 from streamweave_lab.status.losses import (
     with_advice,
 )
@@ -112,7 +112,8 @@ def _title(status: Status, end: Ending | None) -> str:
         if status.stale_seconds is not None:
             said = f"was {status.state} when it was last heard of, {status.stale_seconds:,.0f} s before this was shown"
         return f'{name} <span style="{_QUIET}">{said}; this is its graph.</span>'
-    nothing = "" if status.losses else ", nothing dropped"
+    is_known = all(event.event != KILLED for event in status.events)  # a killed run has not counted its losses
+    nothing = ", nothing dropped" if is_known and not status.losses else ""
     said = f"{end.word}{nothing}" + (f". {end.sentence}" if end.sentence else "")
     return f"{name} {_SIGNS[end.tone]} {escape(said)}"
 

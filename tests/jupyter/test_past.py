@@ -63,6 +63,7 @@ def test_a_killed_run_never_looks_as_if_it_still_ran(store: Path, tmp_path: Path
     assert (killed.status().state, killed.status().ready) == ("failed", False)
     assert "was killed or crashed" in str(killed.status())
     assert " running" not in str(killed.status())
+    assert "nothing dropped" not in killed._repr_mimebundle_()[0]["text/html"]
     assert "was killed or crashed" in killed.explain().of("ready")[0].sentence
     assert Console(killed).present["summary"]["ending"]["word"] == "Killed"
     assert '<span class="state bad">Killed</span>' in killed.report(tmp_path / "killed.html").read_text()
