@@ -75,7 +75,7 @@ class Gauge:
         """
         frontier, closes, times = self._state.frontier, self._rule.closes, batch.times
         with suppress(TypeError, ValueError, ArithmeticError):  # the receiver refuses items without a usable time
-            if times and closes(min(times))[0] <= frontier:
+            if times and (earliest := min(times)) <= frontier and closes(earliest)[0] <= frontier:
                 ordered = sorted(times)
                 latest = ordered[bisect_right(ordered, frontier, key=lambda time: closes(time)[0]) - 1]
                 self._measure(self.ways[self._state.reading], [time for time in times if time <= latest])
