@@ -87,7 +87,7 @@ class Execution:
         """The last that were made for a console."""
         self.monitor: LoopMonitor | None = None
         self.recording: Recording | None = None
-        """None in virtual time, and for a shard."""
+        """None for a shard, and in virtual time unless `run_to_end` has a store."""
         self.reloads = Reloads()
         self.checkpoints: Stored | None = None
         self.checkpointer: Saving | None = None
@@ -309,6 +309,8 @@ class Execution:
         if self.lifecycle.over or self._is_ending:
             return
         self._is_ending = True
+        if self.recording is not None:
+            self.recording.tell()
         core, last = self.core, self.last_checkpoint
         is_kept = last is not None and last.committed
         for queue in self.queues:

@@ -22,7 +22,7 @@ from streamweave_lab.recording.writer import FIRST_SECONDS, LAST_SECONDS, Keepin
 from streamweave_lab.showing import byte_size, printable, show
 from streamweave_lab.state.shelves import shelf_of
 from streamweave_lab.state.store import Store
-from streamweave_lab.status.document import Status
+from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd
 
 RECORD_BYTES = 20_000_000
@@ -59,7 +59,9 @@ class Recording:
     `status` returns the Status of `run`, to which this refers only weakly. Call the methods on the run's `loop`.
     """
 
-    def __init__(self, run: _Parts, status: Callable[[Any], Status], loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(
+        self, run: _Parts, status: Callable[[Any], Status], loop: asyncio.AbstractEventLoop | None = None
+    ) -> None:
         self._run, self._status, self._loop = ref(run), status, loop
         self.previous: RunEnd | None = None
         """How the run before ended, once that is known."""
@@ -104,7 +106,7 @@ class Recording:
         """
         if self._recorder is not None and self._writer is not None and not self._recorder.is_over:
             self._recorder.begin(writes=True)
-            await _wait_for(self._writer.first, FIRST_SECONDS)
+            await self._wait_for(self._writer.first, FIRST_SECONDS)
             self.tell()
 
     def keep_recent(self) -> None:
@@ -129,7 +131,7 @@ class Recording:
     async def written(self) -> None:
         """After the end, wait briefly for the last write, unless the shelf hangs."""
         if self._writer is not None and not self._is_slow:
-            await _wait_for(self._writer.done, LAST_SECONDS)
+            await self._wait_for(self._writer.done, LAST_SECONDS)
             self._is_slow = True
 
     def tell(self) -> None:
@@ -137,7 +139,7 @@ class Recording:
         run, writer = self._run(), self._writer
         if run is None or writer is None or run.lifecycle.over:
             return
-        if self.previous is None and (before := writer.previous) is not None:
+        if self.previous is None and (before := writer.previous) is not None and self._mentions(before):
             self.previous = before
             level = "warning" if before.is_bad else "info"
             quotes = printable(before.error) if before.node and before.error else None  # a log leaves it out
@@ -167,16 +169,27 @@ class Recording:
 
     def _hearing(self, run: _Parts) -> Recorder:
         if self._recorder is None:
-            self._recorder = recorder = Recorder(self._look, self._check)
+            self._recorder = Recorder(self._look, self._check)
             for event in reversed(run.events.newest):
-                recorder.hear(event)
-            run.events.observe(recorder.hear)
+                self._hear(event)
+            run.events.observe(self._hear)
         self._recorder.loop_thread = self._loop_thread
         return self._recorder
 
+    def _hear(self, event: EventStatus) -> None:
+        if self._recorder is not None:
+            self._recorder.hear(event)
+
+    def _mentions(self, before: RunEnd) -> bool:
+        return True
+
+    async def _wait_for(self, future: Future[None], seconds: float) -> None:
+        if not future.done():
+            await asyncio.wait([asyncio.wrap_future(future)], timeout=seconds)
+
     def _look(self) -> Status | None:
-        run = self._run()
-        return None if run is None or (self._loop.is_closed() and not run.lifecycle.over) else self._status(run)
+        run, is_closed = self._run(), self._loop is not None and self._loop.is_closed()
+        return None if run is None or (is_closed and not run.lifecycle.over) else self._status(run)
 
     def _check(self) -> None:
         if self._writer is not None and self._writer.problem and not self._has_warned:
@@ -184,18 +197,14 @@ class Recording:
 
     def _tell_soon(self) -> None:
         with suppress(RuntimeError):  # the loop is closed
-            self._loop.call_soon_threadsafe(self.tell, context=Context())
+            if self._loop is not None:  # else the run asks at its beginning and its end
+                self._loop.call_soon_threadsafe(self.tell, context=Context())
 
     def _warn(self, problem: str) -> None:
         if not self._has_warned and (run := self._run()) is not None:
             self._has_warned = True
             said = f"the record is not being written; the run is not affected, and tries again: {problem}"
             run.events.add("record.failed", said, level="warning")
-
-
-async def _wait_for(future: Future[None], seconds: float) -> None:
-    if not future.done():
-        await asyncio.wait([asyncio.wrap_future(future)], timeout=seconds)
 
 
 def _recording_of(run: object) -> Recording | None:

@@ -36,6 +36,7 @@ from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.queue import join_queues
 from streamweave_lab.engine.recorded import Recording, record_bytes
+from streamweave_lab.engine.recorded_virtually import VirtualRecording
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.snapshot import build_status
@@ -168,6 +169,8 @@ class _Asked:
         run.core.keeps_open = self.keeping.at_end == "suspend"
         if clock is SYSTEM_CLOCK and loop is not None:
             execution.recording = Recording(execution, build_status, loop)
+        elif self.where == "virtual" and self.keeping.store is not None:  # run_to_end(), and no test in virtual time
+            execution.recording = VirtualRecording(execution, build_status)
         if run.checkpointer is not None:
             run.on_end(run.checkpointer.leave)
         if execution.recording is not None and isinstance(writer := run.checkpoints, StoreWriter):
@@ -431,6 +434,8 @@ def _run_virtually(asked: _Asked) -> LocalRun:
                 )
     finally:
         collect_as_before(before)
+        if run.execution.recording is not None and not run.lifecycle.over:
+            run.execution.recording.end()
         if run.checkpoints is not None:  # after an interrupt it never ends
             run.checkpoints.leave()
     return run

@@ -257,7 +257,7 @@ class Graph(OwnNames):
 
         By default the run is deterministic: time is virtual, nodes take turns in a fixed order, and the results are the
         same every time. With `deterministic=False` it runs in real time, as fast as it can. `store`, `resume`,
-        `allow_changed`, `at_end` and `record` are as for `start`, but only a run in real time keeps a record.
+        `allow_changed`, `at_end` and `record` are as for `start`.
 
         `shards=4` runs the graph in four parts, as on a cluster, but in this process and in virtual time.
 

@@ -26,10 +26,7 @@ from streamweave_lab.status.run_end import RunEnd
 
 _EVENTS_IN_STATUS = 200
 _TRIES = 3
-_NO_RECORD = (
-    "a run keeps one in its store, unless it was started with record=False, ran in virtual time as run_to_end() does, "
-    "or was of an earlier release"
-)
+_NO_RECORD = "a run keeps one in its store, unless it was started with record=False or was of an earlier release"
 
 
 class RecordedRun:

@@ -19,7 +19,7 @@ from streamweave_lab.engine.recorded import note_signal
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import book
 from streamweave_lab.recording.entries import unpacked
-from tests.recording.shop import ended, endless, events, pages, shop, until
+from tests.recording.shop import ended, endless, events, pages, price, shop, until
 
 ROOT = Path(__file__).parents[2]
 
@@ -56,6 +56,29 @@ def test_the_end_is_on_the_disk_when_a_verb_returns(store, verb, how):
 
     asyncio.run(main())
     assert [each.level for each in events(ended(shop(), store), "run.previous")] == ["info"]
+
+
+async def awaited(row):
+    await asyncio.sleep(3600)
+    return row["price"]
+
+
+@pytest.mark.parametrize(
+    "read", [sw.Map("read", price), sw.MapAsync("read", awaited, concurrency=1)], ids=["plain", "awaiting"]
+)
+def test_run_to_end_records_real_times_and_mentions_only_a_bad_end(store, read):
+    def job(row):
+        return sw.Graph("shop", sw.Replay("rows", [row]) >> read >> sw.Count("out")).run_to_end(store=store).status()
+
+    with pytest.raises(sw.errors.RunFailedError):
+        job({})
+    second, third = job({"price": 1}), job({"price": 1})
+    assert (second.previous_run.error, third.previous_run) == ("KeyError('price')", None)
+    assert second.ended_at == third.ended_at
+    runs = sw.read_record(store).runs
+    assert [run.end.how for run in runs] == ["failed", "finished", "finished"]
+    assert min(runs[0].end.started_at, *runs[0].times, *(event.at for event in runs[0].events)) > 1e9
+    assert "KeyError" in str(sw.open_record(store, run=1).explain())
 
 
 KILLED = """
@@ -158,7 +181,7 @@ def test_the_record_has_no_secret_and_nothing_that_redact_hides(store):
 
 
 def test_the_record_of_a_sqlite_file_is_as_private_as_the_file(store):
-    shop().run_to_end(store=store)
+    shop().run_to_end(store=store, record=False)
     store.path.chmod(0o600)
     ended(shop(), store)
     assert Path(str(store.record_shelf())).stat().st_mode & 0o777 == 0o700
@@ -175,9 +198,9 @@ def test_graphs_in_one_store_have_a_record_each(store):
         sw.read_record(store, "shp")
 
 
-def test_no_record_is_kept_if_it_is_turned_off_or_time_is_virtual(store, tmp_path):
+def test_no_record_is_kept_if_it_is_turned_off(store, tmp_path):
     ended(shop(), store, record=False)
-    shop().run_to_end(store=store)
+    shop().run_to_end(store=store, record=False)
     with pytest.raises(StateError, match="record=False"):
         sw.read_record(store)
     with pytest.raises(StateError, match="no store"):

@@ -54,7 +54,7 @@ def test_many_short_runs_stay_within_the_limit_and_the_number_of_runs(tmp_path, 
 
 
 def test_a_smaller_size_shrinks_the_record_at_the_next_start(any_store):
-    shop().run_to_end(store=any_store)
+    shop().run_to_end(store=any_store, record=False)
     opened, chance = Book(shelf := any_store.record_shelf(), "shop", 1_000_000), random.Random(1)
     for at in range(20):
         opened.add([Entry(MOMENT, at, chance.randbytes(1000)) for _ in range(10)])
