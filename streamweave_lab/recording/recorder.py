@@ -180,6 +180,7 @@ class Recorder:
             summary=ended_text(status) if how else "", blocked_seconds=stalled,
             blocked_by=status.loop.blocked_by if stalled else None,
             blocked_in=vitals.place_of(self.loop_thread) if stalled else None,
+            saved_at=status.checkpoint and status.checkpoint.last_at,
         )  # fmt: skip
         if how == "failed" and (failed := failure_of(status)) is not None:
             return replace(pulse, node=failed.node, error=failed.error or failed.message, item=failed.item)

@@ -51,6 +51,8 @@ class RunEnd:
     """How many runs just before it failed or were killed, in quick succession. 0 once it has run for ten minutes."""
     first_bad: str = ""
     """How the first of those ended."""
+    saved_at: float | None = None
+    """When it wrote its newest checkpoint; None if it wrote none."""
 
     @property
     def is_bad(self) -> bool:
@@ -75,7 +77,8 @@ class RunEnd:
             case "killed":
                 during = "" if self.state == "running" else f" while it was {self.state}"
                 heard = f"it was last heard of at {when} and ended within {duration(self.silent_seconds)} of that"
-                parts = [f"was killed or crashed{during}", heard, self._signal(), self._blocked(), self._memory()]
+                causes = [self._signal(), self._blocked(), self._memory()]
+                parts = [f"was killed or crashed{during}", heard, *causes, self._saved()]
             case "failed":
                 item = "" if self.item is None else f"the item was {self.item}"
                 parts = [f"failed at {when}: {self.summary.removeprefix('has failed: ')}", item, self._signal()]
@@ -93,6 +96,12 @@ class RunEnd:
 
     def _signal(self) -> str:
         return f"it had got {self.signal}" if self.signal else ""
+
+    def _saved(self) -> str:
+        if self.saved_at is None or self.heard_at is None or self.heard_at - self.saved_at < 1:
+            return ""
+        most = duration(self.heard_at + self.silent_seconds - self.saved_at)
+        return f"up to {most} of its work are in no checkpoint"
 
     def _blocked(self) -> str:
         if not self.blocked_seconds:

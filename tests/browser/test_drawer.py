@@ -71,7 +71,9 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
     sees(r"so_far holds \d+ keys", "state")
     drawer.get_by_role("searchbox").fill("UA")
     sees("holds this key")
-    assert drawer.locator(".sw-state-key").all_inner_texts() == ["'UA'"]
+    assert drawer.locator(".sw-state-key .sw-drawer-code").all_inner_texts() == ["'UA'"]
+    drawer.get_by_role("button", name="Its items").click()
+    drawer.locator("mark", has_text="'UA'").first.wait_for()
     drawer.get_by_role("tab", name="State").click()
     choose("parse")
     drawer.get_by_role("tab", name="Profile").click()

@@ -16,7 +16,8 @@ from tests.http.helpers import NO_TLS, TOKEN, until
 
 SENTENCE = (
     "3 of 1,000 items came too late for tens, which kept 99.7 %; "
-    "lag=120 on rows would keep 99.9 %, and results would come 2 minutes later"
+    "lag=120 on rows would keep 99.9 %, and results would come 2 minutes later; "
+    "1 more item would need up to lag=600"
 )
 
 

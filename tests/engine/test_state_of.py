@@ -202,8 +202,14 @@ def test_the_largest_of_many_keys_comes_first(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(survey, "_MOST_COUNTED", 300)
     lists = sw.Reduce("n", lambda seen, n: [*seen, n], initial=[], key=lambda n: n)
     found = ask(sw.Graph("g", sw.Replay("keys", [*range(2000), *[777] * 50]) >> lists >> sw.Count("out")).run_to_end())
-    assert (found.key_count, found.is_count_exact, found.measured, len(found.keys)) == (2000, True, 1, 10)
+    assert (found.key_count, found.is_count_exact, found.measured, len(found.keys)) == (2000, True, 1, 30)
     assert found.keys[0].key == "777"
+    assert found.summary.endswith("These are the 30 largest.")
+
+
+def test_a_few_keys_of_the_same_size_are_all_listed_by_name() -> None:
+    names = [f"s{n}" for n in range(10, 22)]
+    assert [each.key for each in ask(counted(names[::-1])).keys] == [*map(repr, names)]
 
 
 def test_an_estimate_says_that_it_is_one(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -292,3 +298,10 @@ def test_an_attached_run_answers_the_same_behind_its_token(redacts: bool) -> Non
         assert rows == ([["<not shown>"] * 2] * 2 if redacts else [["hall", 5], ["attic", 30]])
 
     looking(means(), look, **({"redact": lambda port, item: item} if redacts else {}))
+
+
+def test_the_empty_table_of_a_window_says_where_its_results_are() -> None:
+    sums = sw.Window("n", sw.count(), sw.Tumbling(seconds=60))
+    node = sw.Graph("g", sw.Replay("times", [1, 2], time=float) >> sums >> sw.Count("out")).run_to_end()["n"]
+    page = read_page(node, node._table_origin, Query())
+    assert (page["total"], "in the nodes after it" in page["note"]) == (0, True)

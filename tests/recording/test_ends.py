@@ -19,6 +19,7 @@ from streamweave_lab.engine.recorded import note_signal
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import book
 from streamweave_lab.recording.entries import unpacked
+from streamweave_lab.status.run_end import RunEnd
 from tests.recording.shop import ended, endless, events, pages, price, shop, until
 
 ROOT = Path(__file__).parents[2]
@@ -233,3 +234,8 @@ def test_a_run_on_workers_keeps_a_record_too(store):
     assert (failed.end.how, finished.end.how, finished.last_status().node("out").items_in) == (
         "failed", "finished", {"in": 2},
     )  # fmt: skip
+
+
+def test_a_killed_run_says_how_much_of_its_work_is_in_no_checkpoint():
+    killed = RunEnd("killed", state="running", heard_at=120.0, silent_seconds=5.0, saved_at=100.0)
+    assert killed.sentence.endswith("; up to 25 s of its work are in no checkpoint")

@@ -128,7 +128,8 @@ function inputTile(store: Store): Part {
     if (!Number.isFinite(total)) {
       const backlogs = sources.map((index) => store.last?.backlog[index] ?? NaN).filter(Number.isFinite);
       const seconds = Math.max(0, ...Object.values(store.summary.behind ?? {}));
-      const known = backlogs.length ? `${waiting(sum(backlogs))} outside` : store.over ? "done" : "total unknown";
+      const whole = store.summary.state === "failed" ? "until it broke off" : store.over ? "done" : "total unknown";
+      const known = backlogs.length ? `${waiting(sum(backlogs))} outside` : whole;
       const items = sum(backlogs) < 1e4 ? count(sum(backlogs)) : rate(sum(backlogs));
       const behind = `${about(seconds)} behind${backlogs.length ? ` · ${items} wait` : ""}`;
       return set(count(done), done === 1 ? "item" : "items", seconds ? behind : known);

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-LARGEST = 10
+LARGEST = 30
 """How many keys an answer lists."""
 MEASURE_SECONDS = 2.0
 """After this time, the rest of a large state is estimated."""
@@ -78,7 +78,7 @@ class StateQuestion(Question[NodeContents]):
         whole = NodeContents(
             self.node,
             "",
-            keys=tuple(sorted(keys, key=lambda key: -(key.bytes or 0))[:LARGEST]),
+            keys=_in_order(keys)[:LARGEST],
             key_count=sum(counts) if counts else None,
             is_count_exact=all(part.is_count_exact for part in each),
             bytes=sum(part.bytes for part in each),
@@ -111,6 +111,11 @@ class StateQuestion(Question[NodeContents]):
         return replace(found, summary=" ".join(said) + _about_shards(found))
 
 
+def _in_order(keys: list[KeyContents]) -> tuple[KeyContents, ...]:
+    """Return the largest first, and those of about the same size by name, so that a live list stays still."""
+    return tuple(sorted(keys, key=lambda each: (-float(f"{each.bytes or 0:.2g}"), len(each.key), each.key)))
+
+
 def _about_keys(found: NodeContents) -> str:
     if found.key_count is None:
         return f"{found.node} keeps nothing by key. It has set these attributes."
@@ -122,7 +127,7 @@ def _about_keys(found: NodeContents) -> str:
         return (
             f"{said} The size is estimated from the oldest {_share(found)}, and these are the largest keys among them."
         )
-    return f"{said} These are the largest." if found.key_count > len(found.keys) else said
+    return f"{said} These are the {len(found.keys)} largest." if found.key_count > len(found.keys) else said
 
 
 def _about_key(found: NodeContents) -> str:
@@ -205,7 +210,7 @@ class _Look:
             if SYSTEM_CLOCK.now() > until:
                 break
         return replace(
-            self._blank, keys=tuple(keys), key_count=census.keys, is_count_exact=census.has_counted_all,
+            self._blank, keys=_in_order(keys), key_count=census.keys, is_count_exact=census.has_counted_all,
             bytes=census.bytes, measured=census.share, attributes=attributes,
         )  # fmt: skip
 

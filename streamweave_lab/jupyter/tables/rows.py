@@ -118,6 +118,8 @@ def read_page(node: Any, origin: Origin, query: Query) -> Page:
     ]
     heads = [Column(name=text_of(name, hide), numbers=_are_numbers(column)) for name, column in columns.items()]
     note = f"Only the first {MOST_COLUMNS} columns are shown." if len(names) > MOST_COLUMNS else ""
+    if not total and shows_shelves(node):
+        note = "The table has what the node holds now. Results that it has sent are in the nodes after it."
     return Page(columns=heads, rows=rows, total=total, note=hide(_misfit(records, query)) or note)
 
 

@@ -49,7 +49,10 @@ def _count(fold: Fold[Any, Any], seen: Any) -> int | None:
 
 
 def _basis(fold: Fold[Any, Any], seen: Any) -> str:
-    return f"{show_text(seen[1], 40)} / {seen[0]}" if _has_sums(fold, seen, ("mean",)) and seen[0] else ""
+    if not (_has_sums(fold, seen, ("mean",)) and seen[0]):
+        return ""
+    total = float(f"{seen[1]:.12g}") if type(seen[1]) is float else seen[1]  # without the noise of many additions
+    return f"{show_text(total, 40)} / {seen[0]}"
 
 
 def _has_sums(fold: Fold[Any, Any], seen: Any, names: tuple[str, ...]) -> bool:

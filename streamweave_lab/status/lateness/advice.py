@@ -56,9 +56,10 @@ def _advice(node: str, figures: LateFigures) -> Lateness:
     raised = {source: round(lag + best.delay, 9) for source, lag in lags.items()}
     found = _found(node, figures, now)
     trade = None if best is now else _trade(best, raised, is_mixed=figures.is_mixed)
+    most = _most(best, usual[-1], figures) if best is not now and best is not usual[-1] else None
     rest = _rest(figures, choices[len(usual) :], is_advised=best is not now)
     return Lateness(
-        node=node, sentence="; ".join(filter(None, (found, trade, rest))), lag=best.lag, share=best.share,
+        node=node, sentence="; ".join(filter(None, (found, trade, most, rest))), lag=best.lag, share=best.share,
         delay=best.delay, lags=raised, items=figures.items, late=figures.late, now=now, choices=choices,
         samples=figures.samples,
     )  # fmt: skip
@@ -98,6 +99,12 @@ def _trade(choice: LagChoice, lags: dict[str, float], *, is_mixed: bool) -> str:
     if not choice.delay:
         return f"they were late by the lag before the resume, and {keeps}"
     return f"{keeps}, and results would come {span(choice.delay)} later"
+
+
+def _most(advised: LagChoice, greatest: LagChoice, figures: LateFigures) -> str:
+    """Return what the advised lag leaves out. A share such as 99.9 % hides that this may be most late items."""
+    left = round((greatest.share - advised.share) * figures.measured)
+    return f"{how_many(left, 'more item')} would need up to lag={written(greatest.lag)}"
 
 
 def _rest(figures: LateFigures, outliers: tuple[LagChoice, ...], *, is_advised: bool) -> str | None:

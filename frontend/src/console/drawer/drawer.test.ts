@@ -3,6 +3,7 @@ import type { Content, Fields, GraphNode } from "../messages.js";
 import { heldBack } from "./frontier.js";
 import { tallyText } from "./items.js";
 import { restText } from "./splits.js";
+import { textToWatch } from "./state.js";
 import { subjectOf } from "./subject.js";
 import { Subscription } from "./subscription.js";
 
@@ -68,4 +69,9 @@ test("a subscription ignores news for an earlier wish, and is silent once it wan
   vi.advanceTimersByTime(60_000);
   expect(sent.map(({ port }) => port)).toEqual(["a.out", "b.out", "b.out", undefined]);
   vi.useRealTimers();
+});
+
+test("the items of a key are found by its text, or by the first part of a tuple, unless the key is hidden", () => {
+  const keys = ["'hall'", "7", "('a, b', 7)", "(7, 'a')", "<not shown>", "None"];
+  expect(keys.map(textToWatch)).toEqual(["'hall'", "7", "'a, b'", "7", "", ""]);
 });

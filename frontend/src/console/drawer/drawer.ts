@@ -13,7 +13,7 @@ import type { Store } from "../store.js";
 import { tabs } from "../tabs.js";
 import { workOf } from "../tones.js";
 import { frontierText } from "./frontier.js";
-import { itemsTab } from "./items.js";
+import { itemsTab, type Search } from "./items.js";
 import { hasLateItems, lateTab } from "./late.js";
 import { profileTab } from "./profile.js";
 import { refusedBy, refusedTab } from "./refused.js";
@@ -96,12 +96,26 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
   const labels = subject.ports.length ? subject.ports : [subject.name];
   const ports = store.portsOfNode[subject.node].filter((port) => labels.includes(store.ports[port].label));
   const hasSplits = () => subject.kind === "node" && Boolean(store.live.in_splits?.includes(node.name));
+  const open = (tab: string) => body.element.querySelector<HTMLElement>(`[data-tab=${tab}]`)?.click();
+  let asked: Search | undefined;
+  const takeSearch = () => {
+    const search = asked;
+    asked = undefined;
+    return search;
+  };
+  const input = subject.ports.find((port) => node.ins.some((name) => port === `${node.name}.${name}`));
+  const watch = input
+    ? (text: string) => {
+        asked = { port: input, text };
+        open("Items");
+      }
+    : undefined;
   const body = tabs(
     [
-      { name: "Items", make: () => itemsTab(store, subject, want, redraw) },
+      { name: "Items", make: () => itemsTab(store, subject, want, redraw, takeSearch) },
       { name: "Refused", make: () => refusedTab(store, subject, want) },
       { name: "Late", make: () => lateTab(link, node.name), applies: () => hasLateItems(store, subject.node) },
-      { name: "State", make: () => stateTab(link, node.name), applies: () => node.role !== "source" },
+      { name: "State", make: () => stateTab(link, node.name, watch), applies: () => node.role !== "source" },
       { name: "Splits", make: () => splitsTab(store, node.name, want), applies: hasSplits },
       { name: "Flow", make: () => flowTab(store, subject, ports) },
       { name: "Profile", make: () => profileTab(link, node.name) },
@@ -116,7 +130,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
   const hasRefused = subject.refusalsFirst && subject.refusers.some((name) => refusedBy(store, name));
   const isLate = subject.kind === "node" && Boolean(store.last?.late[subject.node]);
   const first = hasRefused ? "Refused" : isLate ? "Late" : hasSplits() && "Splits";
-  if (first) body.element.querySelector<HTMLElement>(`[data-tab=${first}]`)?.click();
+  if (first) open(first);
   const title = subject.name.replace(" -> ", " → ");
   const facts = h("p", { class: "sw-drawer-note" });
   const columns = h("p", { class: "sw-drawer-note", "data-note": "columns" });
@@ -167,7 +181,7 @@ function factsOf(store: Store, { kind, node, edge }: Subject, ports: number[]): 
           some(items("out"), "out"),
           some(frame.errors[node], "refused"),
           some(frame.late[node], "late"),
-          some(frame.held[node], "kept"),
+          some(frame.held[node], "held"),
           state.slots !== null && !store.over && workOf(state),
         ]
       : [counted(frame.items[ports[0]], "item"), !store.over && `${rate(store.rate(ports[0]))}/s`];

@@ -30,7 +30,19 @@ function rowOf(text: string, time: number | null, wanted: string): HTMLElement {
   return h("li", {}, when, h("span", { class: "sw-drawer-code" }, ...parts));
 }
 
-export function itemsTab(store: Store, subject: Subject, want: Want, redraw: () => void): Part {
+export interface Search {
+  port: string;
+  text: string;
+}
+
+/** `takeSearch` returns, once, what another tab wants to have shown here. */
+export function itemsTab(
+  store: Store,
+  subject: Subject,
+  want: Want,
+  redraw: () => void,
+  takeSearch: () => Search | undefined,
+): Part {
   if (!subject.ports.length) {
     return { element: h("p", {}, "Nothing is connected to this port, so it has no items to show."), update() {} };
   }
@@ -111,6 +123,12 @@ export function itemsTab(store: Store, subject: Subject, want: Want, redraw: () 
       : "Waiting for the next item…";
   };
   const update = () => {
+    const search = takeSearch();
+    if (search) {
+      [port.value, filter.value] = [search.port, search.text];
+      onchange();
+      filter.focus(); // the button that had the focus is hidden now
+    }
     if (!held) want({ port: port.value, text }, hear);
     setText(pause, held ? "Go live" : "Pause list");
     setVisible(pause, !store.ended);

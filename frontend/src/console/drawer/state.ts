@@ -1,7 +1,7 @@
 // The tab State: what a node holds. status/node_contents.py describes the answer.
 
 import "./state.css";
-import { h, type Part, setText, setVisible } from "../dom.js";
+import { button, h, type Part, setText, setVisible } from "../dom.js";
 import { counted } from "../format.js";
 import type { Link } from "../link.js";
 import { asking, type Reply } from "./asking.js";
@@ -34,7 +34,18 @@ const code = (text: string) => h("span", { class: "sw-drawer-code" }, text);
 const soft = (text: string) => text && h("span", { class: "sw-drawer-note" }, text);
 const joined = (...parts: (string | false)[]) => parts.filter(Boolean).join(" · ");
 
-function rowOf({ key, values, timers, has_more, bytes, shard }: KeyContents): HTMLElement {
+type Watch = (text: string) => void;
+
+/** What the items of a key probably contain: the key as Python writes it, or the first part of a tuple. */
+export function textToWatch(key: string): string {
+  if (key.startsWith("<") || key === "None") return ""; // it is hidden, or the node has no key
+  return (key.match(/^\(('[^']*'|[^,]*),/)?.[1] ?? key).slice(0, 200);
+}
+
+function rowOf({ key, values, timers, has_more, bytes, shard }: KeyContents, watch?: Watch): HTMLElement {
+  const text = textToWatch(key);
+  const items = watch && text !== "" && button("Its items", "watch-key", () => watch(text));
+  if (items) items.title = `Show the next items that contain ${text}`;
   return h(
     "li",
     {},
@@ -43,6 +54,7 @@ function rowOf({ key, values, timers, has_more, bytes, shard }: KeyContents): HT
       { class: "sw-state-key" },
       code(key),
       soft(joined(bytes ? bytesText(bytes) : "", shard !== null && `shard ${shard}`)),
+      items ?? false,
     ),
     ...values.map(({ value, window, items, basis }) =>
       h(
@@ -57,7 +69,7 @@ function rowOf({ key, values, timers, has_more, bytes, shard }: KeyContents): HT
   );
 }
 
-export function stateTab(link: Link, node: string): Part {
+export function stateTab(link: Link, node: string, watch?: Watch): Part {
   let [key, drawn] = ["", ""];
   let typing: ReturnType<typeof setTimeout> | undefined;
   const oninput = () => {
@@ -88,9 +100,10 @@ export function stateTab(link: Link, node: string): Part {
     const selection = getSelection();
     const isCopying = document.activeElement !== input && selection?.isCollapsed === false;
     if (text === drawn || (isCopying && list.contains(selection.anchorNode))) return;
+    if (list.querySelector("button:hover, button:focus-visible")) return; // a new button would lose the click
     drawn = text;
     const named = attributes.map(([name, value]) => h("li", {}, code(`${name} = ${value}`)));
-    list.replaceChildren(...named, ...keys.map(rowOf));
+    list.replaceChildren(...named, ...keys.map((each) => rowOf(each, watch)));
   };
   const ask = asking(link, "state", element, hear);
   const update = () => ask(key.trim() ? { node, key } : { node });
