@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 import threading
+from collections import Counter
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
 from typing import Any, Protocol
@@ -15,6 +16,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.engine.core.async_node import AsyncRunner
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.interfaces import Fact
+from streamweave_lab.engine.profiling.sources import own_line_of
 from streamweave_lab.graph.collector import Thresholds, collect_as_before, collect_less_often
 from streamweave_lab.status.document import LoopStatus
 
@@ -211,6 +213,9 @@ class LoopMonitor:
         self.stalls = 0
         self._found: dict[str, float] = {}
         """What the watchdog saw at work during the present stall, and for how many seconds."""
+        self._lines: Counter[str] = Counter()
+        """The user's lines at which it saw the loop meanwhile, and how often."""
+        self._thread = 0
         self._worked: dict[int, float] = {}
         """How many seconds each node had run at the last beat."""
         self._looked = (self.beat_at, SYSTEM_CLOCK.used())
@@ -224,7 +229,7 @@ class LoopMonitor:
         """Begin to measure the loop for a run. Call this on that loop."""
         self._runs.append(run)
         if len(self._runs) == 1:
-            self._stop = threading.Event()
+            self._stop, self._thread = threading.Event(), threading.get_ident()
             self.beat_at = SYSTEM_CLOCK.now()
             self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
             threading.Thread(target=self._watch, args=(self._stop,), name="streamweave watchdog", daemon=True).start()
@@ -254,6 +259,7 @@ class LoopMonitor:
             stalled_seconds=stalled,
             longest_stall_seconds=max(self.longest, stalled),
             blocked_by=self.blocked_by,
+            blocked_in=max(lines, key=lines.__getitem__) if stalled and (lines := dict(self._lines)) else None,
         )
 
     def _beat(self) -> None:
@@ -268,7 +274,7 @@ class LoopMonitor:
             self.blocked_by = by
             for core in scheduler_of(self.loop).runs:
                 core.report("loop.stalled", f"{by} blocked the event loop for {self.lag:.1f} s", level="warning")
-        self._found = {}
+        self._found, self._lines = {}, Counter()
         self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
 
     def _watch(self, stop: threading.Event) -> None:
@@ -282,6 +288,7 @@ class LoopMonitor:
                     found = self._found
                     found[who] = found.get(who, 0.0) + now - self._looked[0]
                 self.blocked_by = self._most_found() or _other_code()
+                self._note_line()
             self._looked = SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used()
 
     async def _await_shutdown(self) -> AsyncGenerator[None, None]:
@@ -303,6 +310,13 @@ class LoopMonitor:
     def _at_work(self) -> str:
         node = scheduler_of(self.loop).current()
         return f"node {node}" if node else _other_code()
+
+    def _note_line(self) -> None:
+        lines, beat_at = self._lines, self.beat_at
+        at_work = [state.node for core in tuple(scheduler_of(self.loop).runs) if (state := core.current) is not None]
+        line = own_line_of(self._thread, at_work[0] if at_work else None)
+        if line is not None and beat_at == self.beat_at:
+            lines[line] += 1
 
     def _work(self) -> dict[int, float]:
         """Return how many seconds each node has run so far."""

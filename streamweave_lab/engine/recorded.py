@@ -70,7 +70,6 @@ class Recording:
         self._recorder: Recorder | None = None
         self._has_warned = self._is_slow = False
         self._lock = threading.Lock()
-        self._loop_thread: int | None = None
 
     def keep_in(
         self, store: Store, limit: int, has_lease: Callable[[], bool], checkpoint_bytes: Callable[[], int] = int
@@ -80,7 +79,7 @@ class Recording:
 
     def open(self) -> None:
         """Begin to read how the run before ended. This changes nothing in the store."""
-        run, self._loop_thread = self._run(), threading.get_ident()
+        run = self._run()
         try:
             shelf = shelf_of(self.store)
         except Exception as error:  # of a user's own store
@@ -173,7 +172,6 @@ class Recording:
             for event in reversed(run.events.newest):
                 self._hear(event)
             run.events.observe(self._hear)
-        self._recorder.loop_thread = self._loop_thread
         return self._recorder
 
     def _hear(self, event: EventStatus) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
@@ -59,7 +60,7 @@ class OpenedRecord:
         past, end = past_in(record.runs[: index + 1], _MOMENTS), record.runs[index].end
         if not past.runs or past.runs[-1].end != end:
             raise StateError(f"the figures of run {end.number} cannot be read; choose another with run=. {record}")
-        last = self._feed.take_record(past)
+        self._end, last = end, self._feed.take_record(past)
         if last.ended_at is None:
             age, said = max(0.0, SYSTEM_CLOCK.wall() - last.taken_at), f"no news: this is a record; the run {end}"
             last = last.model_copy(
@@ -88,7 +89,15 @@ class OpenedRecord:
             for end in ends
             if before is None or end.number != before.number
         )
-        return Explained(found.graph, (*found.explanations, *earlier))
+        told = (
+            replace(each, sentence=f"the run {self._end.sentence}") if self._is_failure(each) else each
+            for each in found.explanations
+        )
+        return Explained(found.graph, (*told, *earlier))
+
+    def _is_failure(self, explanation: Explanation) -> bool:
+        """Return whether it tells of the failure, of which the record also knows the time, the line and the item."""
+        return self._end.how == "failed" and explanation.question == "ready"
 
     def report(self, path: str | os.PathLike[str]) -> Path:
         """Write the report of the run, with the earlier runs, as one HTML file. Return its path. Raises: OSError."""

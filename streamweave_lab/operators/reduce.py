@@ -31,7 +31,7 @@ from streamweave_lab.operators.function import NOT_VALUES, C, Failed, FunctionNo
 from streamweave_lab.operators.holding import check_at_least_one
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
-from streamweave_lab.operators.looking.facts import Held, Item, Items
+from streamweave_lab.operators.looking.facts import Held, Items
 from streamweave_lab.operators.looking.so_far import so_far
 from streamweave_lab.operators.tabular import Tabular
 from streamweave_lab.operators.value_shapes import SCALARS
@@ -243,7 +243,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
         self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
 
     def _describe_stored(self, stored: Any) -> Held:
-        return so_far(self._fold, stored) if self._fold else Held(Item("out", stored))
+        return so_far(self._fold, stored) if self._fold else Held(stored)
 
     def _copy_to_send(self, value: Any, before: Any) -> Any:
         try:

@@ -200,7 +200,7 @@ def _pages_of(shelf: Shelf, graph: str | None) -> list[Page]:
     ends = ((key, last_pulse(unpacked(shelf.read(page.name) or b"")[0])) for key, page in newest.items())
     names = ", ".join(repr(end.graph if end else key) for key, end in ends)
     if not names:
-        raise StateError(f"there is no record in {shelf}: {_NO_RECORD}")
+        raise StateError(f"there is no record in {shelf}: check the path of the store; {_NO_RECORD}")
     if graph is None:
         raise StateError(f"{shelf} has the records of several graphs; choose one of {names} with graph=")
     raise StateError(f"{shelf} has no record of graph {graph!r}; it has {names}")

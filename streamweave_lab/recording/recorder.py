@@ -39,13 +39,12 @@ _ENDING_EVENTS = ("run.draining", "run.suspending", "run.stopped")
 class Recorder:
     """Records a run. `status` returns its Status from any thread, or None once the run is gone.
 
-    `after_look` is called in the thread after each look. `loop_thread` is the id of the thread of the run's loop.
+    `after_look` is called in the thread after each look.
     """
 
     def __init__(self, status: Callable[[], Status | None], after_look: Callable[[], None] = lambda: None) -> None:
         self._status, self._after_look = status, after_look
         self.writer: Writer | None = None
-        self.loop_thread: int | None = None
         self.signal: str | None = None
         """The last signal that asked the run to end. A signal handler may set it."""
         self._lock, self._wake = Lock(), Event()
@@ -179,7 +178,7 @@ class Recorder:
             heard_at=status.ended_at or SYSTEM_CLOCK.wall(), signal=self.signal, memory_bytes=vitals.memory_bytes(),
             summary=ended_text(status) if how else "", blocked_seconds=stalled,
             blocked_by=status.loop.blocked_by if stalled else None,
-            blocked_in=vitals.place_of(self.loop_thread) if stalled else None,
+            blocked_in=status.loop.blocked_in,
             saved_at=status.checkpoint and status.checkpoint.last_at,
         )  # fmt: skip
         if how == "failed" and (failed := failure_of(status)) is not None:

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 import mmap
-import sys
-import sysconfig
 from contextlib import suppress
 from pathlib import Path
-from traceback import walk_stack
 
 _NO_LIMIT = 1 << 60
-_NOT_OWN = (str(Path(__file__).parents[1]), *(sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib")))
 
 
 def memory_bytes() -> int | None:
@@ -31,13 +27,3 @@ def memory_limit_bytes() -> int | None:
         with suppress(OSError, ValueError):  # it says "max" if there is no limit
             limits.append(int(Path(file).read_bytes()))
     return min(limits) if min(limits) < _NO_LIMIT else None
-
-
-def place_of(thread: int | None) -> str | None:
-    """Return the innermost line of the user's own code at which a thread stands, or else its innermost line."""
-    frame = sys._current_frames().get(thread or 0)
-    if frame is None:
-        return None
-    places = [(each.f_code, line) for each, line in walk_stack(frame)]
-    code, line = next((place for place in places if not place[0].co_filename.startswith(_NOT_OWN)), places[0])
-    return f"{code.co_filename}, line {line}, in {code.co_name}"

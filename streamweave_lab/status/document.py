@@ -297,6 +297,8 @@ class LoopStatus(_Document):
     longest_stall_seconds: float = 0.0
     blocked_by: str | None = None
     """What blocked the loop during its last stall: the name of a node, or "a cell"."""
+    blocked_in: str | None = None
+    """During a stall: the user's line that it has stood at longest, such as "shop.py, line 12, in price"."""
 
 
 class CheckpointStatus(_Document):

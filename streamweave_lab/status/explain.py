@@ -44,6 +44,7 @@ QUESTIONS = {
     "trouble": "What is in trouble?",
     "checkpoint": "What is wrong with checkpoints?",
     "spread": "What cannot use all workers?",
+    "blocked": "Which line blocks the event loop?",
     "previous": "How did the run before end?",
 }
 
@@ -82,7 +83,8 @@ class Explained:
         """Yield the explanations, and after a slow node how to find its slow line."""
         for each in self.explanations:
             yield each
-            if each.question == "bottleneck" and each.facts.get("cause") == "slow node" and "trouble" not in each.facts:
+            is_slow = each.question == "bottleneck" and each.facts.get("cause") == "slow node"
+            if is_slow and "trouble" not in each.facts and not self.of("blocked"):
                 how = f"await run.profile({each.facts['node']!r}) finds the slow line while the run goes on"
                 yield Explanation("profile", how)
 
@@ -108,9 +110,17 @@ def explain(status: Status) -> Explained:
             *spread,
             *hot_shard_explanations(status),
             *_formats(status),
+            *_blocked(status),
             *_previous(status),
         ),
     )
+
+
+def _blocked(status: Status) -> Iterator[Explanation]:
+    """Return the line at which a blocked event loop stands. A profile cannot find it, because that needs the loop."""
+    if (line := status.loop.blocked_in) is not None:
+        said = f"{status.loop.blocked_by or 'something'} has stood at {line} for {status.loop.stalled_seconds:.0f} s"
+        yield Explanation("blocked", said, {"cause": "stalled loop", "line": line})
 
 
 def _previous(status: Status) -> Iterator[Explanation]:

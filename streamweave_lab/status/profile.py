@@ -93,8 +93,9 @@ class Profile:
 
 
 def profile_of(
-    node: str, seconds: float, busy: float, async_load: float, measured: Iterable[ProfileLine], if_empty: str
-) -> Profile:
+    node: str, seconds: float, busy: float, async_load: float, measured: Iterable[ProfileLine], if_empty: str,
+    shards: int = 1,
+) -> Profile:  # fmt: skip
     """Return the profile of these lines, of which several may be the same. `if_empty` says why there may be none."""
     same: defaultdict[object, list[ProfileLine]] = defaultdict(list)
     for line in measured:
@@ -104,7 +105,7 @@ def profile_of(
     shared = [replace(line, share=line.seconds / whole) for line in joined if line.seconds]
     # A line that holds the event loop matters even if hundreds of waiting calls make its share small.
     lines = [each for each in shared if each.share >= _LEAST_SHARE or (not each.waits and each.seconds > seconds / 20)]
-    summary = _summary(node, seconds, busy, async_load, lines) if lines else if_empty
+    summary = _summary(node, seconds, busy, async_load, lines, shards) if lines else if_empty
     return Profile(node, seconds, busy, async_load, tuple(lines[:_MOST_LINES]), summary)
 
 
@@ -112,7 +113,8 @@ def joined_profile(parts: Sequence[Profile]) -> Profile:
     """Return one profile for those of a node's shards."""
     first, lines = parts[0], [line for part in parts for line in part.lines]
     seconds, busy = max(part.seconds for part in parts), sum(part.busy for part in parts) / len(parts)
-    return profile_of(first.node, seconds, busy, max(part.async_load for part in parts), lines, first.summary)
+    async_load = max(part.async_load for part in parts)
+    return profile_of(first.node, seconds, busy, async_load, lines, first.summary, len(parts))
 
 
 def _joined(same: list[ProfileLine]) -> ProfileLine:
@@ -125,8 +127,9 @@ def _joined(same: list[ProfileLine]) -> ProfileLine:
     return replace(largest, seconds=seconds, calls=calls, is_exact=exact >= _MOSTLY * seconds)
 
 
-def _summary(node: str, seconds: float, busy: float, async_load: float, lines: list[ProfileLine]) -> str:
-    said = [f"{node} was busy for {_percent(busy)} of {seconds:.1f} s."]
+def _summary(node: str, seconds: float, busy: float, async_load: float, lines: list[ProfileLine], shards: int) -> str:
+    mean = f", as a mean of {shards} shards" if shards > 1 else ""
+    said = [f"{node} was busy for {_percent(busy)} of {seconds:.1f} s{mean}."]
     own, computing = [line for line in lines if line.line], [line for line in lines if line.line and not line.waits]
     if not own:
         said.append("None of your lines took notable time: the work is in the node itself, a library, or the engine.")
@@ -138,7 +141,7 @@ def _summary(node: str, seconds: float, busy: float, async_load: float, lines: l
         said.append(f"{_percent(outside)} of that is outside your code: in the node itself, a library, or the engine.")
     else:
         said.append(f"It {'waits' if own[0].waits else 'spends'} {_percent(own[0].share)} of that at {own[0].place}.")
-    if busy < _LITTLE and async_load < _MOSTLY:
+    if shards * busy < _LITTLE and async_load < _MOSTLY:  # shards may share one processor
         said.append("It has time to spare, so look for the bottleneck elsewhere.")
     return " ".join(said)
 

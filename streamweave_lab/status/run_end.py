@@ -76,7 +76,8 @@ class RunEnd:
                 parts = [f"is still {self.state}", f"it was last heard of at {when}", self._blocked()]
             case "killed":
                 during = "" if self.state == "running" else f" while it was {self.state}"
-                heard = f"it was last heard of at {when} and ended within {duration(self.silent_seconds)} of that"
+                soon = duration(self.silent_seconds)
+                heard = f"it was last heard of at {when} and ended or froze within {soon} of that"
                 causes = [self._signal(), self._blocked(), self._memory()]
                 parts = [f"was killed or crashed{during}", heard, *causes, self._saved()]
             case "failed":

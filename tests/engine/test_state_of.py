@@ -145,6 +145,16 @@ def test_nothing_is_shown_that_redact_hides(kind: str) -> None:
     looking(KEYED[kind][0](), look, redact=lambda port, item: {"t": item["t"]} if isinstance(item, dict) else item)
 
 
+def test_the_value_of_a_reduce_is_withheld_like_that_of_a_window() -> None:
+    async def look(run: Any) -> None:
+        whole, page, _ = await everything(run)
+        assert [value.value for key in whole.keys for value in key.values] == ["<not shown>"] * 2
+        assert "hall" not in repr([row["cells"] for row in page["rows"]])
+
+    rooms = sw.Reduce("n", lambda _, item: [item["room"]], initial=[], key="room")
+    looking(rooms, look, redact=lambda _, item: {"t": item["t"]} if isinstance(item, dict) else item)
+
+
 @pytest.mark.parametrize(("ports", "shown"), [(["n.key"], "'…'  (2 items)"), (["n.key", "n.value"], "5.0  (10.0 / 2")])
 def test_redact_may_reveal_keys_and_values(ports: list[str], shown: str) -> None:
     def redact(port: str, item: Any) -> Any:

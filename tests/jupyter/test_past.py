@@ -69,6 +69,11 @@ def test_a_killed_run_never_looks_as_if_it_still_ran(store: Path, tmp_path: Path
     assert '<span class="state bad">Killed</span>' in killed.report(tmp_path / "killed.html").read_text()
 
 
+def test_the_explanation_of_a_failed_run_has_the_line_and_the_item(store: Path) -> None:
+    (ready,) = sw.open_record(store, run=1).explain().of("ready")
+    assert "in refuse_tens; the item was" in ready.sentence
+
+
 def test_after_a_restart_the_bad_endings_are_seen_first(store: Path, tmp_path: Path) -> None:
     record = sw.open_record(sw.read_record(store))
     assert [run.end.how for run in record.runs] == ["failed", "killed", "stopped"]

@@ -128,6 +128,7 @@ def test_the_record_names_the_line_that_blocks_the_loop_and_the_signal_that_wait
         for _ in range(3000):
             if (end := sw.read_record(store).runs[0].end).blocked_in and end.signal:
                 seen.append(end)
+                assert end.blocked_in[:12] in runs[0].explain().of("blocked")[0].sentence
                 break
             threading.Event().wait(0.02)
 
@@ -138,6 +139,7 @@ def test_the_record_names_the_line_that_blocks_the_loop_and_the_signal_that_wait
     runs, seen = [], []
     asyncio.run(main())
     (end,) = seen
+    assert end.blocked_in.startswith("test_ends.py, line ")
     assert (end.blocked_by, end.blocked_in.endswith("in blocking"), end.signal) == ("node read", True, "SIGTERM")
 
 

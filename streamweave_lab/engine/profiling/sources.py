@@ -14,7 +14,7 @@ from pathlib import Path
 from types import FunctionType, MethodType
 from typing import NamedTuple
 
-from streamweave_lab.engine.profiling.stacks import CALLER, LIBRARY, PACKAGE, USER, Owners, Places
+from streamweave_lab.engine.profiling.stacks import CALLER, LIBRARY, PACKAGE, USER, Owners, Places, stack_of
 from streamweave_lab.graph.node import Node
 
 _PACKAGE = Path(__file__).parents[2]
@@ -41,6 +41,12 @@ def source_of(file: str) -> Source:
     cell = getattr(getattr(shell, "compile", None), "format_code_name", lambda _: None)(file)
     name = f"cell {cell[1].removeprefix('In').strip()}" if cell else Path(file).name
     return Source(name, linecache.getlines(file))
+
+
+def own_line_of(thread: int, node: Node | None) -> str | None:
+    """Return the user's line at which a thread stands, as "shop.py, line 12, in price"; None if it is at none."""
+    code, line, *_ = Owners(places_for(node)).spot_of(stack_of(sys._current_frames().get(thread)), is_running=False)
+    return None if code is None else f"{source_of(code.co_filename).name}, line {line}, in {code.co_name}"
 
 
 def own_sources(files: Iterable[str]) -> dict[str, Source]:
