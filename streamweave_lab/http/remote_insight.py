@@ -39,9 +39,7 @@ class RemoteInsight:
         if (status := self._status()).ended_at is not None:  # its process is gone, or soon will be
             return at_once(lambda: question.without_nodes(status))
         query = {name: value for name, value in asdict(question).items() if value is not None}
-        seconds = (
-            question.duration() + 2
-        )  # longer than the server waits for its run, so that it can say why it gives up
+        seconds = question.duration() + ANSWER_SECONDS + 1  # the server waits 10 s for its run, and then says why
         return on_loop(self._loop, self._get(question.answer_type, f"/{question.name}", query, seconds))
 
     async def _get(self, kind: type[T], path: str, query: dict[str, Any], seconds: float = 0.0) -> T:

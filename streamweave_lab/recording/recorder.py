@@ -57,7 +57,7 @@ class Recorder:
         self._seen: object = None
         self._quiet: Status | None = None
         """The last look of an idle time. It is kept when that ends, so that rates begin to rise at the right time."""
-        self._written_at = -inf
+        self._written_at = self._changed_at = -inf
         self._written_memory = 0
         self._is_idle = self.is_over = self._writes = self.has_begun = False
 
@@ -139,7 +139,10 @@ class Recorder:
         self._pulse = pulse = self._pulse_of(status)
         events = [self._heard.popleft() for _ in range(len(self._heard))]
         has_grown = (pulse.memory_bytes or 0) > _MEMORY_STEP * self._written_memory
-        was_idle, self._is_idle = self._is_idle, seen == self._seen and not (events or is_urgent or has_grown)
+        if seen != self._seen or events or is_urgent or has_grown:
+            self._changed_at = now
+        # One look without a change may have fallen into a slow call.
+        was_idle, self._is_idle = self._is_idle, now - self._changed_at >= BEHIND_SECONDS
         if self._is_idle:
             self._quiet = status
         else:

@@ -8,6 +8,8 @@ from streamweave_lab.showing import byte_size, duration, instant, printable
 
 _GROWN = 1.5
 """Memory is said to have grown from this factor on."""
+_SOON = 5.0
+"""Seconds within which an idle run would have written that it works again."""
 
 
 @dataclass(frozen=True)
@@ -101,7 +103,7 @@ class RunEnd:
     def _saved(self) -> str:
         if self.saved_at is None or self.heard_at is None or self.heard_at - self.saved_at < 1:
             return ""
-        most = duration(self.heard_at + self.silent_seconds - self.saved_at)
+        most = duration(self.heard_at + min(self.silent_seconds, _SOON) - self.saved_at)
         return f"up to {most} of its work are in no checkpoint"
 
     def _blocked(self) -> str:
