@@ -28,6 +28,14 @@ READ_SECONDS = 120.0
 _CHECK_SECONDS = 0.1
 
 
+class _NoAttributeError(NotHereError, AttributeError):
+    """It is also a NotHereError, which programs catch around `run["out"].items`."""
+
+    def __init__(self, run: str, node: RemoteNode, name: str) -> None:
+        super().__init__(run, node.name)
+        self.args = (f"{node!r} is in another process, so it has no {name!r} here; use to_pandas(), table() or plot()",)
+
+
 class RemoteNode(Tabular):
     """A node of an attached run. It has only `table`, `plot` and `to_pandas`; Polars and DuckDB can read it."""
 
@@ -45,9 +53,7 @@ class RemoteNode(Tabular):
         def __getattr__(self, name: str) -> Any:
             if name.startswith("_") or hasattr(Tabular, name):
                 return object.__getattribute__(self, name)
-            raise AttributeError(
-                f"{self!r} is in another process, so it has no {name!r} here; use to_pandas(), table() or plot()"
-            )
+            raise _NoAttributeError(self._run.name, self, name)
 
 
 class RemoteRows:

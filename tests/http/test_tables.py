@@ -211,8 +211,9 @@ def test_what_does_not_fit_is_refused_with_the_remedy(serving: Serve, monkeypatc
         run["t"].table(sort="tmp")
     with pytest.raises(ValueError, match=wording("y='tmp' is not a column")):
         run["t"].plot(y="tmp")
-    with pytest.raises(AttributeError, match=wording("an attached node has no items")):
+    with pytest.raises(AttributeError, match=wording("an attached node has no items")) as caught:
         _ = run["t"].items
+    assert isinstance(caught.value, sw.errors.NotHereError)
     assert mentions(answer_of(run["t"].table(), Query("temp", start=10_001))["problem"], "a far page of sorted rows")
     monkeypatch.setattr(values, "MOST_BYTES", 1000)
     with pytest.raises(ValueError, match=wording("more than 0.001 MB in 300 rows")):
