@@ -205,6 +205,7 @@ def test_nothing_is_sent_without_the_token(serving: Serve, path: str) -> None:
 
 def test_what_does_not_fit_is_refused_with_the_remedy(serving: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     run = serving(ended(READINGS)).run
+    table = run["t"].table()
     with pytest.raises(NotHereError, match=wording("a node without a table")):
         run["in"]
     with pytest.raises(ValueError, match=wording("sort='tmp' is not a column")):
@@ -214,7 +215,8 @@ def test_what_does_not_fit_is_refused_with_the_remedy(serving: Serve, monkeypatc
     with pytest.raises(AttributeError, match=wording("an attached node has no items")) as caught:
         _ = run["t"].items
     assert isinstance(caught.value, sw.errors.NotHereError)
-    assert mentions(answer_of(run["t"].table(), Query("temp", start=10_001))["problem"], "a far page of sorted rows")
+    until(lambda: table.last)  # also after the last rows were read
+    assert mentions(answer_of(table, Query("temp", start=10_001))["problem"], "a far page of sorted rows")
     monkeypatch.setattr(values, "MOST_BYTES", 1000)
     with pytest.raises(ValueError, match=wording("more than 0.001 MB in 300 rows")):
         run["t"].to_pandas()

@@ -10,6 +10,7 @@ from weakref import WeakKeyDictionary
 import traitlets
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.errors import UnreachableError
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.tables.live import LONG_REST, REST_PER_SECOND, SinkWidget, View
 from streamweave_lab.jupyter.tables.rows import Query, read_page
@@ -96,7 +97,7 @@ class TableWidget(SinkWidget, Table):
                 return {**self.last, "problem": _RELEASED, "released": True}  # a copy may be older than `last`
             answer = {"page": read_page(node, self._origin, query), "query": asdict(query), **state}
         except Exception as error:  # such as the store of a cluster; the next attempt may succeed
-            if self._kept and self.last:
+            if self._kept and self.last and isinstance(error, UnreachableError):
                 return {"problem": _GONE, **self.last, "released": True}
             return {**self._kept, "problem": self._unread(error), **state}
         if self._origin.remote is not None:
