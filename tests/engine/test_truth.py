@@ -145,6 +145,7 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "backlog_seconds": None,
         "backlog_growth": None,
         "server": None,
+        "lateness": None,
         "delivery": {
             "guarantee": "best effort",
             "promised": "effectively once",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from streamweave_lab.durations import as_seconds
+from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.profile import ProfileQuestion
 from streamweave_lab.engine.questions.state import StateQuestion
@@ -14,8 +14,6 @@ from streamweave_lab.status.lateness.advice import lateness_in
 from streamweave_lab.status.lateness.answer import Lateness
 
 if TYPE_CHECKING:
-    from datetime import timedelta
-
     from streamweave_lab.status.document import Status
     from streamweave_lab.status.node_contents import NodeContents
     from streamweave_lab.status.profile import Profile
@@ -55,7 +53,7 @@ class Asking:
         """
         return lateness_in(self.status(), node)
 
-    async def profile(self, node: str, seconds: float | str | timedelta = 3) -> Profile:
+    async def profile(self, node: str, seconds: Duration = 3) -> Profile:
         """Watch a node for `seconds`, at most 60, and return the lines of your code with their share of its time.
 
         For the last half second the node is much slower. An idle, paused or ended run gives a profile without lines,
