@@ -182,7 +182,7 @@ class Recorder:
             summary=ended_text(status) if how else "", blocked_seconds=stalled,
             blocked_by=status.loop.blocked_by if stalled else None,
             blocked_in=status.loop.blocked_in,
-            saved_at=status.checkpoint and status.checkpoint.last_at,
+            saved_at=status.checkpoint.last_at if status.checkpoint else None,
         )  # fmt: skip
         if how == "failed" and (failed := failure_of(status)) is not None:
             return replace(pulse, node=failed.node, error=failed.error or failed.message, item=failed.item)
