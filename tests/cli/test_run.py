@@ -20,6 +20,7 @@ import pytest
 
 import streamweave_lab as sw
 from tests.cli.conftest import Start
+from tests.http.helpers import until
 from tests.messages import mentions, wording
 
 Command = subprocess.Popen[str]
@@ -57,6 +58,7 @@ class Numbers(sw.Source[int]):
         self.position = state
 
 async def forever(item):
+    open("holding", "w").close()
     await asyncio.sleep(3600)
 
 def add(total, n):
@@ -142,13 +144,14 @@ def test_a_finite_graph_runs_to_its_end(start: Start, here: Path) -> None:
     assert json.loads((here / "rows.jsonl").read_text().splitlines()[-1]) == 11_325
 
 
-def test_sigterm_drains_and_a_second_signal_stops(begin: Start) -> None:
+def test_sigterm_drains_and_a_second_signal_stops(begin: Start, here: Path) -> None:
     command = begin("plant:endless", "--drain-timeout", "9")
     command.send_signal(signal.SIGTERM)
     said(command, "draining, at most 9 s; signal again to stop now")
     code, err = ended(command)
     assert (code, err.splitlines()[-1]) == (0, wording("sums was drained"))
     held = begin("plant:held")
+    until((here / "holding").exists)  # before the first item, a drain has nothing to wait for
     held.send_signal(signal.SIGINT)
     said(held, "draining, at most 30 s; signal again to stop now")
     held.send_signal(signal.SIGINT)

@@ -116,7 +116,7 @@ def test_a_drain_finishes_what_is_between_the_shards(tmp_path: Path) -> None:
         run = graph("drained").start(Settings(), workers=1, shards=3, store=sw.SqliteStore(tmp_path / "state.db"))
         await until(run, lambda status: received(status) > 1_000)
         held, one = await run.state_of("total"), await run.state_of("total", key=5)
-        assert len(held.keys) == 10
+        assert len(held.keys) == 30
         assert [each.values[0].value[:3] for each in one.keys] == ["(5,"]
         report = await run.drain()
         assert sorted(run["total"].to_pandas()["key"]) == [*range(97)]

@@ -1,5 +1,6 @@
 """All stores pass the checks of `streamweave_lab.testing.store_checks`."""
 
+import gc
 import os
 import signal
 import subprocess
@@ -48,7 +49,12 @@ def test_local_stores_pass_all_checks_and_find_every_damage(make: Make, tmp_path
 
 @pytest.mark.parametrize("make", [shard, remote])
 def test_shards_and_remote_folders_pass_all_checks(make: Make, tmp_path: Path) -> None:
-    check_store(lambda: make(tmp_path, 10))
+    # fsspec's memory filesystem has no lock. A collection while it copies its dictionary lets another writer in.
+    gc.disable()
+    try:
+        check_store(lambda: make(tmp_path, 10))
+    finally:
+        gc.enable()
 
 
 @ALL
