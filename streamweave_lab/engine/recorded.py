@@ -221,11 +221,6 @@ def note_signal(run: object, name: str) -> None:
         recording.note_signal(name)
 
 
-def recent_past(run: object) -> RecordedRun | None:
-    """Return the last ten minutes of a run that has a store or is served. From any thread."""
-    return None if (recording := _recording_of(run)) is None else recording.recent()
-
-
 def past_of(run: object) -> Record | None:
-    """Return `recent_past`, after the earlier runs in the store. This may block."""
+    """Return the earlier runs in the store, and the last ten minutes of this run if they are kept. This may block."""
     return None if (recording := _recording_of(run)) is None else recording.past()

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class Upstream(NamedTuple):
-    """What lies before a node."""
+    """The sources before a node, and whether their streams meet."""
 
     lags: dict[str, float]
     """The lag of each source that has event times."""

@@ -70,20 +70,21 @@ def history(document: Any) -> History:
 
 def form(document: Any) -> Form:
     """Return the form of the settings. Raises: RemoteError if it cannot be read."""
-    try:
-        found: Form = _adapter(Form).validate_python(document)
-    except ValidationError:
-        raise RemoteError("the form of the settings cannot be read; do both processes have the same version?") from None
+    found: Form = _read(Form, document, "the form of the settings")
     return found
 
 
 def past(document: Any) -> Past:
     """Return the past of a run. Raises: RemoteError if it cannot be read."""
-    try:
-        found: Past = _adapter(Past).validate_python(document)
-    except ValidationError:
-        raise RemoteError("the past cannot be read; do both processes have the same version?") from None
+    found: Past = _read(Past, document, "the past")
     return found
+
+
+def _read(kind: Any, document: Any, what: str) -> Any:
+    try:
+        return _adapter(kind).validate_python(document)
+    except ValidationError:
+        raise RemoteError(f"{what} cannot be read; do both processes have the same version?") from None
 
 
 def status(document: Any, url: str, before: Status | None) -> Status:

@@ -216,7 +216,7 @@ def _is_alive(store: Store, graph: str, end: RunEnd) -> bool:
     if not is_recent(end.heard_at or 0.0, 3 * IDLE_SECONDS):
         return False
     with suppress(AttributeError, OSError, StateError):  # a user's own store cannot be asked
-        return store.held(graph) is not None  # type: ignore[attr-defined]
+        return store.held(graph) is not None  # type: ignore[attr-defined]  # only our stores have it
     return is_recent(end.heard_at or 0.0, 2 * end.silent_seconds)
 
 

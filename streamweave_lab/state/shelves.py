@@ -40,7 +40,9 @@ class Shelf(Protocol):
 def shelf_of(store: object) -> Shelf | None:
     """Return a new shelf of a store; None if it keeps no record. This never blocks."""
     # Ask the class, because a user's wrapper may pass on every attribute of one of our stores.
-    shelf: Shelf | None = store.record_shelf() if hasattr(type(store), "record_shelf") else None  # type: ignore[attr-defined]
+    if not hasattr(type(store), "record_shelf"):
+        return None
+    shelf: Shelf | None = store.record_shelf()  # type: ignore[attr-defined]  # its class has it
     return shelf
 
 

@@ -45,7 +45,7 @@ class Found(NamedTuple):
     busy: float
     """With several slots, the mean of them."""
     on_loop: float
-    """What the node's async functions took for computing."""
+    """How long the node's async functions computed on the event loop."""
     computing: list[tuple[Spot, float, bool]]
     waiting: list[tuple[Spot, float, bool]]
 

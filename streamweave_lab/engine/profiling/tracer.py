@@ -30,7 +30,7 @@ _LONG_LOOP = 200
 _LONGEST_OUTSIDE = 5e-6
 """Seconds. A longer time between two calls is probably that of other nodes."""
 _QUICK = 0.06
-"""What a line that is too quick to be timed takes, relative to tracing it."""
+"""A line that is too quick to time counts as this share of the time for tracing it."""
 _UNEXPLAINED = 5
 """A stop with so many times more samples than the trace explains is slow for rare items, which the trace has missed."""
 

@@ -12,7 +12,7 @@ from streamweave_lab.graph.own_names import as_defined
 
 
 def own_attributes(node: Node, drawing: Node) -> dict[str, Any]:
-    """Return the attributes that the user's code has set in this run, and its collections that are no arguments."""
+    """Return the attributes that the user's code has set in this run, and its collections that are not arguments."""
     theirs = [as_defined(kind) for kind in type(node).__mro__ if not kind.__module__.startswith("streamweave_lab.")]
     uses, drawn = NameUses(member for members in theirs for member in members.values()), vars(drawing)
     makers = [maker for members in theirs if isinstance(maker := members.get("__init__"), FunctionType)]

@@ -82,7 +82,7 @@ class Withheld:
                 return item.reveal() if port in ("totals.key", "totals.value") else item
             return {**item, "email": "…"}
 
-    It is wrapped because it is no item: a `redact` that passes on what it does not know would show it.
+    It is wrapped because it is not an item: a `redact` that passes on what it does not know would show it.
     """
 
     __slots__ = ("reveal",)

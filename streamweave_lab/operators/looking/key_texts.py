@@ -92,7 +92,7 @@ def _times(text: str) -> Iterator[Any]:
 
 
 def _parts(text: str) -> list[str]:
-    """Return the texts between the commas of a tuple, which needs no parentheses; none if it is no tuple."""
+    """Split a typed tuple at its commas. Parentheses are optional. Any other text has no parts."""
     for inner in (text, text[1:-1] if text[:1] + text[-1:] in ("()", "[]") else ""):
         parts, depth = [""], 0
         for piece in _PIECES.findall(inner):

@@ -22,7 +22,7 @@ Pairs = list[tuple[Any, Any]]
 def slices_of(held: dict[Any, Any], *, backwards: bool = False) -> Iterator[Pairs]:
     """Yield each entry once that is there all the time. Can be used from any thread.
 
-    Python cannot continue in a dictionary that has changed. So whoever reads past the first keys has all keys copied.
+    An iterator fails when its dictionary changes size. So reading past the first keys copies all keys.
     """
     first = _keys(held, backwards, KEYS_AT_ONCE)
     yield from _with_values(held, first)

@@ -1,4 +1,4 @@
-"""What `Gauge` and `Trail` do for late rows, for columns."""
+"""Measure late items in columns, as `Gauge` and `Trail` do for rows."""
 
 from __future__ import annotations
 
