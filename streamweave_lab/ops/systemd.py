@@ -279,12 +279,12 @@ class NotifySocket:
     def send(self, *assignments: str) -> None:
         """Send assignments in one message. If the manager has no room now, keep it for later, except WATCHDOG=1."""
         message = "\n".join(assignments).encode("utf-8", "replace")
-        if message == b"WATCHDOG=1":
-            if not self._unsent:
-                self._try_to_send(message)
-            return
-        self._unsent.append(message)
+        is_beat = message == b"WATCHDOG=1"
+        if not is_beat:
+            self._unsent.append(message)
         self._send_kept()
+        if is_beat and not self._unsent:
+            self._try_to_send(message)
 
     def close(self) -> None:
         """Send what is left, within a second."""

@@ -23,6 +23,14 @@ class Settings(sw.Config):
     password: SecretStr = SecretStr("none")
 
 
+def number_in(file: str) -> int:
+    """0 without the file. A test may delete it at any moment, so it is read without asking whether it exists."""
+    try:
+        return int(Path(file).read_text() or 0)
+    except FileNotFoundError:
+        return 0
+
+
 class Gated(sw.Source[int]):
     """The numbers from 1, as far as the file `gate` says."""
 
@@ -39,8 +47,7 @@ class Gated(sw.Source[int]):
     def poll(self, limit: int) -> Poll[int]:
         if self.position >= TOTAL:
             return sw.END
-        gate = Path("gate")
-        upto = min(int(gate.read_text() or 0) if gate.exists() else 0, self.position + limit, TOTAL)
+        upto = min(number_in("gate"), self.position + limit, TOTAL)
         if upto <= self.position:
             return sw.Wait(0.01)
         items = list(range(self.position + 1, upto + 1))
@@ -50,9 +57,8 @@ class Gated(sw.Source[int]):
 
 def square(number: int, config: Settings) -> int:
     """The loop stands still where the file `hang` names this number, until it is gone."""
-    hang = Path("hang")
     for _ in range(int(PATIENCE / 0.02)):
-        if not hang.exists() or hang.read_text() != str(number):
+        if number_in("hang") != number:
             break
         sleep(0.02)
     return number * number

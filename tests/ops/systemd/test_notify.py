@@ -14,7 +14,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.ops.systemd import notifier_of, notifying
 from tests.messages import mentions, wording
-from tests.ops.systemd.notify_manager import Manager, managing
+from tests.ops.systemd.notify_manager import Manager, Message, managing
 
 
 @pytest.fixture
@@ -172,7 +172,7 @@ def test_a_long_drain_asks_for_more_time_again_and_again(manager: Manager, monke
     assert "items dropped" in manager.heard()[-1]["STATUS"]
 
 
-def test_a_reload_that_is_watched_for_long_asks_for_more_time(
+def test_a_reload_that_takes_long_asks_for_more_time(
     manager: Manager, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("streamweave_lab.ops.systemd.CHECK_SECONDS", 0.02)
@@ -183,16 +183,20 @@ def test_a_reload_that_is_watched_for_long_asks_for_more_time(
             await manager.hears()
             notifier = notifier_of(run)
             assert notifier is not None
-            for limit, seconds in ((4, 0.2), (5, 2.0), (6, 20.0)):  # where the machine stands still, for longer
-                notifier.reload_begins()
-                await run.configure(None, seconds, limit=limit)
-                notifier.reload_ended()
-                heard = manager.heard()
-                told = [word for message in heard for word in ("RELOADING", "READY") if word in message]
-                assert told == ["RELOADING", "READY"]
-                if (asked := sum("EXTEND_TIMEOUT_USEC" in message for message in heard)) >= 2:
-                    break
-            assert asked >= 2
+            heard: list[Message] = []
+
+            async def hear(word: str, times: int) -> None:
+                """Read all the while, as systemd does: the socket holds only about ten messages."""
+                while sum(word in message for message in heard) < times:
+                    heard.extend(await asyncio.wait_for(manager.hears(), 60))
+
+            notifier.reload_begins()
+            await hear("EXTEND_TIMEOUT_USEC", 2)
+            await run.configure(limit=4)
+            notifier.reload_ended()
+            await hear("READY", 1)
+            told = [word for message in heard for word in ("RELOADING", "READY") if word in message]
+            assert told == ["RELOADING", "READY"]
             await run.stop()
 
     asyncio.run(main())

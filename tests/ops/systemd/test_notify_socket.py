@@ -62,6 +62,16 @@ def test_what_a_busy_manager_has_no_room_for_is_said_later_but_no_old_watchdogs(
     out.close()
 
 
+def test_the_watchdog_is_heard_as_soon_as_a_busy_manager_has_room_again(manager: Manager) -> None:
+    out = NotifySocket(manager.address)
+    while not out._unsent:
+        out.send("STATUS=running")
+    manager.heard()
+    out.send("WATCHDOG=1")
+    assert manager.heard() == [{"STATUS": "running"}, {"WATCHDOG": "1"}]
+    out.close()
+
+
 @pytest.mark.parametrize("said", ["a\nREADY=1\r\n\u2028b", "\ud800 broken", "€" * 4000])
 def test_a_status_is_one_line_of_a_length_that_systemd_takes(said: str) -> None:
     line = status_line(said)
