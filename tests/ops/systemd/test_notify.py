@@ -172,7 +172,7 @@ def test_a_long_drain_asks_for_more_time_again_and_again(manager: Manager, monke
     assert "items dropped" in manager.heard()[-1]["STATUS"]
 
 
-def test_a_reload_that_takes_long_asks_for_more_time(
+def test_a_reload_that_is_watched_for_long_asks_for_more_time(
     manager: Manager, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("streamweave_lab.ops.systemd.CHECK_SECONDS", 0.02)
@@ -191,8 +191,7 @@ def test_a_reload_that_takes_long_asks_for_more_time(
                     heard.extend(await asyncio.wait_for(manager.hears(), 60))
 
             notifier.reload_begins()
-            await hear("EXTEND_TIMEOUT_USEC", 2)
-            await run.configure(limit=4)
+            await asyncio.gather(run.configure(None, 0.2, limit=4), hear("EXTEND_TIMEOUT_USEC", 2))
             notifier.reload_ended()
             await hear("READY", 1)
             told = [word for message in heard for word in ("RELOADING", "READY") if word in message]
