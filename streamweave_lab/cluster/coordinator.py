@@ -334,10 +334,14 @@ class Coordinator:
             chore.cancel()
         status, wanted = self._status(), self.orders.wanted
         farewells = [self.workers.call(address, worker.forget, self.job.id) for address in self._answering()]
-        leaving = asyncio.shield(self.in_store(self._leave_store))
-        await asyncio.gather(*farewells, asyncio.wait_for(leaving, _STORE_SECONDS), return_exceptions=True)
-        self._heartbeats.update(())
-        await self.workers.close()
+        self._store_thread.submit(self._end_in_store)
+        try:
+            await asyncio.gather(*farewells, return_exceptions=True)
+            self._heartbeats.update(())
+            await self.workers.close()
+        finally:  # not sooner: a run that takes the store before the end is recorded would think this one was killed
+            leaving = asyncio.wrap_future(self._store_thread.submit(self._leave_store))
+        await asyncio.wait([leaving], timeout=_STORE_SECONDS)
         with self.events.changing_state():
             self.status = close_account(status, self.roster, wanted, self.error, self.events)
             self.lifecycle.move(State(self.status.state), "end")
@@ -352,7 +356,12 @@ class Coordinator:
 
     def _leave_store(self) -> None:
         if self._lease is not None:
-            with self._lease, suppress(StateError):
+            with suppress(StateError):
+                self._lease.leave()
+
+    def _end_in_store(self) -> None:
+        if self._lease is not None:
+            with suppress(StateError):
                 self.log.end(self.run_number)
                 self._beginning.clean_up()
                 if self._beginning.is_kept and self.orders.is_begun:

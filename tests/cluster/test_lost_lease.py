@@ -69,3 +69,31 @@ def test_a_coordinator_ends_and_names_the_process_that_has_its_store_now(postgre
     store = sw.PostgresStore(postgres)
     asyncio.run(main())
     store.close()
+
+
+def test_the_store_stays_held_while_the_workers_end_so_that_a_standby_does_not_find_the_run_killed(
+    tmp_path, monkeypatch
+):
+    class SlowToEnd(WorkerInThisProcess):
+        async def close(self):
+            await super().close()
+            await asyncio.wrap_future(run._parts._store_thread.submit(int))  # what was asked of the store is done
+            try:
+                store.hold("ticks").leave()
+            except StoreHeldError:
+                was_held.append(True)
+
+    async def main():
+        nonlocal run
+        run = GRAPH.start(store=store, workers=1, shards=1)
+        await run.started()
+        await run.suspend()
+        await run.done()
+        store.hold("ticks").leave()
+
+    monkeypatch.setattr(dask, "OwnWorkers", SlowToEnd)
+    store, run, was_held = sw.SqliteStore(tmp_path / "state.db"), None, []
+    asyncio.run(main())
+    assert was_held == [True]
+    assert sw.read_record(store).runs[-1].end.how == "suspended"
+    store.close()
