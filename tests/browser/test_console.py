@@ -190,6 +190,18 @@ def test_a_run_with_a_store_is_checkpointed_stepped_suspended_and_reported_by_it
     book.shut_down()
 
 
+def test_the_question_whether_to_drain_goes_when_the_run_ends_by_other_means(lab: Lab) -> None:
+    book = lab.open([STEADY, "await run.drain();"])
+    book.run(0)
+    console = live(book)
+    console.locator("button[data-do='drain']").click()
+    console.get_by_text("It cannot be resumed").wait_for()
+    book.run(1)
+    console.get_by_text("It cannot be resumed").wait_for(state="detached")
+    assert book.problems == []
+    book.shut_down()
+
+
 def test_each_step_of_a_paused_replay_lets_in_an_item(lab: Lab) -> None:
     replay = "import streamweave_lab as sw\ndepartures = sw.connectors.NYCFlights('departures', speed=60)"
     graph = "run = sw.Graph('replay', departures >> sw.Count('count')).start()\nrun"

@@ -23,6 +23,8 @@ export class Dialogs {
     onpointermove: (): void => setAttribute(this.outcome, "title", this.outcome.textContent),
   });
   private live: (() => void) | null = null;
+  /** Closes the dialog if it asks something that only a living run can do. */
+  private withdraw: (() => void) | null = null;
   private opener: HTMLElement | null = null;
   private timer?: ReturnType<typeof setInterval>;
 
@@ -32,18 +34,19 @@ export class Dialogs {
   ) {}
 
   update() {
+    if (this.store.ended) this.withdraw?.();
     this.live?.();
   }
 
   private open(title: string, ...content: Child[]) {
-    this.live = null;
+    this.live = this.withdraw = null;
     const focused = document.activeElement as HTMLElement | null;
     const within = this.place.contains(focused); // the focused element is about to go, and the focus must stay in the console
     if (!within) this.opener = focused?.closest(".sw-console") ? focused : null;
     const close = () => {
       this.place.closest<HTMLElement>(".sw-console")?.focus({ preventScroll: true }); // in case the opener is gone
       this.place.replaceChildren();
-      this.live = null;
+      this.live = this.withdraw = null;
       this.opener?.focus();
     };
     const dialog = h(
@@ -56,6 +59,17 @@ export class Dialogs {
     this.place.replaceChildren(dialog);
     if (within) dialog.focus();
     return { dialog, close };
+  }
+
+  // A dialog that asks before it acts. It goes when the run ends, and moves the focus only if it had it.
+  private ask(title: string, ...content: Child[]) {
+    const opened = this.open(title, ...content);
+    this.withdraw = () => {
+      if (opened.dialog.contains(document.activeElement)) opened.close();
+      else opened.dialog.remove();
+      this.live = this.withdraw = null;
+    };
+    return opened;
   }
 
   private tell(title: string, sentence: string, ...more: Child[]) {
@@ -115,7 +129,7 @@ export class Dialogs {
   askToDrain() {
     const lost = h("p", {});
     const limit = timeLimit(this.store, "With this limit, items would be dropped.");
-    const { dialog, close } = this.open(
+    const { dialog, close } = this.ask(
       `Drain ${this.store.topology.graph}?`,
       h(
         "p",
@@ -147,7 +161,7 @@ export class Dialogs {
   askToSuspend() {
     // Only "may": the estimate is that of a drain, which also sends the results of open windows.
     const limit = timeLimit(this.store, "With this limit, the run may stop without a checkpoint.");
-    const { dialog, close } = this.open(
+    const { dialog, close } = this.ask(
       `Suspend ${this.store.topology.graph}?`,
       h(
         "p",
@@ -179,7 +193,7 @@ export class Dialogs {
 
   askForSavepoint(name = "", refusal = "") {
     const input = h("input", { type: "text", class: "sw-input sw-savepoint", value: name, placeholder: "before-1.5" });
-    const { dialog, close } = this.open(
+    const { dialog, close } = this.ask(
       `Savepoint of ${this.store.topology.graph}`,
       h("p", {}, "The state of the whole run is saved under a name, and stays in the store until you delete it."),
       refusal ? h("p", { class: "sw-warning", "data-trouble": true, role: "alert" }, `Not saved: ${refusal}.`) : null,
@@ -234,7 +248,7 @@ export class Dialogs {
 
   askToStop() {
     const lost = h("p", {});
-    const { dialog, close } = this.open(`Stop ${this.store.topology.graph} now?`, lost);
+    const { dialog, close } = this.ask(`Stop ${this.store.topology.graph} now?`, lost);
     const cancel = button("Cancel", "cancel", close);
     dialog.append(
       h(
@@ -290,7 +304,7 @@ export class Dialogs {
             : "Nothing has changed in the configuration's file.",
         ...hidden,
       );
-    const { dialog, close } = this.open(
+    const { dialog, close } = this.ask(
       "Reload configuration",
       news,
       h(
