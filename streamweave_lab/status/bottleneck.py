@@ -127,6 +127,8 @@ def _named(node: NodeUse, edges: Sequence[EdgeUse], *, is_working: bool = True) 
         why = "the sources wait until it takes its items"
     elif node.slots is None:
         why = "it needs more of the event loop's time than any other node"
+    elif node.load < _ALWAYS:
+        why = "it is the busiest of the nodes that the sources wait for"
     else:
         why = "its only slot is in use" if node.slots == 1 else f"its {node.slots:,} slots are in use"
     return Bottleneck(node.name, edge and edge.name, f"{node.name} is the bottleneck: {why}")
