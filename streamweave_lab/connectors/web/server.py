@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import re
 from base64 import b64encode
+from contextlib import suppress
 from typing import Any, Self
 from urllib.parse import unquote_plus, urlsplit
 
-from pydantic import Field, SecretStr, model_validator
+from pydantic import Field, SecretStr, field_validator, model_validator
 
 from streamweave_lab.config.model import live
 from streamweave_lab.config.secrets import MASK, Secrets
 from streamweave_lab.connectors.messages.server import Server
+from streamweave_lab.durations import seconds_if_duration
 
 _HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 _HEADER_VALUE = re.compile(r"[ -~\t]*")
@@ -37,7 +39,14 @@ class WebServer(Server):
     path_key: SecretStr | None = live(None)
     """The secret end of the address's path, such as the key of a webhook."""
     timeout: float = Field(60.0, gt=0)
-    """After so many seconds without a byte, the server counts as away."""
+    """After so long without a byte, the server counts as away: seconds, or text such as "2min"."""
+
+    @field_validator("timeout", mode="before")
+    @classmethod
+    def _read_duration(cls, given: Any) -> Any:
+        with suppress(ValueError, TypeError):  # environment variables give numbers as text
+            return float(given)
+        return seconds_if_duration("WebServer", "timeout", given)
 
     @model_validator(mode="before")
     @classmethod

@@ -1,6 +1,7 @@
 """All live sources and sinks find their server, wait for it and hide its secrets in the same way."""
 
 import asyncio
+from datetime import timedelta
 
 import pytest
 from pydantic import SecretStr
@@ -199,6 +200,16 @@ def test_a_key_in_the_path_of_a_webhook_is_used_and_not_shown(given, shown):
     server = WebServer(address=given)
     assert (server.url(), str(server), server.address) == (given, shown, shown.rstrip("…"))
     assert server.changed(timeout=1).url() == given
+
+
+@pytest.mark.parametrize("given", [120, "120", "2min", timedelta(minutes=2)])
+def test_the_timeout_of_a_web_server_is_any_duration(given):
+    assert WebServer(address="https://shop.example", timeout=given).timeout == 120
+
+
+def test_a_timeout_that_is_no_duration_is_refused_with_examples():
+    with pytest.raises(ValueError, match=r"timeout must be a duration.*5min"):
+        WebServer(address="https://shop.example", timeout="soon")
 
 
 def test_a_caller_who_waits_for_the_end_of_an_endless_source_is_told(monkeypatch):
