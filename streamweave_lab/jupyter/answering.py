@@ -1,13 +1,15 @@
-"""Answer a request of a page from a separate thread, so that the event loop goes on meanwhile."""
+"""Answer a request of a page when its result is there, so that the event loop goes on meanwhile."""
 
 from __future__ import annotations
 
 from asyncio import AbstractEventLoop
 from collections.abc import Callable
+from concurrent.futures import Future
+from functools import partial
 from threading import Thread
 from typing import Any
 
-from streamweave_lab.showing import show_error
+from streamweave_lab.showing import show_error, show_text
 
 Result = tuple[dict[str, Any], list[bytes]]
 """The content and the buffers of an answer."""
@@ -23,10 +25,26 @@ def answer_in_thread(
             content, buffers = work()
         except Exception as error:
             content, buffers = {"stage": "refused", "reason": show_error(error)}, []
-        content = {"answer": asked, "stage": "done", **content}
-        if loop is not None and loop.is_running():
-            loop.call_soon_threadsafe(send, content, buffers)
-        else:
-            send(content, buffers)
+        _call_on(loop, send, {"answer": asked, "stage": "done", **content}, buffers)
 
     Thread(target=answer, name="streamweave console", daemon=True).start()
+
+
+def when_done(asked: Future[Any], loop: AbstractEventLoop | None, answer: Callable[[Future[Any]], None]) -> None:
+    """Call `answer` with the future when it is done: at once, or else on `loop` while that runs."""
+    if asked.done():
+        answer(asked)
+    else:
+        asked.add_done_callback(partial(_call_on, loop, answer))
+
+
+def reason_of(error: Exception) -> str:
+    """Return what a drawer says instead of an answer."""
+    return show_text(error, 300) or show_error(error)
+
+
+def _call_on(loop: AbstractEventLoop | None, function: Callable[..., None], *arguments: Any) -> None:
+    if loop is not None and loop.is_running():
+        loop.call_soon_threadsafe(function, *arguments)
+    else:
+        function(*arguments)

@@ -11,7 +11,7 @@ from streamweave_lab.engine.insight import insight_into
 from streamweave_lab.engine.peek import LONGEST_TEXT, Peek, Peeked
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.splits import read_splits
-from streamweave_lab.jupyter.questions import reason_of, when_done
+from streamweave_lab.jupyter.answering import reason_of, when_done
 from streamweave_lab.status.lag import lag_order
 from streamweave_lab.status.splits import splits_of
 

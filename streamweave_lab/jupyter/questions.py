@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.engine.insight import ask_run, at_once
 from streamweave_lab.engine.questions import QUESTIONS
 from streamweave_lab.engine.questions.base import Question, adapter
-from streamweave_lab.showing import show_error, show_text
+from streamweave_lab.jupyter.answering import reason_of, when_done
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -60,23 +60,3 @@ class QuestionService:
         if self._last is None:
             raise ValueError("the run is gone")
         return self._last
-
-
-def when_done(asked: Future[Any], loop: AbstractEventLoop | None, answer: Callable[[Future[Any]], None]) -> None:
-    """Call `answer` with the future when it is done: at once, or else on `loop` while that runs."""
-
-    def done(_: Future[Any]) -> None:
-        if loop is not None and loop.is_running():
-            loop.call_soon_threadsafe(answer, asked)
-        else:
-            answer(asked)
-
-    if asked.done():
-        answer(asked)
-    else:
-        asked.add_done_callback(done)
-
-
-def reason_of(error: Exception) -> str:
-    """Return what a drawer says instead of an answer."""
-    return show_text(error, 300) or show_error(error)

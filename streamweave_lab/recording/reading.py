@@ -13,7 +13,7 @@ from pathlib import Path
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording.book import last_pulse
-from streamweave_lab.recording.entries import EVENT, MOMENT, PULSE, ROUTINE, VERSION, Entry, Page, pages_in, unpacked
+from streamweave_lab.recording.entries import EVENT, MOMENT, ROUTINE, VERSION, Entry, Page, pages_in, unpacked
 from streamweave_lab.recording.recorder import IDLE_SECONDS, ROUTINE_EVENTS
 from streamweave_lab.recording.writer import wait_for_last_writes
 from streamweave_lab.showing import how_many, instant, show
@@ -46,12 +46,6 @@ class RecordedRun:
         """Its events, oldest first. Of those that may come every second, there is one for every few seconds."""
         found = (entry.value(EventStatus) for entry in self._entries if entry.kind in (EVENT, ROUTINE))
         return tuple(sorted(filter(None, found), key=lambda event: event.at))
-
-    @cached_property
-    def memory(self) -> tuple[tuple[float, int], ...]:
-        """The resident memory of its process over time, as pairs of a wall time and bytes."""
-        pulses = ((entry.at, entry.value(RunEnd)) for entry in self._entries if entry.kind == PULSE)
-        return tuple((at, pulse.memory_bytes) for at, pulse in pulses if pulse and pulse.memory_bytes)
 
     @property
     def times(self) -> list[float]:
