@@ -160,18 +160,20 @@ def test_items_before_a_change_of_configuration_use_the_old_one_and_those_after_
 
 
 def test_what_is_in_flight_is_bounded_and_results_wait_for_the_slow_head(tmp_path: Path) -> None:
-    gate = tmp_path / "gate"
+    gate, reached = tmp_path / "gate", tmp_path / "reached"
 
     async def main() -> None:
         def work(item: int) -> int:
             import time
 
             while item == 100 and not gate.exists():
+                reached.touch()
                 time.sleep(0.01)
             return item
 
         run = Graph("bound", Replay("n", count()) >> Map("m", work, workers=2) >> Collect("all")).start()
-        await until(lambda: run["all"].items[-1:] >= [50])
+        # Not for a certain result: timing decides how many items are in one chunk with the hundredth, and wait for it.
+        await until(lambda: reached.exists() and run["all"].items)
         before = None
         while before != (held := run.status().node("m").held):  # until it takes no more
             assert held <= 8 * 1024
