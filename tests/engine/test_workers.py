@@ -173,13 +173,14 @@ def test_what_is_in_flight_is_bounded_and_results_wait_for_the_slow_head(tmp_pat
 
         run = Graph("bound", Replay("n", count()) >> Map("m", work, workers=2) >> Collect("all")).start()
         # Not for a certain result: timing decides how many items are in one chunk with the hundredth, and wait for it.
-        await until(lambda: reached.exists() and run["all"].items)
+        await until(reached.exists)
         before = None
         while before != (held := run.status().node("m").held):  # until it takes no more
             assert held <= 8 * 1024
             before = held
             await asyncio.sleep(0.1)
-        assert run["all"].items[-1] < 100  # the rest waits for the hundredth item, in order
+        assert len(run["all"].items) <= 100  # the rest waits for the hundredth item, in order
+        assert run["n"].position > 100
         gate.touch()
         assert (await run.drain()).complete
         assert run["all"].items == list(range(run["n"].position))
