@@ -12,8 +12,9 @@ from hypothesis import HealthCheck, settings
 from tests import messages
 from tests.examples import examples
 from tests.postgres import pgbouncer, pgbouncer_in_session_mode, postgres, postgres_server
+from tests.recording.patience import patient_record
 
-__all__ = ["pgbouncer", "pgbouncer_in_session_mode", "postgres", "postgres_server"]
+__all__ = ["patient_record", "pgbouncer", "pgbouncer_in_session_mode", "postgres", "postgres_server"]
 
 # How fast a machine is, and how long it stands still now and then, is not a property of what is tested.
 settings.register_profile(

@@ -52,6 +52,7 @@ WITH_EXAMPLES = (
 )
 
 
+@pytest.mark.usefixtures("patient_record")
 @pytest.mark.parametrize("page", [f"docs/{name}.md" for name in WITH_EXAMPLES.split()])
 def test_the_examples_of_a_page_run(page: str) -> None:
     assert examples(page)

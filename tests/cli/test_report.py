@@ -9,6 +9,8 @@ import streamweave_lab as sw
 from streamweave_lab.cli.main import main
 from tests.recording.shop import ended, shop
 
+pytestmark = pytest.mark.usefixtures("patient_record")
+
 
 def command(*arguments):
     return CliRunner().invoke(main, arguments)
@@ -61,7 +63,11 @@ def test_a_store_with_several_records_asks_for_the_option_graph(folder):
 def test_run_prints_how_the_run_before_failed(start, tmp_path):
     here = tmp_path / "here"
     ended(shop({}), sw.FolderStore(here / "state"))
-    (here / "fixed.py").write_text("from tests.recording.shop import shop\ngraph = shop({}, read=len)")
+    (here / "fixed.py").write_text(
+        "from streamweave_lab.engine import recorded\nfrom tests.recording.shop import shop\n"
+        "recorded.FIRST_SECONDS = 60.0  # else so short a run may end before the record has been read\n"
+        "graph = shop({}, read=len)"
+    )
     with start("run", "fixed:graph", "--checkpoint", "state", "--record", "1MB", "--log", "off") as process:
         _, said = process.communicate(timeout=120)
     assert (process.returncode, "the run before failed" in said, "KeyError('price')" in said) == (0, True, True), said

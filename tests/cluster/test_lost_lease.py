@@ -71,6 +71,7 @@ def test_a_coordinator_ends_and_names_the_process_that_has_its_store_now(postgre
     store.close()
 
 
+@pytest.mark.usefixtures("patient_record")
 def test_the_store_stays_held_while_the_workers_end_so_that_a_standby_does_not_find_the_run_killed(
     tmp_path, monkeypatch
 ):

@@ -32,16 +32,18 @@ class Settings(sw.Config):
 class Steady(sw.Source[int]):
     """Brings in numbers at a steady pace, and continues from a position."""
 
+    end_at = TOTAL
+
     def opened(self) -> None:
         self.next_at = 0.0
 
     def poll(self, limit: int) -> Any:
-        if self.position >= TOTAL:
+        if self.position >= self.end_at:
             return sw.END
         if self.clock.now() < self.next_at:
             return sw.Wait(0.01)
         self.next_at = self.clock.now() + 0.01
-        items = list(range(self.position, min(self.position + 100, TOTAL)))
+        items = list(range(self.position, min(self.position + 100, self.end_at)))
         self.position += len(items)
         return items
 
@@ -49,13 +51,17 @@ class Steady(sw.Source[int]):
         self.position = position
 
 
-def graph(name: str) -> sw.Graph:
+class Endless(Steady):
+    end_at = 10**12
+
+
+def graph(name: str, source: type[Steady] = Steady) -> sw.Graph:
     def add(so_far: tuple[int, int], n: int, settings: Settings) -> tuple[int, int]:
         assert settings.step < 10, "a shard must not take this"
         return n % 97, so_far[1] + n
 
     total = sw.Reduce("total", add, initial=(0, 0), key=lambda n: n % 97, config=Settings)
-    return sw.Graph(name, Steady("numbers") >> total >> sw.Latest("totals", key=lambda pair: pair[0]))
+    return sw.Graph(name, source("numbers") >> total >> sw.Latest("totals", key=lambda pair: pair[0]))
 
 
 def expected() -> dict[int, tuple[int, int]]:
@@ -113,8 +119,12 @@ def test_a_drain_finishes_what_is_between_the_shards(tmp_path: Path) -> None:
     positions: list[int | None] = []
 
     async def main() -> None:
-        run = graph("drained").start(Settings(), workers=1, shards=3, store=sw.SqliteStore(tmp_path / "state.db"))
+        endless = graph("drained", Endless)  # a run that has ended cannot be asked for its state
+        run = endless.start(Settings(), workers=1, shards=3, store=sw.SqliteStore(tmp_path / "state.db"))
         await until(run, lambda status: received(status) > 1_000)
+        async with asyncio.timeout(120):  # a shard may not have had its first items yet
+            while (await run.state_of("total")).key_count != 97:  # noqa: ASYNC110 - it has no event
+                await asyncio.sleep(0.05)
         held, one = await run.state_of("total"), await run.state_of("total", key=5)
         assert len(held.keys) == 30
         assert [each.values[0].value[:3] for each in one.keys] == ["(5,"]

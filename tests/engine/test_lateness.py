@@ -112,12 +112,16 @@ def test_another_process_needs_the_token_and_gets_redacted_samples() -> None:
 
     run = graph_of(endless(), redact=only_times).start(host="thread")
     try:
+        until(lambda: run.status().node("aside").items_in["in"] == 3)  # items count before they are found late
         until(lambda: run.lateness().items == 1000)
-        with serve(run, token=TOKEN) as served, httpx.Client(base_url=served.url, verify=NO_TLS) as stranger:
+        with (
+            serve(run, token=TOKEN) as served,
+            httpx.Client(base_url=served.url, verify=NO_TLS, timeout=60) as stranger,
+        ):
             assert [stranger.get(path).status_code for path in ("/status", "/lateness?node=tens")] == [401, 401]
             for path in ("/", "/metrics", "/ready?verbose=1"):
                 assert "'at'" not in stranger.get(path).text
-            remote = sw.attach(served.url, token=TOKEN)
+            remote = sw.attach(served.url, token=TOKEN, timeout=60)
             try:
                 assert remote.lateness() == ask_run(remote, LateQuestion("tens")).result(60) == run.lateness()
                 assert remote.lateness().samples[0].item == "{'at': 3}"

@@ -14,6 +14,7 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
+from streamweave_lab.engine.questions import state
 from streamweave_lab.engine.questions.state import StateQuestion
 from streamweave_lab.http.remote_run import attach
 from streamweave_lab.jupyter.tables.rows import Query, read_page
@@ -25,6 +26,12 @@ from tests.http.helpers import NO_TLS, TOKEN
 READINGS = [
     {"room": room, "t": t, "temp": temp} for room, t, temp in [("hall", 1, 20), ("attic", 2, 30), ("hall", 3, -10)]
 ]
+
+
+@pytest.fixture(autouse=True)
+def _unhurried(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A look lists no more keys after a second, even if the machine has stood still for that second."""
+    monkeypatch.setattr(state, "MEASURE_SECONDS", 60.0)
 
 
 def looking(node: Any, look: Callable[[Any], Any], items: Any = READINGS, config: Any = None, **options: Any) -> Any:
@@ -296,7 +303,7 @@ def test_the_answers_of_shards_are_joined_and_name_those_that_have_ended() -> No
 @pytest.mark.parametrize("redacts", [False, True])
 def test_an_attached_run_answers_the_same_behind_its_token(redacts: bool) -> None:
     def from_outside(url: str) -> tuple[NodeContents, Any]:
-        assert httpx.get(f"{url}/state?node=n", verify=NO_TLS).status_code == 401
+        assert httpx.get(f"{url}/state?node=n", verify=NO_TLS, timeout=60).status_code == 401
         remote = attach(url, TOKEN, verify=NO_TLS, timeout=60)
         return asyncio.run(remote.state_of("n")), remote["n"].to_pandas()
 

@@ -18,8 +18,11 @@ from streamweave_lab.jupyter.frames import frame, layout
 from streamweave_lab.recording.past import choose_moments, choose_runs
 from tests.jupyter.runs import HOSTILE, Idle, finished, refuse_tens, waiting
 from tests.jupyter.test_widget import Sent, customs, said_by_page, sent, until
+from tests.recording.patience import be_patient
 
 __all__ = ["sent"]
+
+pytestmark = pytest.mark.usefixtures("patient_record")
 
 TOKEN = "a-token-to-be-asked-with"
 
@@ -54,7 +57,9 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Path:
         await until(lambda: len(sw.read_record(copy).runs) == 3)
         await run.stop()
 
-    asyncio.run(main())
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        be_patient(monkeypatch)
+        asyncio.run(main())
     return copy
 
 
@@ -116,7 +121,7 @@ def test_the_record_of_a_living_run_is_stale_and_no_failure(tmp_path: Path) -> N
 def test_the_past_is_behind_the_token_and_redacted(tmp_path: Path) -> None:
     asyncio.run(fail_in(tmp_path, redact=lambda _port, _item: "hidden"))
     run = waiting().start(store=sw.FolderStore(tmp_path), resume=False, host="thread")
-    with run.serve(token=TOKEN) as server, httpx.Client(base_url=server.url, trust_env=False) as http:
+    with run.serve(token=TOKEN) as server, httpx.Client(base_url=server.url, trust_env=False, timeout=60) as http:
         assert http.get("/past").status_code == 401
         asyncio.run(until(lambda: run.status().previous_run))
         before = http.get("/past", headers={"Authorization": f"Bearer {TOKEN}"}).json()["runs"][0]
@@ -147,7 +152,7 @@ def test_an_attached_console_goes_on_with_the_next_process_and_its_changed_graph
         first = waiting().start()
         await first.started()
         with first.serve(token=TOKEN) as server:
-            far = sw.attach(server.url, TOKEN)
+            far = sw.attach(server.url, TOKEN, timeout=60)
             console = Console(far)
             said_by_page(console, do="see", page="a", visible=True)
             await until(lambda: len(console._feed.history))

@@ -79,6 +79,7 @@ def test_the_log_says_how_the_last_process_ended(events, has_ended, kind, field)
     assert last_ending("\n".join(["Started shop.", "{cut off", "{}", *lines]), has_ended=has_ended).kind == kind
 
 
+@pytest.mark.usefixtures("patient_record")
 def test_the_record_says_how_the_last_process_ended_if_the_log_does_not(tmp_path, capsys):
     assert [asyncio.run(record_in(store)) for store in ("", str(tmp_path))] == [None, None]
     assert len(capsys.readouterr().out.splitlines()) == 2

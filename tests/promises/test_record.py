@@ -9,6 +9,7 @@ from tests.promises.stored import STORED, versions_with
 from tests.recording.shop import ended, shop
 
 
+@pytest.mark.usefixtures("patient_record")
 @pytest.mark.parametrize("version", versions_with("record.tar.xz"))
 def test_a_stored_record_has_its_ends_figures_and_events_and_the_next_run_adds_to_it(version, tmp_path):
     with tarfile.open(STORED / version / "record.tar.xz") as packed:

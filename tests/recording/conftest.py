@@ -8,15 +8,12 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine import recorded
 from streamweave_lab.recording import recorder, writer
 
 
 @pytest.fixture(autouse=True)
-def _patient(monkeypatch: pytest.MonkeyPatch) -> None:
+def _patient(patient_record: None) -> None:
     """Let runs wait for their first and last write also on a busy machine."""
-    monkeypatch.setattr(recorded, "FIRST_SECONDS", 60.0)
-    monkeypatch.setattr(recorded, "LAST_SECONDS", 60.0)
 
 
 @pytest.fixture
@@ -39,6 +36,6 @@ def any_store(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Any]:
 
 @pytest.fixture
 def hurried(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let the record's seconds pass a hundred times as fast."""
-    for module, name in [(recorder, "LOOK"), (recorder, "BEHIND"), (writer, "RETRY"), (writer, "HANG")]:
+    """Let the record look and retry a hundred times as often. A slow shelf does not count as hanging any sooner."""
+    for module, name in [(recorder, "LOOK"), (recorder, "BEHIND"), (writer, "RETRY")]:
         monkeypatch.setattr(module, f"{name}_SECONDS", getattr(module, f"{name}_SECONDS") / 100)

@@ -84,7 +84,9 @@ def test_run_to_end_records_real_times_and_mentions_only_a_bad_end(store, read):
 
 KILLED = """
 import asyncio, os, sys, streamweave_lab as sw
+from streamweave_lab.engine import recorded
 from streamweave_lab.recording import recorder
+recorded.FIRST_SECONDS = 60.0
 recorder.LOOK_SECONDS, recorder.BEHIND_SECONDS = 0.02, 0.05
 def step(n):
     return os.kill(os.getpid(), 9) if sys.argv[2] == "first item" else n
@@ -126,8 +128,9 @@ def test_the_record_names_the_line_that_blocks_the_loop_and_the_signal_that_wait
     def blocking(_):
         note_signal(runs[0], "SIGTERM")
         for _ in range(3000):
-            if (end := sw.read_record(store).runs[0].end).blocked_in and end.signal:
-                seen.append(end)
+            seen[:] = [end := sw.read_record(store).runs[0].end]
+            # A stall that began before this call is laid to other code, until most of it has been spent here.
+            if end.signal and end.blocked_by == "node read" and (end.blocked_in or "").endswith("in blocking"):
                 assert end.blocked_in[:12] in runs[0].explain().of("blocked")[0].sentence
                 break
             threading.Event().wait(0.02)

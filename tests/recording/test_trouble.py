@@ -12,6 +12,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.engine import recorded
 from streamweave_lab.errors import StateError
+from streamweave_lab.recording import writer
 from streamweave_lab.state.lease import Lease
 from streamweave_lab.state.shelves import FolderShelf
 from tests.recording.shop import Quiet, ended, endless, events, pages, shop, until
@@ -74,7 +75,7 @@ def test_a_disk_that_refuses_is_reported_once_and_the_record_catches_up_later(st
             run = endless().start(store=store)
             await work(run)
             await until(lambda: len(attempts) > 3)
-            assert run.status().ready
+            await until(lambda: run.status().ready)  # it is not ready just after the machine has stood still
         await run.drain()
         return run
 
@@ -110,12 +111,13 @@ def test_a_shelf_that_hangs_holds_up_neither_the_loop_nor_items_nor_the_end(stor
     async def main():
         run = endless().start(store=store)
         await work(run)
-        await until(lambda: events(run, "record.failed"))
+        await until(lambda: threads and events(run, "record.failed"))
         assert (await run.drain()).complete
         return run
 
     monkeypatch.setattr(FolderShelf, method, hang)
-    monkeypatch.setattr(recorded, "FIRST_SECONDS", 0.01)
+    monkeypatch.setattr(recorded, "FIRST_SECONDS", 0.0)
+    monkeypatch.setattr(writer, "HANG_SECONDS", 0.1)
     try:
         run = asyncio.run(main())
     finally:

@@ -180,7 +180,6 @@ def test_a_reload_that_is_watched_for_long_asks_for_more_time(
     async def main() -> None:
         run = endless().start(Settings())
         with notifying(run, manager.environ):
-            await manager.hears()
             notifier = notifier_of(run)
             assert notifier is not None
             heard: list[Message] = []
@@ -190,6 +189,8 @@ def test_a_reload_that_is_watched_for_long_asks_for_more_time(
                 while sum(word in message for message in heard) < times:
                     heard.extend(await asyncio.wait_for(manager.hears(), 60))
 
+            await hear("READY", 1)  # a slow start says other things first, and no reload is reported before it
+            heard.clear()
             notifier.reload_begins()
             await asyncio.gather(run.configure(None, 0.2, limit=4), hear("EXTEND_TIMEOUT_USEC", 2))
             notifier.reload_ended()
