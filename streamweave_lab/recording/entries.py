@@ -13,7 +13,8 @@ import zlib
 from collections.abc import Iterable, Mapping
 from dataclasses import fields
 from functools import cache
-from typing import Any, NamedTuple, TypeVar, cast
+from numbers import Integral
+from typing import Any, NamedTuple, SupportsFloat, TypeVar, cast
 
 import msgspec
 from pydantic import TypeAdapter
@@ -47,9 +48,9 @@ class Entry(NamedTuple):
     def of(cls, kind: bytes, at: float, value: object) -> Entry:
         """Return an entry for a document."""
         try:
-            text = msgspec.json.encode(value, enc_hook=vars)
+            text = msgspec.json.encode(value, enc_hook=_plain)
         except UnicodeEncodeError:  # half of a surrogate pair, as in the name of a file that is not UTF-8
-            text = json.dumps(value, default=_fields).encode()
+            text = json.dumps(value, default=_plain).encode()
         return cls(kind, at, zlib.compress(text, 3))
 
     def value(self, kind: type[T]) -> T | None:
@@ -62,7 +63,12 @@ class Entry(NamedTuple):
         return found
 
 
-def _fields(value: Any) -> dict[str, Any]:
+def _plain(value: Any) -> Any:
+    """Return what JSON has for a value. Times, counts and names come from users, so they may be those of NumPy."""
+    if isinstance(value, str):
+        return str.__str__(value)
+    if isinstance(value, SupportsFloat):
+        return int(value) if isinstance(value, Integral) else float(value)
     return vars(value) if hasattr(value, "__dict__") else {f.name: getattr(value, f.name) for f in fields(value)}
 
 

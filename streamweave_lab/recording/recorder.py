@@ -101,7 +101,7 @@ class Recorder:
         """Return the entries of the last ten minutes up to now, and a pulse."""
         self.look()
         with self._lock:
-            quiet = [] if self._quiet is None else [_moment(self._quiet)]
+            quiet = _moments(self._quiet)
             routine = [Entry.of(ROUTINE, event.at, event) for event in self._routine.copy().values()]
             return [*self._recent, *routine, *quiet, Entry.of(PULSE, self._pulse.heard_at or 0.0, self._pulse)]
 
@@ -146,7 +146,7 @@ class Recorder:
         if self._is_idle:
             self._quiet = status
         else:
-            moments = [_moment(each) for each in (self._quiet, status) if each is not None]
+            moments = _moments(self._quiet, status)
             self._keep([*(Entry.of(EVENT, event.at, event) for event in events), *moments], status.taken_at)
             self._seen, self._quiet = seen, None
         waited = now - self._written_at
@@ -189,8 +189,12 @@ class Recorder:
         return pulse
 
 
-def _moment(status: Status) -> Entry:
-    return Entry.of(MOMENT, status.taken_at, vars(status) | {"events": ()})
+def _moments(*looks: Status | None) -> list[Entry]:
+    entries = []
+    for status in filter(None, looks):
+        with suppress(TypeError, ValueError):  # figures that cannot be written must not cost the run's events and end
+            entries.append(Entry.of(MOMENT, status.taken_at, vars(status) | {"events": ()}))
+    return entries
 
 
 def _activity(status: Status) -> object:

@@ -9,8 +9,10 @@ import subprocess
 import sys
 import threading
 from contextlib import suppress
+from fractions import Fraction
 from pathlib import Path
 
+import numpy as np
 import pytest
 from pydantic import SecretStr
 
@@ -18,7 +20,7 @@ import streamweave_lab as sw
 from streamweave_lab.engine.recorded import note_signal
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import book
-from streamweave_lab.recording.entries import unpacked
+from streamweave_lab.recording.entries import MOMENT, Entry, unpacked
 from streamweave_lab.status.run_end import RunEnd
 from tests.recording.shop import ended, endless, events, pages, price, shop, until
 
@@ -239,6 +241,26 @@ def test_a_run_on_workers_keeps_a_record_too(store):
     assert (failed.end.how, finished.end.how, finished.last_status().node("out").items_in) == (
         "failed", "finished", {"in": 2},
     )  # fmt: skip
+
+
+@pytest.mark.parametrize("number", [np.float64, np.float32, np.int64, Fraction])
+def test_times_and_names_of_other_libraries_are_recorded(store, number):
+    source = sw.Replay(np.str_("rows"), [{"t": number(t)} for t in range(30)], time="t")
+    ended(
+        sw.Graph(np.str_("shop"), source >> sw.Window("tens", sw.count(), sw.Tumbling("10s")) >> sw.Count("out")), store
+    )
+    (run,) = sw.read_record(store).runs
+    assert (run.end.how, run.last_status().node("rows").newest) == ("finished", 29)
+
+
+def test_the_end_is_recorded_also_if_the_figures_cannot_be(store, monkeypatch):
+    def of(kind, at, value):
+        return real(kind, at, object() if kind == MOMENT else value)
+
+    real = Entry.of
+    monkeypatch.setattr(Entry, "of", of)
+    ended(shop({"price": 1}), store)
+    assert sw.read_record(store).runs[0].end.how == "finished"
 
 
 def test_a_killed_run_says_how_much_of_its_work_is_in_no_checkpoint():
