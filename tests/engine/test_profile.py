@@ -243,6 +243,21 @@ def test_a_debugger_and_the_alarm_of_the_user_are_left_alone():
     assert not alarms
 
 
+def test_a_timeout_that_the_users_function_sets_for_each_call_does_not_ring():
+    def with_timeout(n):
+        before = signal.signal(signal.SIGALRM, lambda *_: alarms.append(n))
+        time.sleep(0.02)  # slow
+        signal.alarm(600)
+        signal.alarm(0)
+        handlers.add(before)
+        signal.signal(signal.SIGALRM, before)
+
+    alarms, handlers = [], set()
+    first = profile_of(sw.ForEach("slow", with_timeout)).lines[0]
+    assert (alarms, handlers) == ([], {signal.SIG_DFL})
+    assert first.text.endswith("# slow")
+
+
 def test_a_run_that_ends_meanwhile_gives_what_was_seen():
     profile = profile_of(sw.Replay("few", range(20)), sw.Map("slow", sleeps), seconds=60)
     assert profile.seconds < 50

@@ -11,8 +11,10 @@ import sys
 import threading
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
+from importlib import import_module
 from random import Random
 from types import FrameType
+from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 
@@ -24,6 +26,9 @@ _SHORTEST = 1e-5
 _SWITCH_SECONDS = 2e-5
 """How soon the sampling thread gets the GIL."""
 _SILENCE = 0.1
+_HANDLERS: Any = import_module("_signal")
+"""`signal.signal` calls this module, however it was imported. Python has no other way to hear of a new handler."""
+_SET_HANDLER = _HANDLERS.signal
 
 
 @dataclass(eq=False)
@@ -61,6 +66,7 @@ class Sampler:
             signal.signal(signal.SIGALRM, self._on_signal)
             signal.siginterrupt(signal.SIGALRM, False)
             self._signalled, self._tended = threading.get_ident(), SYSTEM_CLOCK.now()
+            _HANDLERS.signal = self._before_handler_changes
             self._set_timer()
         self.tend()
 
@@ -102,8 +108,16 @@ class Sampler:
         except RecursionError:  # it would be raised in the user's function; the thread takes over
             return
 
+    def _before_handler_changes(self, number: int, handler: Any) -> Any:
+        """Stand in for `signal.signal`, so that our timer never rings in the handler of a user's own timeout."""
+        if number == signal.SIGALRM and _is_main():
+            self._give_timer_back()
+        return _SET_HANDLER(number, handler)
+
     def _give_timer_back(self) -> None:
         had, self._signalled = self._signalled, None
+        if _HANDLERS.signal == self._before_handler_changes:
+            _HANDLERS.signal = _SET_HANDLER
         if had is not None and signal.getsignal(signal.SIGALRM) == self._on_signal:
             signal.setitimer(signal.ITIMER_REAL, 0)
             signal.signal(signal.SIGALRM, signal.SIG_DFL)
