@@ -80,6 +80,15 @@ def test_nobody_is_told_to_wait_for_a_wrong_clock() -> None:
     assert "ahead=" in future.sentence
 
 
+@pytest.mark.parametrize(("odd", "is_doubted"), [(1e6, True), (400, False)])
+def test_advice_that_one_time_from_the_future_may_have_caused_says_so(odd: float, is_doubted: bool) -> None:
+    advice = (
+        graph_of([{"at": time, "card": 1} for time in (*range(100), odd, *range(100, 300))]).run_to_end().lateness()
+    )
+    assert advice.lag > 0
+    assert ("ahead=" in advice.sentence) == is_doubted
+
+
 def test_items_stay_text_in_a_notebook() -> None:
     found = graph_of([{"at": time, "card": "<script>"} for time in (20, 1)]).run_to_end().lateness()
     assert "&lt;script&gt;" in found._repr_html_()

@@ -58,8 +58,9 @@ def _advice(node: str, figures: LateFigures) -> Lateness:
     trade = None if best is now else _trade(best, raised, is_mixed=figures.is_mixed)
     most = _most(best, usual[-1], figures) if best is not now and best is not usual[-1] else None
     rest = _rest(figures, choices[len(usual) :], is_advised=best is not now)
+    doubt = _doubt(figures, best.delay, now.lag)
     return Lateness(
-        node=node, sentence="; ".join(filter(None, (found, trade, most, rest))), lag=best.lag, share=best.share,
+        node=node, sentence="; ".join(filter(None, (found, trade, most, rest, doubt))), lag=best.lag, share=best.share,
         delay=best.delay, lags=raised, items=figures.items, late=figures.late, now=now, choices=choices,
         samples=figures.samples,
     )  # fmt: skip
@@ -84,6 +85,16 @@ def _without_outliers(figures: LateFigures, lag: float) -> int:
             return index
         usual, later = max(usual, more), later - count
     return len(figures.counts)
+
+
+def _doubt(figures: LateFigures, advised: float, lag: float) -> str | None:
+    """Return a warning if the advice is for many items that are far later than all others."""
+    usual = max(lag, figures.step)
+    for more in (more for more, _ in figures.counts if more <= advised and not figures.beyond):
+        if more > max(_FAR * usual, _LONG):
+            return "but first look for an event time from the future, which makes all items late: ahead= refuses it"
+        usual = max(usual, more)
+    return None
 
 
 def _found(node: str, figures: LateFigures, now: LagChoice) -> str:
