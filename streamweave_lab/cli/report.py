@@ -21,7 +21,7 @@ STORE is {PLACES}. This only reads the record there, so it works after a crash, 
 """)  # fmt: skip
 @click.argument("path", metavar="STORE")
 @click.option("--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store.")
-@click.option("--run", "number", type=int, metavar="N", help="The number of the run; default: the newest.")
+@click.option("--run", "number", type=int, metavar="N", help="The number of the run; -1 is the newest.")
 @click.option(
     "--to", "file", type=click.Path(dir_okay=False, path_type=Path), metavar="FILE",
     help="Where to write the report; default: GRAPH-report.html.",
@@ -34,7 +34,7 @@ def report(path: str, name: str | None, number: int | None, file: Path | None, o
         raise click.UsageError("--list lists all runs and writes no report; leave out --run and --to")
     record = _record_at(path, name)
     numbers = [run.end.number for run in record.runs]
-    if number is not None and number not in numbers:
+    if number is not None and number not in numbers and not -len(numbers) <= number < 0:
         raise click.UsageError(f"--run {number}: the record has no such run; --list shows those it has")
     if as_json:
         put_json([asdict(run.end) for run in record.runs])

@@ -29,7 +29,9 @@ def test_the_report_of_a_failed_run_is_written_from_its_store(folder):
     done = command("report", "state")
     assert (done.exit_code, "KeyError('price')" in done.stdout, "shop-report.html" in done.stderr) == (0, True, True)
     assert command("report", "state", "--run", "1", "--to", "first.html").exit_code == 0
-    assert all("KeyError" in (folder / name).read_text("utf-8") for name in ("shop-report.html", "first.html"))
+    assert command("report", "state", "--run", "-2", "--to", "back.html").exit_code == 0
+    for name in ("shop-report.html", "first.html", "back.html"):
+        assert "KeyError" in (folder / name).read_text("utf-8")
 
 
 def test_the_list_of_runs_writes_no_file(folder):
@@ -45,6 +47,7 @@ def test_the_list_of_runs_writes_no_file(folder):
         ("report .", "no record"),
         ("report state --graph shp", "'shop'"),
         ("report state --run 3", "--list"),
+        ("report state --run -3", "--list"),
         ("report state --to missing/report.html", "missing"),
         ("run shop:graph --record 50MB", "--checkpoint"),
         ("run shop:graph --checkpoint state --record much", "--record needs off"),
