@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, fields, is_dataclass
@@ -11,6 +12,7 @@ from enum import Enum
 from functools import lru_cache, partial
 from inspect import signature
 from itertools import islice
+from numbers import Number
 from pathlib import PurePath
 from types import CodeType, FunctionType, MemberDescriptorType, MethodType
 from typing import Any
@@ -96,7 +98,7 @@ def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
         return MASK
     if isinstance(value, str | PurePath) and name != "items" and len(str(value)) <= _LONGEST_TEXT:
         return show(_without_passwords(secrets.hide(str(value))))
-    if value is None or isinstance(value, int | float | range | date | timedelta | Enum):
+    if value is None or isinstance(value, Number | range | date | timedelta | Enum):
         return secrets.hide(show(value))
     if isinstance(value, Fold):
         return setting_text(name, value.parts, secrets, depth) if value.parts else f"sw.{value.name or 'Fold'}"
@@ -109,7 +111,7 @@ def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
     if is_dataclass(value) and (depth or type(value).__module__.startswith("streamweave_lab.")):
         named = {each.name: getattr(value, each.name) for each in fields(value) if each.repr}
         return f"{kind}({_named(named, secrets, depth)})"
-    if isinstance(value, dict | list | tuple | set | frozenset):
+    if isinstance(value, dict | list | tuple | set | frozenset | deque):
         return _collection(value, secrets, depth)
     return kind
 

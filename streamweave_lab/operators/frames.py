@@ -20,6 +20,7 @@ from streamweave_lab.graph.item_fields import fields_or_none
 from streamweave_lab.graph.names.picking import names_of
 from streamweave_lab.graph.plain_values import PLAIN_TYPES, to_cell_value
 from streamweave_lab.graph.redaction import Redact, show_item
+from streamweave_lab.operators.copies import copy_state
 from streamweave_lab.operators.looking.facts import Shown
 from streamweave_lab.operators.looking.shelves import Shelved, rows_of
 from streamweave_lab.operators.reduce import Ranking, TopK, no_key
@@ -96,7 +97,9 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
     if shows_shelves(node):
         if (origin := node._table_origin) is None:
             raise NotRunningError(node.name, asked)
-        return _keyed_columns(node, show_item if shown is None else origin.redact, each_shown)
+        if shown is None:  # the frame must not share a list or dict that the node goes on changing
+            return _keyed_columns(node, show_item, copy_state)
+        return _keyed_columns(node, origin.redact, each_shown)
     return {"count": [node.count]}
 
 

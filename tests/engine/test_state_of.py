@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import date
-from enum import Enum
+from decimal import Decimal
+from enum import Enum, StrEnum
 from typing import Any
 
 import httpx
+import pandas as pd
 import pytest
 from pydantic import SecretStr
 
@@ -185,6 +188,10 @@ class Colour(Enum):
     RED = 1
 
 
+class Size(StrEnum):
+    LARGE = "large"
+
+
 @dataclass(frozen=True)
 class Place:
     floor: int
@@ -195,6 +202,8 @@ class Place:
     [
         (7, "7"), ("7", "7"), ("", "''"), (None, "None"), (1.5, "1.5"), ("a, b", "a, b"), (("a", 1), "a, 1"),
         (date(2024, 3, 1), "2024-03-01"), (Colour.RED, "Colour.RED"), (Place(2), "Place(floor=2)"),
+        (float("inf"), "inf"), (Decimal("1E-7"), "1E-7"), (Size.LARGE, "Size.LARGE"), (Size.LARGE, "large"),
+        (pd.Timestamp("2024-03-01 00:00:00.000000001"), "2024-03-01 00:00:00.000000001"),
     ],
 )  # fmt: skip
 def test_a_key_is_found_as_an_object_and_as_it_is_typed(key: Any, typed: str) -> None:
@@ -276,6 +285,51 @@ def test_a_node_of_ones_own_shows_the_attributes_that_it_has_set() -> None:
 
     looking(Tally("n", [1]), look)
     assert "hall" not in repr(looking(Tally("n", [1]), lambda run: run.state_of("n"), redact=lambda port, item: item))
+
+
+class Sales(sw.Step[Any, Any]):
+    def opened(self) -> None:
+        self.sold, self.total, self.recent = {}, Decimal(0), deque(maxlen=2)
+
+    def on_item(self, item: Any) -> None:
+        self.sold[item["what"]] = self.sold.get(item["what"], 0) + 1
+        self.total += Decimal("1.50")
+        self.recent.append(item["t"])
+
+
+SALES = [{"what": "cookies", "t": t} for t in (1, 2, 3)]
+
+
+def test_ordinary_values_of_ones_own_node_are_shown() -> None:
+    found = looking(Sales("n"), lambda run: run.state_of("n"), SALES)
+    assert (dict(found.attributes)["total"], dict(found.attributes)["recent"]) == ("Decimal('4.50')", "[2, 3]")
+    assert [(key.key, key.values[0].value) for key in found.keys] == [("'cookies'", "{sold=3}")]
+
+
+def test_a_redact_that_reveals_only_values_hides_the_keys_of_ones_own_node() -> None:
+    def redact(port: str, item: Any) -> Any:
+        return item.reveal() if port == "n.value" else item
+
+    found = looking(Sales("n"), lambda run: run.state_of("n"), SALES, redact=redact)
+    assert ("cookies" in repr(found), found.keys[0].values[0].value) == (False, "{sold=3}")
+
+
+def test_a_frame_shares_no_value_with_its_node() -> None:
+    def appended(times: list[int], reading: Any) -> list[int]:
+        times.append(reading["t"])
+        return times
+
+    async def look(run: Any) -> Any:
+        run["n"].to_pandas().iloc[0, -1].append("of the user")
+        return run["n"].to_pandas().iloc[:, -1].tolist()
+
+    assert looking(sw.Reduce("n", appended, initial=[], key="room"), look) == [[1, 3], [2]]
+
+
+def test_windows_of_less_than_a_second_are_told_apart() -> None:
+    halves = sw.Window("n", sw.count(), sw.Tumbling(seconds=0.5), key="room")
+    found = looking(halves, lambda run: run.state_of("n"), [{"room": "hall", "t": 1_700_000_000.7}])
+    assert found.keys[0].values[0].window == "2023-11-14 22:13:20.500 to 22:13:21.000 UTC"
 
 
 def test_nodes_without_state_and_wrong_questions_get_an_answer_that_helps() -> None:

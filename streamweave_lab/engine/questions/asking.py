@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from enum import Enum
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.durations import Duration, as_seconds
@@ -40,6 +41,8 @@ class Asking:
         Raises: KeyError for an unknown node; ValueError if `redact` hides the key, if the node has no keys to look up,
         or if the run has ended in another process.
         """
+        if isinstance(key, Enum) and isinstance(key, str | int):  # it equals its value, which the node may have instead
+            key = key.value
         found = await self._answer(StateQuestion(node, None if key is ... else key_text(key)))
         if found.has_ended:
             raise ValueError(found.summary)

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Generator, Iterator, Mapping
 from dataclasses import dataclass, replace
 from math import inf, isfinite
+from numbers import Number
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -198,7 +199,7 @@ class _Look:
         self._blank = NodeContents(name, "", waiting=waiting, frontier=frontier)
 
     def overview(self) -> Generator[None, None, NodeContents]:
-        attributes = tuple((name, self._own_text(name, value)) for name, value in self._attributes.items())
+        attributes = tuple((name, self._attribute_text(name, value)) for name, value in self._attributes.items())
         if not self._has_keys:
             return replace(self._blank, attributes=attributes, summary="" if attributes else self._without_state())
         census, keys = Census(self._shelves), []
@@ -254,7 +255,8 @@ class _Look:
 
     def _value(self, key: Any, held: Held) -> KeyValue:
         if self._keyed is None:
-            return KeyValue(self._own_text(key if isinstance(key, str) else "", held.value))
+            has_only_numbers = all(isinstance(each, Number) for each in held.value.values())  # as a count of "cookies"
+            return KeyValue(self._own_text(key if isinstance(key, str) and not has_only_numbers else "", held.value))
         value = self._shown.value(held.value)
         text = self._secrets.hide(show_briefly(value, 5 * _LONGEST_VALUE))  # a secret that is cut would not be found
         return KeyValue(
@@ -263,6 +265,11 @@ class _Look:
             held.items,
             self._secrets.hide(held.basis) if value is held.value else "",
         )
+
+    def _attribute_text(self, name: str, value: Any) -> str:
+        if isinstance(value, dict) and not self._shown.is_open:  # its keys are listed, as far as redact allows
+            return f"dict of {len(value):,}"
+        return self._own_text(name, value)
 
     def _own_text(self, name: str, value: Any) -> str:
         """Write an attribute as cautiously as an argument: it may be a connection or a password."""
@@ -276,8 +283,15 @@ def _window_text(start: float, end: float) -> str:
     """Return a text such as "2024-03-01 11:00:00 to 13:00:00 UTC"."""
     first, last = instant(start), instant(end)
     if first.endswith(" UTC"):
+        if last.endswith(" UTC") and (start % 1 or end % 1):
+            first, last = _with_milliseconds(start), _with_milliseconds(end)
         first, last = first.removesuffix(" UTC"), last.removeprefix(first[: len("2024-03-01 ")])
     return f"{first} to {last}"
+
+
+def _with_milliseconds(time: float) -> str:
+    seconds, milliseconds = divmod(round(time * 1000), 1000)
+    return instant(seconds).replace(" UTC", f".{milliseconds:03} UTC")
 
 
 def _timer_text(due: Due) -> str:

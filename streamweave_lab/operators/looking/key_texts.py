@@ -49,7 +49,7 @@ def can_be_typed(key: Any, depth: int = _DEEPEST) -> bool:
     """Return whether `meanings_of` makes such a key. Others must be searched for by their texts."""
     if isinstance(key, tuple):
         return bool(depth) and len(key) <= 20 and all(can_be_typed(part, depth - 1) for part in key)
-    return isinstance(key, _TYPED) and not isinstance(key, Enum)
+    return isinstance(key, _TYPED) and not isinstance(key, Enum) and not getattr(key, "nanosecond", 0)
 
 
 def meanings_of(text: str) -> list[Any]:
@@ -66,8 +66,10 @@ def _meanings(typed: str, depth: int) -> Iterator[Any]:
     yield from _times(text)
     yield from _tried(UUID, text)
     yield from dict.fromkeys((typed, text))
-    if re.fullmatch(r"-?\d+\.\d+", text):
+    if re.fullmatch(r"-?(\d+\.\d+|\d+(\.\d+)?E[-+]\d{1,3})", text):
         yield Decimal(text)
+    if text in ("inf", "-inf"):
+        yield float(text)
     if text in ("none", "true", "false"):
         yield _literal(text.title())
     if depth and (parts := _parts(text)):
