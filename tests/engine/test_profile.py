@@ -4,6 +4,7 @@ import asyncio
 import os
 import re
 import signal
+import subprocess
 import sys
 import threading
 import time
@@ -256,6 +257,23 @@ def test_a_timeout_that_the_users_function_sets_for_each_call_does_not_ring():
     first = profile_of(sw.ForEach("slow", with_timeout)).lines[0]
     assert (alarms, handlers) == ([], {signal.SIG_DFL})
     assert first.text.endswith("# slow")
+
+
+LEAVES_EARLY = """
+import asyncio, signal, streamweave_lab as sw
+async def main():
+    global profile
+    run = sw.Graph("g", sw.Replay("n", range(10**12)) >> sw.Map("slow", abs) >> sw.Count("out")).start()
+    profile = asyncio.ensure_future(run.profile("slow", 60))
+    while signal.getsignal(signal.SIGALRM) is signal.SIG_DFL:
+        await asyncio.sleep(0.01)
+asyncio.new_event_loop().run_until_complete(main())
+"""
+
+
+def test_a_process_that_ends_during_a_profile_is_not_killed_by_its_timer():
+    ended = subprocess.run([sys.executable, "-c", LEAVES_EARLY], capture_output=True, timeout=120, check=False)
+    assert ended.returncode >= 0, ended.stderr
 
 
 def test_a_run_that_ends_meanwhile_gives_what_was_seen():

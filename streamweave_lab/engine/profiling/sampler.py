@@ -6,6 +6,7 @@ which needs the GIL for it, and so sees too much of a line that gives the GIL up
 
 from __future__ import annotations
 
+import atexit
 import signal
 import sys
 import threading
@@ -57,6 +58,7 @@ class Sampler:
         self._signalled: int | None = None
         """The main thread, while the timer samples it."""
         self._due = self._pause = self._tended = 0.0
+        atexit.register(self._give_timer_back)  # Python then drops our handler, and the next signal would kill it
 
     def add(self, watch: Watch) -> None:
         """Begin to sample for a watch."""
