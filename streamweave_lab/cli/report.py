@@ -12,7 +12,7 @@ import streamweave_lab as sw
 from streamweave_lab.cli.options import json_option
 from streamweave_lab.cli.output import put_json, say
 from streamweave_lab.cli.stores import PLACES, store_at
-from streamweave_lab.recording.reading import Record, read_record
+from streamweave_lab.recording.reading import Record, index_of_run, read_record
 
 
 @click.command(help=f"""Say how the runs in a store ended, and write their report as one HTML file.
@@ -21,7 +21,7 @@ STORE is {PLACES}. This only reads the record there, so it works after a crash, 
 """)  # fmt: skip
 @click.argument("path", metavar="STORE")
 @click.option("--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store.")
-@click.option("--run", "number", type=int, metavar="N", help="The number of the run; -1 is the newest.")
+@click.option("--run", "number", type=int, metavar="N", help="The run's number; default: -1, the newest.")
 @click.option(
     "--to", "file", type=click.Path(dir_okay=False, path_type=Path), metavar="FILE",
     help="Where to write the report; default: GRAPH-report.html.",
@@ -33,9 +33,11 @@ def report(path: str, name: str | None, number: int | None, file: Path | None, o
     if only_list and (file is not None or number is not None):
         raise click.UsageError("--list lists all runs and writes no report; leave out --run and --to")
     record = _record_at(path, name)
-    numbers = [run.end.number for run in record.runs]
-    if number is not None and number not in numbers and not -len(numbers) <= number < 0:
-        raise click.UsageError(f"--run {number}: the record has no such run; --list shows those it has")
+    if number is not None:
+        try:
+            index_of_run(number, record)
+        except ValueError:
+            raise click.UsageError(f"--run {number}: the record has no such run; --list shows those it has") from None
     if as_json:
         put_json([asdict(run.end) for run in record.runs])
     else:

@@ -14,8 +14,7 @@ from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.report.markup import tag
 from streamweave_lab.jupyter.report.page import FEEDS, write_report
 from streamweave_lab.recording.past import past_in
-from streamweave_lab.recording.reading import Record, RecordedRun, read_record
-from streamweave_lab.showing import show
+from streamweave_lab.recording.reading import Record, RecordedRun, index_of_run, read_record
 from streamweave_lab.status.causes import Explanation
 from streamweave_lab.status.explain import Explained, explain
 
@@ -34,19 +33,7 @@ def open_record(
     record = store if isinstance(store, Record) else read_record(store, graph)
     if graph not in (None, record.graph):
         raise StateError(f"this is the record of graph {record.graph!r}, not of {graph!r}; leave graph= out")
-    return OpenedRecord(record, _index_of(run, record))
-
-
-def _index_of(run: object, record: Record) -> int:
-    numbers = [each.end.number for each in record.runs]
-    if run is None:
-        return next((i for i in reversed(range(len(numbers))) if record.runs[i].last_status()), len(numbers) - 1)
-    if type(run) is int and run in numbers:
-        return numbers.index(run)
-    if type(run) is int and -len(numbers) <= run < 0:
-        return len(numbers) + run
-    there = f"run {numbers[0]}" if len(numbers) == 1 else f"the runs {numbers[0]} to {numbers[-1]}"
-    raise ValueError(f"run={show(run)}: the record has {there}; give a number, or count back from -1 for the newest")
+    return OpenedRecord(record, index_of_run(run, record))
 
 
 class OpenedRecord:

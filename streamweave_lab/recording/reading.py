@@ -126,6 +126,19 @@ def _newest(events: Sequence[EventStatus]) -> tuple[EventStatus, ...]:
 # --- From a store ---
 
 
+def index_of_run(run: object, record: Record) -> int:
+    """Return the index of a run, which is given by its number or counted back from -1. Raises: ValueError."""
+    numbers = [each.end.number for each in record.runs]
+    if run is None:
+        return next((i for i in reversed(range(len(numbers))) if record.runs[i].last_status()), len(numbers) - 1)
+    if type(run) is int and run in numbers:
+        return numbers.index(run)
+    if type(run) is int and -len(numbers) <= run < 0:
+        return len(numbers) + run
+    there = f"run {numbers[0]}" if len(numbers) == 1 else f"the runs {numbers[0]} to {numbers[-1]}"
+    raise ValueError(f"run={show(run)}: the record has {there}; give a number, or count back from -1 for the newest")
+
+
 def read_record(store: Store | str | os.PathLike[str], graph: str | None = None) -> Record:
     """Return what the runs of a graph have recorded in a store, which may also be given as its path or URL.
 

@@ -76,7 +76,7 @@ def ended(items: Any, sink: Any = None, config: Any = None, **options: Any) -> A
 
 
 def answer_of(table: Any, query: Query | None = None) -> dict[str, Any]:
-    """Return what a view of a table gets, without the `rest` that it is told of after a slow read."""
+    """Return what a view of a table gets. The field `rest` is left out, because only a slow read adds it."""
     view = View(query or table._query, 0)
     table._answer({"v": view}, table._origin.ended)
     return {name: value for name, value in view.sent.items() if name != "rest"}

@@ -15,6 +15,7 @@ from numbers import Integral
 from typing import Any
 from uuid import UUID
 
+from streamweave_lab.graph.plain_values import nanoseconds_of
 from streamweave_lab.operators.looking.facts import Remark
 from streamweave_lab.showing import show, show_text
 
@@ -49,7 +50,7 @@ def can_be_typed(key: Any, depth: int = _DEEPEST) -> bool:
     """Return whether `meanings_of` makes such a key. Others must be searched for by their texts."""
     if isinstance(key, tuple):
         return bool(depth) and len(key) <= 20 and all(can_be_typed(part, depth - 1) for part in key)
-    return isinstance(key, _TYPED) and not isinstance(key, Enum) and not getattr(key, "nanosecond", 0)
+    return isinstance(key, _TYPED) and not isinstance(key, Enum) and not nanoseconds_of(key)
 
 
 def meanings_of(text: str) -> list[Any]:

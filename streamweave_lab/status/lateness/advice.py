@@ -77,24 +77,28 @@ def _choices(figures: LateFigures, lag: float) -> Iterator[LagChoice]:
         yield LagChoice(round(lag + more, 9), more, _share(lost, figures.measured), count)
 
 
+def _leaps(figures: LateFigures, lag: float) -> Iterator[int]:
+    """Yield the indexes of the histogram's steps that are far later than all steps before them."""
+    usual = max(lag, figures.step)
+    for index, (more, _) in enumerate(figures.counts):
+        if more > max(_FAR * usual, _LONG):
+            yield index
+        usual = max(usual, more)
+
+
 def _without_outliers(figures: LateFigures, lag: float) -> int:
     """Return how many steps of the histogram are below the outliers."""
-    usual, later = max(lag, figures.step), sum(count for _, count in figures.counts)
-    for index, (more, count) in enumerate(figures.counts):
-        if more > max(_FAR * usual, _LONG) and later <= max(1, _FEW * figures.measured):
+    for index in _leaps(figures, lag):
+        if sum(count for _, count in figures.counts[index:]) <= max(1, _FEW * figures.measured):
             return index
-        usual, later = max(usual, more), later - count
     return len(figures.counts)
 
 
 def _doubt(figures: LateFigures, advised: float, lag: float) -> str | None:
     """Return a warning if the advice is for many items that are far later than all others."""
-    usual = max(lag, figures.step)
-    for more in (more for more, _ in figures.counts if more <= advised and not figures.beyond):
-        if more > max(_FAR * usual, _LONG):
-            return "but first look for an event time from the future, which makes all items late: ahead= refuses it"
-        usual = max(usual, more)
-    return None
+    if figures.beyond or all(figures.counts[index][0] > advised for index in _leaps(figures, lag)):
+        return None
+    return "but first look for an event time from the future, which makes all items late: ahead= refuses it"
 
 
 def _found(node: str, figures: LateFigures, now: LagChoice) -> str:
