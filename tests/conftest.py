@@ -7,7 +7,9 @@ from contextlib import contextmanager
 from typing import Any
 
 import pytest
+from ephemeral_port_reserve import reserve
 from hypothesis import HealthCheck, settings
+from jupyter_client.connect import LocalPortCache
 
 from tests import messages
 from tests.examples import examples
@@ -73,6 +75,8 @@ def pytest_collection_finish() -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    # Jupyter picks a kernel's ports without reserving them. The kernel dies if another test takes one while it starts.
+    LocalPortCache.find_available_port = lambda _self, ip: reserve(ip)
     if config.getoption("reword", default=False):
         messages.reworded = {}
         pytest.raises, pytest.warns = _any_message(pytest.raises), _any_message(pytest.warns)

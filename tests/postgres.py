@@ -7,7 +7,6 @@ The fixtures `pgbouncer` and `pgbouncer_in_session_mode` lead to the same place 
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -19,6 +18,7 @@ from urllib.parse import quote, urlsplit
 
 import psycopg
 import pytest
+from ephemeral_port_reserve import reserve
 
 PASSWORD = "pa/ss@word"
 _NAMES = count(1)
@@ -34,8 +34,7 @@ class Server:
         self._user = _owner_of(self.folder)
         password = self.folder / "password"
         password.write_text(PASSWORD)
-        with socket.create_server((host, 0)) as free:
-            self.port: int = free.getsockname()[1]
+        self.port: int = reserve(host)
         how = ["--username=me", "--auth-local=trust", "--auth-host=scram-sha-256", f"--pwfile={password}"]
         subprocess.run(
             [self._programs / "initdb", "-D", self.folder / "data", "--encoding=UTF8", "--no-sync", *how],
@@ -94,8 +93,7 @@ class Pooler:
         program = shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin")
         assert program, "the tests need PgBouncer; tests/run installs it"
         self.folder = Path(tempfile.mkdtemp(prefix="streamweave-pgbouncer-"))
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            port = free.getsockname()[1]
+        port = reserve()
         self.url = f"postgresql://me:{quote(PASSWORD, safe='')}@127.0.0.1:{port}/pooled"
         # PgBouncer refuses options in a URL and resets settings, so only a role can have the search path.
         server, schema = urlsplit(direct), direct.rpartition("%3D")[2]

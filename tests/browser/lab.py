@@ -25,7 +25,6 @@ import json
 import os
 import secrets
 import shutil
-import socket
 import subprocess
 import sys
 import time
@@ -35,6 +34,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ephemeral_port_reserve import reserve
 from playwright.sync_api import Browser, sync_playwright
 
 from tests.browser.notebook import Notebook
@@ -83,7 +83,7 @@ class Lab:
         self.artifacts.mkdir(parents=True, exist_ok=True)
         self._decline_news()
         self._spare_the_build_check()
-        self.url = f"http://127.0.0.1:{_free_port()}"
+        self.url = f"http://127.0.0.1:{reserve()}"
         self._log = (self._folder / "jupyter.log").open("wb")
         self._server = subprocess.Popen(
             self._command(), env=self._surroundings(), cwd=self.root, stdout=self._log, stderr=subprocess.STDOUT
@@ -236,10 +236,3 @@ def _notebook(cells: Sequence[str]) -> dict[str, Any]:
         "nbformat": 4,
         "nbformat_minor": 5,
     }
-
-
-def _free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-        return port

@@ -8,11 +8,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from ephemeral_port_reserve import reserve
 from playwright.sync_api import Browser, Locator, expect
 
 import streamweave_lab as sw
 from tests.browser.axe import findings
-from tests.browser.lab import Lab, _free_port, _notebook
+from tests.browser.lab import Lab, _notebook
 from tests.browser.traffic import Traffic
 
 pytestmark = pytest.mark.browser
@@ -160,7 +161,7 @@ def test_all_widgets_work_in_a_page_that_loads_them_too_slowly_for_anywidget(lab
 @pytest.mark.long
 def test_a_chart_and_a_table_are_live_in_voila(lab: Lab) -> None:
     more = 'button = ipywidgets.Button(description="More")\nbutton.on_click(lambda _: later(give, range(50)))\nbutton'
-    file, port = lab.root / "dashboard.ipynb", _free_port()
+    file, port = lab.root / "dashboard.ipynb", reserve()
     file.write_text(
         json.dumps(_notebook([START, BOX, f"later = asyncio.get_running_loop().call_soon_threadsafe\n{more}"]))
     )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
 import subprocess
 import sys
 from collections import Counter
@@ -17,6 +16,7 @@ import httpx
 import pytest
 import yaml
 from click.testing import CliRunner
+from ephemeral_port_reserve import reserve
 
 from streamweave_lab.cli.main import main
 from streamweave_lab.cli.outcome import Exit
@@ -35,19 +35,13 @@ plant = sw.Graph("plant", Readings("readings") >> totals >> sw.Count("all"))
 """
 
 
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port: int = free.getsockname()[1]
-        return port
-
-
 class Pods:
     """Starts containers as processes: with files where the volumes would be, and this machine as the network."""
 
     def __init__(self, folder: Path, database: str) -> None:
         self.folder = folder
         self.secrets = {"url": database.replace(f":{quote(PASSWORD, safe='')}@", "@"), "password": PASSWORD}
-        self.here = {"/etc/streamweave": str(folder), "plant-scheduler:8786": f"127.0.0.1:{free_port()}"}
+        self.here = {"/etc/streamweave": str(folder), "plant-scheduler:8786": f"127.0.0.1:{reserve()}"}
         (folder / "tls").mkdir()
         (folder / "token").mkdir()
         (folder / "token/token").write_text(TOKEN)
@@ -142,7 +136,7 @@ def test_the_commands_of_the_manifests_run_the_graph_and_end_in_time(pods):
             return process
 
         def start_worker():
-            health = free_port()
+            health = reserve()
             process = start(worker["containers"][0], dashboard_address=f"127.0.0.1:{health}")
             wait_for(lambda: answers(f"http://127.0.0.1:{health}/health"), process)
             return process
@@ -153,7 +147,7 @@ def test_the_commands_of_the_manifests_run_the_graph_and_end_in_time(pods):
             assert process.wait(PATIENCE) == code, Path("log").read_text()
             assert monotonic() - began < pod["terminationGracePeriodSeconds"]
 
-        health = free_port()
+        health = reserve()
         at = {"port": scheduler_port, "dashboard_address": f"127.0.0.1:{health}"}
         leading = start(scheduler["containers"][0], **at)
         wait_for(lambda: answers(f"http://127.0.0.1:{health}/health"), leading)
@@ -163,7 +157,7 @@ def test_the_commands_of_the_manifests_run_the_graph_and_end_in_time(pods):
         working = start_worker()
         assert waiting.wait(PATIENCE) == 0, Path("log").read_text()
 
-        port = free_port()
+        port = reserve()
         running = start(coordinator["containers"][0], serve=f"127.0.0.1:{port}")
         wait_for(lambda: answers(f"http://127.0.0.1:{port}/ready"), running)
         assert states(port) == {"running": 4}

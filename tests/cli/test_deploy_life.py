@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -14,6 +13,7 @@ import httpx
 import pytest
 import yaml
 from click.testing import CliRunner
+from ephemeral_port_reserve import reserve
 
 from streamweave_lab.cli.main import main
 from streamweave_lab.cli.outcome import Exit
@@ -120,8 +120,7 @@ def kubelet(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "path", [*sys.path])
     (tmp_path / "plant.py").write_text(PLANT)
     (tmp_path / "plant.toml").write_text("schema_version = 1\nleast = 1\n")
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = reserve()
     asked = ["plant.py:plant", "--config", "plant.toml", "--image", "registry.example/plant:1", "--port", str(port)]
     done = CliRunner().invoke(main, ["deploy", "kubernetes", *asked, "--to", "k8s"])
     assert done.exit_code == 0, done.output

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
 import sqlite3
 import subprocess
 import sys
@@ -17,6 +16,7 @@ from urllib.parse import quote
 
 import httpx
 import psutil
+from ephemeral_port_reserve import reserve
 
 import streamweave_lab as sw
 from streamweave_lab.ops.deploy.dask_pods import DASK_ENVIRONMENT
@@ -28,11 +28,6 @@ PATIENCE = 180.0
 SHARDS = 4
 TOKEN = "of-the-tests-of-failures-1234567890"
 NO_DASHBOARD = ("--no-dashboard", "--dashboard-address", "127.0.0.1:0")
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        return free.getsockname()[1]
 
 
 def is_alive(process: psutil.Process) -> bool:
@@ -48,7 +43,7 @@ class Stage:
     def __init__(self, shop: Shop, store: str | Path) -> None:
         self.shop, self.folder = shop, shop.folder
         self.store = str(store).replace(f":{quote(PASSWORD, safe='')}@", "@")  # commands take it from PGPASSWORD
-        self.port = free_port()
+        self.port = reserve()
         self.scheduler = ""
         """The address of the scheduler that `start_scheduler` has started."""
         self.service: psutil.Popen | None = None
@@ -112,7 +107,7 @@ class Stage:
         (tls / "ca.crt").write_text((tls / "tls.crt").read_text())
         for each in DASK_ENVIRONMENT:
             self.environment[each["name"]] = each["value"].replace("/etc/streamweave", str(self.folder))
-        port = str(free_port())
+        port = str(reserve())
         self.scheduler = f"tls://{host}:{port}"
         where = ("--protocol", "tls", "--host", f"tls://{host}", "--port", port)
         scheduler = self.start("dask", "scheduler", *where, *NO_DASHBOARD)

@@ -6,7 +6,6 @@ import asyncio
 import json
 import os
 import re
-import socket
 import subprocess
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -19,6 +18,7 @@ from urllib.parse import quote
 from urllib.request import urlopen
 
 import pytest
+from ephemeral_port_reserve import reserve
 
 import streamweave_lab as sw
 from tests.cluster.orders import Shop
@@ -162,8 +162,7 @@ class Prometheus:
             "rule_files": ["rules.yml"],
             "scrape_configs": [{"job_name": "weave", "static_configs": [{"targets": targets}]}],
         }))  # fmt: skip
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.address = f"127.0.0.1:{free.getsockname()[1]}"
+        self.address = f"127.0.0.1:{reserve()}"
         self._log = (folder / "log").open("w")
         options = {
             "config.file": folder / "prometheus.yml",

@@ -4,6 +4,7 @@ import asyncio
 import time
 
 import pytest
+from ephemeral_port_reserve import reserve
 from redis.crc import key_slot
 
 import streamweave_lab as sw
@@ -11,7 +12,6 @@ from streamweave_lab import connectors as c
 from streamweave_lab.connectors.redis.destination import counts_key
 from streamweave_lab.errors import RunFailedError, ServerError
 from tests.systems.redis.runs import numbers, texts, write
-from tests.systems.servers.process import free_port
 from tests.systems.servers.redis import RedisProcess
 from tests.systems.shared.board import until
 
@@ -121,7 +121,7 @@ def test_rows_that_the_server_has_lost_fail_the_run_and_on_gap_continues_it(tmp_
 @pytest.mark.parametrize("said", ["read only replica", "maxmemory"])
 def test_a_replica_or_a_full_server_makes_the_run_wait(said):
     trouble, cure = {
-        "read only replica": (f"REPLICAOF 127.0.0.1 {free_port()}", "REPLICAOF NO ONE"),
+        "read only replica": (f"REPLICAOF 127.0.0.1 {reserve()}", "REPLICAOF NO ONE"),
         "maxmemory": ("CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0"),
     }[said]
 

@@ -9,7 +9,6 @@ import json
 import logging
 import os
 import shutil
-import socket
 import subprocess
 import tempfile
 import time
@@ -19,6 +18,7 @@ from typing import Any, Self
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
+from ephemeral_port_reserve import reserve
 
 POM = Path(__file__).with_name("kafka.pom.xml")
 PATIENCE = 120.0
@@ -45,14 +45,6 @@ def jars() -> Path:
     return folder
 
 
-def _free_ports(count: int) -> list[int]:
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
-
-
 class KafkaBroker:
     """A broker that keeps its ports and its data over a restart.
 
@@ -65,7 +57,7 @@ class KafkaBroker:
 
     def __init__(self, *, fast: bool = False, properties: Mapping[str, object] | None = None) -> None:
         self.folder = Path(tempfile.mkdtemp(prefix="kafka-"))
-        self.port, self.secure_port, self._controller_port = _free_ports(3)
+        self.port, self.secure_port, self._controller_port = reserve(), reserve(), reserve()
         self.address = f"127.0.0.1:{self.port}"
         self.secure_address = f"127.0.0.1:{self.secure_port}"
         self.ca_file = self.folder / "cert.pem"

@@ -8,11 +8,12 @@ import subprocess
 import time
 from contextlib import contextmanager, suppress
 
+from ephemeral_port_reserve import reserve
 from paho.mqtt.client import CallbackAPIVersion, Client, MQTTv5
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
-from tests.systems.servers.process import ServerProcess, free_port
+from tests.systems.servers.process import ServerProcess
 
 PATIENCE = 30
 
@@ -49,7 +50,7 @@ class Mosquitto(ServerProcess):
         (self.folder / "conf").write_text("\n".join([*lines, *(self._tls_listener() if tls else ()), ""]))
 
     def _tls_listener(self):
-        port, self.ca_file, self.key_file = free_port(), self.folder / "cert.pem", self.folder / "key.pem"
+        port, self.ca_file, self.key_file = reserve(), self.folder / "cert.pem", self.folder / "key.pem"
         self.secure_address = f"mqtts://127.0.0.1:{port}"
         make = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
         names = ["-subj", "/CN=127.0.0.1", "-addext", "subjectAltName=IP:127.0.0.1", "-days", "2"]

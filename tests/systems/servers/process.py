@@ -9,10 +9,7 @@ from pathlib import Path
 from time import monotonic, sleep
 from typing import Self
 
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        return free.getsockname()[1]
+from ephemeral_port_reserve import reserve
 
 
 class ServerProcess:
@@ -22,7 +19,7 @@ class ServerProcess:
 
     def __init__(self) -> None:
         self.folder = Path(tempfile.mkdtemp(prefix=f"streamweave-{type(self).__name__.lower()}-"))
-        self.port = free_port()
+        self.port = reserve()
         self.process: subprocess.Popen | None = None
 
     def command(self) -> list:

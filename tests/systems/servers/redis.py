@@ -5,10 +5,11 @@ import signal
 import subprocess
 
 import redis
+from ephemeral_port_reserve import reserve
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from tests.systems.servers.process import ServerProcess, free_port
+from tests.systems.servers.process import ServerProcess
 
 _NUMBERS = itertools.count(1)
 
@@ -63,7 +64,7 @@ class RedisProcess(ServerProcess):
         return [{name.decode(): value.decode() for name, value in fields.items()} for _, fields in entries]
 
     def _add_tls(self) -> None:
-        port = free_port()
+        port = reserve()
         self.secure_address = f"rediss://127.0.0.1:{port}"
         self.ca_file, self.key_file = self.folder / "cert.pem", self.folder / "key.pem"
         make = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
