@@ -19,6 +19,7 @@ import psycopg
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.ops.config_journal import Journal
 from tests.cli.conftest import Start
 from tests.http.helpers import until
 from tests.messages import mentions, wording
@@ -204,9 +205,9 @@ def test_sighup_and_a_changed_file_reload_and_a_bad_one_is_refused(begin: Start,
     assert mentions(said(command, "refused"), "pace is -1 in plant.toml")
     command.send_signal(signal.SIGTERM)
     assert ended(command)[0] == 0
-    outcomes = [json.loads(line.partition(" ")[2])["outcome"] for line in (here / "journal").read_text().splitlines()]
-    assert outcomes[:3] == ["started", "proposed", "applied"]
-    assert "refused" in outcomes
+    # The refusal may be written before the outcome of the change ahead of it, so the order of the lines is not known.
+    outcomes = [version.outcome for version in reversed(Journal(here / "journal", None).versions())]
+    assert outcomes[:3] == ["started", "applied", "refused"]
 
 
 def test_a_served_run_is_drained_from_elsewhere_with_the_token_that_was_made(
