@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
-from time import perf_counter
+from threading import Event, Thread
 from typing import Any
 
 import pytest
@@ -124,6 +125,23 @@ def test_a_dropped_table_is_created_again_and_reported(table: Table) -> None:
     assert table.numbers() == [2]
 
 
+@contextmanager
+def ticks_of_a_thread() -> Iterator[list[None]]:
+    """Yield a list that grows every 10 ms. Unlike a clock, it stands still while the whole machine does."""
+    ticks: list[None] = []
+    over = Event()
+
+    def tick() -> None:
+        while not over.wait(0.01):
+            ticks.append(None)
+
+    Thread(target=tick, daemon=True).start()
+    try:
+        yield ticks
+    finally:
+        over.set()
+
+
 @pytest.mark.parametrize("at_the_start", [False, True])
 def test_a_run_waits_for_a_locked_table_without_holding_the_event_loop(
     table: Table, store: SqliteStore, at_the_start: bool, monkeypatch: pytest.MonkeyPatch
@@ -140,16 +158,16 @@ def test_a_run_waits_for_a_locked_table_without_holding_the_event_loop(
         if not at_the_start:
             await run.checkpoint()
             other.execute(lock)
-        putting, longest = asyncio.ensure_future(queue.put({"n": 1})), 0.0
+        putting, longest = asyncio.ensure_future(queue.put({"n": 1})), 0
         while not any(event.event == "sink.waiting" for event in run.status().events):
-            began = perf_counter()
+            before = len(ticks)
             await asyncio.sleep(0.01)
-            longest = max(longest, perf_counter() - began)
+            longest = max(longest, len(ticks) - before)
         other.rollback()
         await putting
         await run.drain()
-        assert longest < 0.45, "less than one wait for a lock, with room for a busy machine"
+        assert longest < 35, "one wait for a lock lasts about 50 ticks"
 
-    with closing(table.connect()) as other:
+    with closing(table.connect()) as other, ticks_of_a_thread() as ticks:
         asyncio.run(main(other))
     assert table.numbers() == [1]
