@@ -276,6 +276,24 @@ def test_a_process_that_ends_during_a_profile_is_not_killed_by_its_timer():
     assert ended.returncode >= 0, ended.stderr
 
 
+BLOCKS_THE_SIGNAL = """
+import signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM])
+import asyncio, streamweave_lab as sw
+async def main():
+    run = sw.Graph("g", sw.Replay("n", range(10**12)) >> sw.Map("slow", abs) >> sw.Count("out")).start()
+    await run.profile("slow", 0.3)
+    await run.stop()
+asyncio.run(main())
+signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGALRM])
+"""
+
+
+def test_a_signal_that_was_blocked_during_a_profile_does_not_kill_the_process_later():
+    ended = subprocess.run([sys.executable, "-c", BLOCKS_THE_SIGNAL], capture_output=True, timeout=120, check=False)
+    assert ended.returncode == 0, ended.stderr
+
+
 def test_a_run_that_ends_meanwhile_gives_what_was_seen():
     profile = profile_of(sw.Replay("few", range(20)), sw.Map("slow", sleeps), seconds=60)
     assert profile.seconds < 50

@@ -57,6 +57,7 @@ class Sampler:
         self._has_thread = False
         self._signalled: int | None = None
         """The main thread, while the timer samples it."""
+        self._expects_signal = False
         self._due = self._pause = self._tended = 0.0
         atexit.register(self._give_timer_back)  # Python then drops our handler, and the next signal would kill it
 
@@ -95,10 +96,11 @@ class Sampler:
         # Each signal leaves a byte in the loop's socket. If a blocked loop let that fill up, SIGTERM would be lost.
         self._pause = max(_PAUSE, (now - self._tended) / 20)
         pause = _SHORTEST + self._dice.expovariate(1 / self._pause)
-        self._due = now + pause
+        self._due, self._expects_signal = now + pause, True
         signal.setitimer(signal.ITIMER_REAL, pause)
 
     def _on_signal(self, _number: int, frame: FrameType | None) -> None:
+        self._expects_signal = False
         thread, now = self._signalled, SYSTEM_CLOCK.now()
         watches = [each for each in self._watches if thread in each.threads and self._due < each.until]
         if thread is None or frame is None or not watches:
@@ -121,8 +123,21 @@ class Sampler:
         if _HANDLERS.signal == self._before_handler_changes:
             _HANDLERS.signal = _SET_HANDLER
         if had is not None and signal.getsignal(signal.SIGALRM) == self._on_signal:
-            signal.setitimer(signal.ITIMER_REAL, 0)
+            if not signal.setitimer(signal.ITIMER_REAL, 0)[0]:
+                self._wait_for_last_signal()
+            signal.signal(signal.SIGALRM, signal.SIG_IGN)  # drops a blocked signal, which would kill the process later
             signal.signal(signal.SIGALRM, signal.SIG_DFL)
+
+    def _wait_for_last_signal(self) -> None:
+        """Wait briefly for a signal that another thread has caught, but not yet passed on to Python.
+
+        Without our handler, Python would print an error for it, or call the next handler.
+        """
+        never = threading.Event()
+        for _ in range(round(_SILENCE / _PAUSE)):
+            if not self._expects_signal:
+                return
+            never.wait(_PAUSE)
 
     def _wanted_of_thread(self) -> list[tuple[Watch, int]]:
         now = SYSTEM_CLOCK.now()
