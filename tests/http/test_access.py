@@ -156,9 +156,9 @@ def test_a_served_run_notes_that_its_token_file_was_emptied(run: LocalRun, tmp_p
     file.write_text(LONG)
     with serve(run, token_file=file):
         file.write_text("")
-        until(lambda: run.events[0].event == "token.refused")
+        until(lambda: "token.refused" in [event.event for event in run.events])
         file.write_text(LONG[::-1] + "y")
-        until(lambda: run.events[0].event == "token.renewed")
+        until(lambda: "token.renewed" in [event.event for event in run.events])
 
 
 @pytest.mark.parametrize("given", ["", "a", "A-token-of-a-test-0123456789", TOKEN + "x", "ü", "\udcff"])

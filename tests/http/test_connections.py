@@ -68,9 +68,10 @@ def test_new_connections_meet_a_renewed_certificate_and_a_broken_one_leaves_the_
         until(lambda: shown(server.port) == der(renewed[0]))
         until(lambda: "tls.renewed" in [event.event for event in run.events])
         Path(key).write_text("no key")
-        until(lambda: run.events[0].event == "tls.refused")
-        assert cert in run.events[0].message
-        assert mentions(run.events[0].message, "the old certificate stays in use")
+        until(lambda: "tls.refused" in [event.event for event in run.events])
+        refusal = next(event.message for event in run.events if event.event == "tls.refused")
+        assert cert in refusal
+        assert mentions(refusal, "the old certificate stays in use")
         assert shown(server.port) == der(renewed[0])
 
 

@@ -232,7 +232,8 @@ def test_prometheus_reads_every_target_without_a_complaint(scraping: Prometheus)
     def complaints() -> list[str]:
         return sorted(each["lastError"] for each in scraping.get("targets")["activeTargets"])
 
-    *others, gone = patiently(complaints, lambda seen: not any(seen[:-1]))
+    # A scrape that was under way when its target closed has another error, until the next one.
+    *others, gone = patiently(complaints, lambda seen: not any(seen[:-1]) and "connection refused" in seen[-1])
     assert others == [""] * len(TROUBLES)
     assert "connection refused" in gone
     assert not [each for each in scraping.get("rules")["groups"][0]["rules"] if each["health"] == "err"]
