@@ -157,6 +157,7 @@ def test_a_failing_node_ends_all_shards_and_the_log_and_the_probes_say_so(begin)
 def test_starting_a_graph_again_replaces_its_run(begin):
     async def main():
         first = begin(endless("again"))
+        await first.started()  # items can arrive while a shard still starts, and such a run is stopped instead
         await until(first, arrived)
         second = begin(endless("again"), resume=True)
         assert (await second.drain(120)).complete
