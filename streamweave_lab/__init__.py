@@ -20,7 +20,7 @@ if (getattr(sys.modules["__main__"], "__file__", None) or "").endswith("/streamw
 
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab import connectors, errors
+from streamweave_lab import connectors, errors, operators
 from streamweave_lab.config.model import Config, live
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.graph import Graph
@@ -30,53 +30,6 @@ from streamweave_lab.graph.port import In, Out
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.graph.supervision import Supervision
 from streamweave_lab.installation import VERSION as _VERSION
-from streamweave_lab.operators import (
-    Batches,
-    Collect,
-    CombineLatest,
-    Count,
-    Debounce,
-    Deduplicate,
-    Delay,
-    Enrich,
-    Filter,
-    FlatMap,
-    ForEach,
-    IntervalJoin,
-    Iterate,
-    KeyedStep,
-    Latest,
-    Map,
-    MapAsync,
-    Merge,
-    Pane,
-    PerKey,
-    Reduce,
-    Replay,
-    Retry,
-    Route,
-    Sample,
-    Take,
-    Throttle,
-    TopK,
-    Window,
-    WindowJoin,
-    WindowResult,
-    Zip,
-    count,
-    count_distinct,
-    first,
-    fold,
-    last,
-    max,
-    max_by,
-    mean,
-    min,
-    min_by,
-    quantiles,
-    std,
-    sum,
-)
 from streamweave_lab.operators.looking.facts import Withheld
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Sliding, Tumbling
 
@@ -97,6 +50,53 @@ if TYPE_CHECKING:
     from streamweave_lab.http.mounted import Endpoints
     from streamweave_lab.http.remote_run import RemoteRun
     from streamweave_lab.jupyter.opened_record import OpenedRecord
+    from streamweave_lab.operators import (
+        Batches,
+        Collect,
+        CombineLatest,
+        Count,
+        Debounce,
+        Deduplicate,
+        Delay,
+        Enrich,
+        Filter,
+        FlatMap,
+        ForEach,
+        IntervalJoin,
+        Iterate,
+        KeyedStep,
+        Latest,
+        Map,
+        MapAsync,
+        Merge,
+        Pane,
+        PerKey,
+        Reduce,
+        Replay,
+        Retry,
+        Route,
+        Sample,
+        Take,
+        Throttle,
+        TopK,
+        Window,
+        WindowJoin,
+        WindowResult,
+        Zip,
+        count,
+        count_distinct,
+        first,
+        fold,
+        last,
+        max,
+        max_by,
+        mean,
+        min,
+        min_by,
+        quantiles,
+        std,
+        sum,
+    )
     from streamweave_lab.ops.log_settings import Level, LogSettings, Profile
     from streamweave_lab.ops.logs import Log
     from streamweave_lab.recording.reading import Record, read_record
@@ -252,6 +252,9 @@ _AGGREGATES_OF_PANDAS = {
 
 
 def __getattr__(name: str) -> Any:
+    if name in __all__ and name in operators.__all__:
+        globals()[name] = found = getattr(operators, name)  # kept, because a function may use it for each item
+        return found
     if name in _LATER:
         return getattr(import_module(_LATER[name]), name)
     if name == "testing":

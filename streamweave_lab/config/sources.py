@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import tomllib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from difflib import get_close_matches
@@ -93,6 +92,8 @@ def in_file(values: Mapping[str, Any], known: dict[str, Leaf], aliases: Mapping[
 
 def _parse(suffix: str, text: str) -> dict[str, Any]:
     if suffix == ".toml":
+        import tomllib  # slow to import, and most programs have no such file
+
         return tomllib.loads(text)
     if suffix != ".json":
         raise ValueError(f"a configuration file must end in .toml or .json, not {suffix!r}")

@@ -1,40 +1,45 @@
-"""The ready-made nodes, by name."""
+"""The ready-made nodes, by name. Most are imported on first use, because a program needs only a few of them."""
 
-from streamweave_lab.operators.batches import Batches
-from streamweave_lab.operators.combine_latest import CombineLatest
-from streamweave_lab.operators.enrich import Enrich
-from streamweave_lab.operators.join import IntervalJoin, WindowJoin
-from streamweave_lab.operators.keyed_step import KeyedStep, Timer
-from streamweave_lab.operators.map import Filter, FlatMap, Map, MapAsync
-from streamweave_lab.operators.merge import Merge, Zip
-from streamweave_lab.operators.per_key import PerKey
-from streamweave_lab.operators.reduce import Ranking, Reduce, TopK
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
 from streamweave_lab.operators.replay import Replay
-from streamweave_lab.operators.retry import Retry
-from streamweave_lab.operators.route import Iterate, Route
-from streamweave_lab.operators.sinks import Collect, Count, ForEach, Latest
-from streamweave_lab.operators.take import Deduplicate, Sample, Take
-from streamweave_lab.operators.throttle import Debounce, Throttle
-from streamweave_lab.operators.waiting import Delay
-from streamweave_lab.operators.windows.folds import (
-    Fold,
-    WindowResult,
-    count,
-    count_distinct,
-    first,
-    fold,
-    last,
-    max,  # noqa: A004 - read as sw.max
-    max_by,
-    mean,
-    min,  # noqa: A004 - read as sw.min
-    min_by,
-    std,
-    sum,  # noqa: A004 - read as sw.sum
-)
-from streamweave_lab.operators.windows.quantiles import quantiles
-from streamweave_lab.operators.windows.window import Window
-from streamweave_lab.operators.windows.window_state import Pane
+
+if TYPE_CHECKING:
+    from streamweave_lab.operators.batches import Batches
+    from streamweave_lab.operators.combine_latest import CombineLatest
+    from streamweave_lab.operators.enrich import Enrich
+    from streamweave_lab.operators.join import IntervalJoin, WindowJoin
+    from streamweave_lab.operators.keyed_step import KeyedStep, Timer
+    from streamweave_lab.operators.map import Filter, FlatMap, Map, MapAsync
+    from streamweave_lab.operators.merge import Merge, Zip
+    from streamweave_lab.operators.per_key import PerKey
+    from streamweave_lab.operators.reduce import Ranking, Reduce, TopK
+    from streamweave_lab.operators.retry import Retry
+    from streamweave_lab.operators.route import Iterate, Route
+    from streamweave_lab.operators.sinks import Collect, Count, ForEach, Latest
+    from streamweave_lab.operators.take import Deduplicate, Sample, Take
+    from streamweave_lab.operators.throttle import Debounce, Throttle
+    from streamweave_lab.operators.waiting import Delay
+    from streamweave_lab.operators.windows.folds import (
+        Fold,
+        WindowResult,
+        count,
+        count_distinct,
+        first,
+        fold,
+        last,
+        max,  # noqa: A004 - read as sw.max
+        max_by,
+        mean,
+        min,  # noqa: A004 - read as sw.min
+        min_by,
+        std,
+        sum,  # noqa: A004 - read as sw.sum
+    )
+    from streamweave_lab.operators.windows.quantiles import quantiles
+    from streamweave_lab.operators.windows.window import Window
+    from streamweave_lab.operators.windows.window_state import Pane
 
 __all__ = [
     "Batches",
@@ -86,3 +91,52 @@ __all__ = [
     "std",
     "sum",
 ]
+
+_FILES = {
+    "batches": ("Batches",),
+    "combine_latest": ("CombineLatest",),
+    "enrich": ("Enrich",),
+    "join": ("IntervalJoin", "WindowJoin"),
+    "keyed_step": ("KeyedStep", "Timer"),
+    "map": ("Filter", "FlatMap", "Map", "MapAsync"),
+    "merge": ("Merge", "Zip"),
+    "per_key": ("PerKey",),
+    "reduce": ("Ranking", "Reduce", "TopK"),
+    "retry": ("Retry",),
+    "route": ("Iterate", "Route"),
+    "sinks": ("Collect", "Count", "ForEach", "Latest"),
+    "take": ("Deduplicate", "Sample", "Take"),
+    "throttle": ("Debounce", "Throttle"),
+    "waiting": ("Delay",),
+    "windows.folds": (
+        "Fold",
+        "WindowResult",
+        "count",
+        "count_distinct",
+        "first",
+        "fold",
+        "last",
+        "max",
+        "max_by",
+        "mean",
+        "min",
+        "min_by",
+        "std",
+        "sum",
+    ),
+    "windows.quantiles": ("quantiles",),
+    "windows.window": ("Window",),
+    "windows.window_state": ("Pane",),
+}
+
+
+def __getattr__(name: str) -> Any:
+    for file, names in _FILES.items():
+        if name in names:
+            globals()[name] = found = getattr(import_module(f"{__name__}.{file}"), name)
+            return found
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})

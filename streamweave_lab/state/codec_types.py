@@ -8,6 +8,7 @@ from __future__ import annotations
 import sys
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import MISSING, Field, fields
 from enum import Enum, Flag
 from importlib import import_module
@@ -126,8 +127,17 @@ def _kind_of(cls: type) -> str | None:
     return library if library in _LIBRARIES else None
 
 
+_OPERATORS: Final = "streamweave_lab.operators."
+
+
 def _find_class(module: str, qualname: str) -> type | None:
-    """Return the class with that name, without importing anything or calling a module's `__getattr__`."""
+    """Return the class with that name, without calling a module's `__getattr__`.
+
+    Only our own operators are imported for it: a state may hold a `Pane` although the program has not used `Window`.
+    """
+    if module.startswith(_OPERATORS):
+        with suppress(ImportError):
+            import_module(module)
     found: Any = sys.modules.get(module)
     for name in qualname.split("."):
         found = getattr(found, "__dict__", {}).get(name)
