@@ -10,7 +10,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-VERSION = "0.2.0"
+VERSION = "0.3.0"
 """The build reads the version from this line."""
 
 PACKAGE = "streamweave_lab"

@@ -17,9 +17,6 @@ import streamweave_lab as sw
 from streamweave_lab import connectors
 from tests.promises.stored_graphs import COUNT, Bookkeeper, InOrder, Reading, largest, reading, value, who
 
-FOLDER_MARK = b"<the folder of the job>"
-"""Stands for the working directory in the stored journals of JSONLinesFile, which have absolute paths."""
-
 SHARDS = 2
 FILES, ROWS_IN_A_FILE = 8, 10
 """Of each folder that is read."""
@@ -45,6 +42,13 @@ FOLDERS: dict[str, tuple[str, str, dict[str, Any]]] = {
 ENDS = {"loop": ("killed", "suspended"), "workers": ("killed", "killed-before-writing", "suspended")}
 STORES = {"loop": ("folder", "sqlite", "postgres"), "workers": ("sqlite", "postgres")}
 CASES = [(where, store, end) for where in ENDS for store in STORES[where] for end in ENDS[where]]
+TYPICAL = [
+    ("loop", "folder", "suspended"),
+    ("loop", "sqlite", "killed"),
+    ("workers", "postgres", "killed-before-writing"),
+    ("workers", "sqlite", "suspended"),
+]
+"""Each store and each end. Of versions after 769be4a, only these cases are stored."""
 
 
 def time(each: Reading) -> float:

@@ -15,11 +15,11 @@ def dump(url: str) -> str:
         command = ["pg_dump", "--inserts", "--no-owner", f"--schema={schema}", url]
         text = subprocess.run(command, check=True, capture_output=True, text=True).stdout
         text = re.sub(r"(?m)^(?:(?:--|\\|SET |CREATE SCHEMA |SELECT pg_catalog.set_config).*)?\n", "", text)
-        return text.replace(f"{schema}.", "") + _journal_repairs(db)
+        return text.replace(f"{schema}.", "") + _journal_repairs(db) + _stamp_repairs(db)
 
 
 def _journal_repairs(db: psycopg.Connection) -> str:
-    """Return statements that make the journal of PostgresTable point to the loaded rows.
+    """Return statements that make the journal of the PostgresTable of 769be4a point to the loaded rows.
 
     It knows a row by its table's oid, its transaction and its place. Loading changes the first two. The places stay,
     because the dump has the rows in their order and none was deleted. A journal also expires after 30 days.
@@ -32,6 +32,25 @@ def _journal_repairs(db: psycopg.Connection) -> str:
         f"WHERE writer = '{writer}';\n"
         for writer, table in tables
     )
+
+
+def _stamp_repairs(db: psycopg.Connection) -> str:
+    """Return the same for later versions, in which a line of the journal has the `xmin` of its rows.
+
+    A block with EXCEPTION is a subtransaction, so all that it updates gets one new `xmin`. The tables need an `id`.
+    """
+    if db.execute("SELECT to_regclass('_streamweave_writes')").fetchone() == (None,):
+        return ""
+    statements = "UPDATE _streamweave_runs SET seen = now();\n"
+    lines = db.execute("SELECT xmin::text, target::regclass::text, run, first FROM _streamweave_writes").fetchall()
+    for stamp, table, run, first in lines:
+        ids = [each for (each,) in db.execute(f"SELECT id FROM {table} WHERE xmin::text = %s", [stamp])]
+        statements += (
+            f"DO $$ BEGIN UPDATE {table} SET id = id WHERE id = ANY(ARRAY{ids}::bigint[]); "
+            f"UPDATE _streamweave_writes SET target = '{table}'::regclass WHERE run = '{run}' AND first = {first}; "
+            "EXCEPTION WHEN OTHERS THEN RAISE; END $$;\n"
+        )
+    return statements
 
 
 def load(url: str, statements: str) -> None:

@@ -13,17 +13,24 @@ import pytest
 
 from streamweave_lab.testing.loop import run_virtual
 from tests.promises.folders import FILES, FOLDERS, LEFTOVER, ROWS_IN_A_FILE, cases, graph, positions, run_until
-from tests.promises.stored import STORED, versions_with
+from tests.promises.stored import NEWEST, STORED, example, versions_with
 
 ROWS = FILES * ROWS_IN_A_FILE
 BEYOND = 3
 """How many rows today's code reads before it is suspended too."""
 
+VERSIONS = versions_with("folders.tar.xz")
+ON_ONE_LOOP = [
+    example(version, folder, long=version == NEWEST and folder != "csv-packed")
+    for version in VERSIONS
+    for folder in FOLDERS
+]
 
-@pytest.fixture(autouse=True, params=versions_with("folders.tar.xz"))
-def unpacked(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+
+@pytest.fixture(autouse=True)
+def unpacked(version: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    with tarfile.open(STORED / request.param / "folders.tar.xz") as packed:
+    with tarfile.open(STORED / version / "folders.tar.xz") as packed:
         packed.extractall(filter="data")
 
 
@@ -63,7 +70,7 @@ def check_each_row_came_once(where: str, run: Any) -> None:
         assert cuts[case.name] >= ROWS or any(turn == 1 for turn, _, _ in items), case
 
 
-@pytest.mark.parametrize("folder", FOLDERS)
+@pytest.mark.parametrize(("version", "folder"), ON_ONE_LOOP)
 def test_a_folder_on_one_loop_goes_on_with_the_rows_of_an_uninterrupted_run(folder: str) -> None:
     second = run_virtual(run_until(folder, graph(folder, 1, BEYOND), a_while))
     third = run_virtual(run_until(folder, graph(folder, 2, None), a_while, drains=True))
@@ -78,6 +85,8 @@ def test_a_folder_on_one_loop_goes_on_with_the_rows_of_an_uninterrupted_run(fold
         assert case.is_timed or (sent := [each for each in rows if each[1] != "refused"]) == sorted(sent), case
 
 
+@pytest.mark.systems
+@pytest.mark.parametrize("version", [example(each, long=each == NEWEST) for each in VERSIONS])
 def test_folders_on_workers_go_on_with_each_row_once() -> None:
     cuts = cuts_of("workers")
     further, ends = reaching({name: cut + 1 for name, cut in cuts.items()}), reaching(dict.fromkeys(cuts, ROWS))

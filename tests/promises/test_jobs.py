@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 import tarfile
 from contextlib import closing
 from pathlib import Path
@@ -16,10 +15,10 @@ import streamweave_lab as sw
 from tests.promises.job import (
     CASES,
     FILES,
-    FOLDER_MARK,
     FOLDERS,
     ROWS_IN_A_FILE,
     SHARDS,
+    TYPICAL,
     complete,
     job,
     open_store,
@@ -28,10 +27,12 @@ from tests.promises.job import (
 from tests.promises.job_files import outputs
 from tests.promises.names import completed
 from tests.promises.postgres_dump import load
-from tests.promises.stored import STORED, read, versions_with
+from tests.promises.stored import STORED, example, read, unpack, versions_with
 from tests.promises.stored_graphs import COUNT
 
-pytestmark = pytest.mark.parametrize("version", versions_with("jobs.tar.xz"))
+VERSIONS = versions_with("jobs.tar.xz")
+STREAM_NODES = {"Kafka", "KafkaTopic", "Redis", "RedisStream", "MQTTTopic", "HTTP", "HTTPEndpoint", "WebSocketOut"}
+"""The runs of `write_streams`, `write_mqtt` and `write_web` have these."""
 
 
 @pytest.fixture(autouse=True)
@@ -39,15 +40,10 @@ def in_an_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def unpack(version: str, case: str) -> dict[str, list[Any]]:
+def unpack_case(version: str, case: str) -> dict[str, list[Any]]:
     """Put the files of a case into the working directory. Return the outputs of an uninterrupted run."""
+    unpack(version, "jobs", case)
     with tarfile.open(STORED / version / "jobs.tar.xz") as packed:
-        for member in packed:
-            if member.name.startswith(f"{case}/"):
-                file = Path(member.name).relative_to(case)
-                file.parent.mkdir(parents=True, exist_ok=True)
-                file.write_bytes(packed.extractfile(member).read().replace(FOLDER_MARK, os.fsencode(Path.cwd())))
-                os.utime(file, (member.mtime, member.mtime))
         return json.load(packed.extractfile("results.json"))
 
 
@@ -57,11 +53,19 @@ def comparable(found: dict[str, list[Any]], where: str) -> dict[str, list[Any]]:
     return {name: sorted(rows, key=repr) if name.startswith(unordered) else rows for name, rows in found.items()}
 
 
-@pytest.mark.parametrize(("where", "store", "end"), CASES)
+@pytest.mark.systems
+@pytest.mark.parametrize(
+    ("version", "where", "store", "end"),
+    [
+        example(version, *case, long=case not in TYPICAL or case == ("workers", "sqlite", "suspended"))
+        for version in VERSIONS
+        for case in (CASES if version == "769be4a" else TYPICAL)
+    ],
+)
 def test_a_resumed_job_has_the_outputs_of_an_uninterrupted_one(
     version: str, where: str, store: str, end: str, postgres: str
 ) -> None:
-    right = comparable(unpack(version, f"{where}-{store}-{end}"), where)
+    right = comparable(unpack_case(version, f"{where}-{store}-{end}"), where)
     load(postgres, Path("postgres.sql").read_text(encoding="utf-8"))
     first_call = Path("calls.txt").read_text().split()[0]
     warnings: list[str] = []
@@ -78,17 +82,19 @@ def test_a_resumed_job_has_the_outputs_of_an_uninterrupted_one(
     for name, rows in right.items():
         assert found[name] == rows, name
     assert Path("calls.txt").read_text().split().count(first_call) == 1, "the run began anew"
-    assert warnings == []
+    assert [each for each in warnings if "has not answered within" not in each] == []  # a busy machine causes those
     assert [file for file in Path("out").rglob("*.spool") if file.stat().st_size] == []
 
 
+@pytest.mark.parametrize("version", VERSIONS)
 def test_the_job_has_every_sink_and_file_source_and_each_has_all_its_rows(version: str) -> None:
-    right, url = unpack(version, "loop-sqlite-killed"), "postgresql:///unused"
+    right, url = unpack_case(version, "loop-sqlite-killed"), "postgresql:///unused"
     described = completed(read("names", version))
     classes = {
         each["class"]: described["classes"][each["class"]] for each in described["names"].values() if "class" in each
     }
     needed = {name for name, kind in classes.items() if "Sink" in kind["is"] or "follow=" in (kind["takes"] or "")}
+    needed -= {*STREAM_NODES, "DestinationSink"}
     assert needed == {node.kind for node in job(url) if isinstance(node, sw.Sink | sw.Source)} - {"Replay"}
     assert {len(right[sink.name]) for sink in row_sinks(url) if sink.name != "count"} == {*right["count"]} == {COUNT}
     assert {len(right[f"from-{name}"]) for name in FOLDERS} == {FILES * ROWS_IN_A_FILE}

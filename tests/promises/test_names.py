@@ -26,7 +26,8 @@ def missing(now: Described, promised: Described = PROMISED) -> list[str]:
 @pytest.mark.parametrize("version", versions_with("names.json"))
 def test_every_name_that_was_promised_is_there_and_is_called_as_before(version: str):
     promised = PROMISED if version == "e9cfeba" else completed(read("names", version))
-    if "ClusterRun" in (classes := promised["classes"]):  # its **options were only ever the keywords of a LocalRun
+    if version == "769be4a":  # the **options of its ClusterRun were only ever the keywords of a LocalRun
+        classes = promised["classes"]
         classes["ClusterRun"]["has"] |= {name: classes["LocalRun"]["has"][name] for name in ("serve", "export")}
     assert "\n".join(missing(describe(), promised)) == ""
 

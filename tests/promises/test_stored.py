@@ -7,6 +7,7 @@ import json
 import shutil
 import sqlite3
 from contextlib import closing
+from itertools import product
 from pathlib import Path
 from pkgutil import resolve_name
 from zipfile import ZipFile
@@ -16,18 +17,22 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.state.class_names import today_name
 from streamweave_lab.testing.loop import run_virtual
-from tests.promises.stored import STORED
+from tests.promises.stored import NEWEST, STORED, example
 from tests.promises.stored_graphs import GRAPHS, write_inputs
 from tests.promises.stored_history import Settings, configured
 from tests.promises.stored_results import results
 
 VERSIONS = sorted(results.parent for results in STORED.glob("*/results.json"))
-RIGHT = {version: json.loads((version / "results.json").read_text()) for version in VERSIONS}
+RIGHT = {version.name: json.loads((version / "results.json").read_text()) for version in VERSIONS}
 """What uninterrupted runs of each version brought out, by graph and node."""
 
-each_stored_graph = pytest.mark.parametrize(
-    ("earlier", "name"), [pytest.param(each, name, id=f"{each.name}-{name}") for each in RIGHT for name in RIGHT[each]]
-)
+STORED_GRAPHS = [(version, name) for version in RIGHT for name in RIGHT[version]]
+RESUMES = [
+    example(
+        end, kind, version, name, long=(end, kind) != ("killed", "sqlite") and name not in ("keyed", "file", "table")
+    )
+    for end, kind, (version, name) in product(("killed", "suspended"), ("sqlite", "folder"), STORED_GRAPHS)
+]
 
 
 @pytest.fixture(scope="module", params=VERSIONS, ids=lambda version: version.name)
@@ -36,20 +41,19 @@ def version(request: pytest.FixtureRequest) -> Path:
     return request.param
 
 
-@pytest.fixture(scope="module", params=["killed", "suspended"])
-def left(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A copy of what the runs left when they were killed, or suspended: a folder for each version and kind of store."""
-    folder = tmp_path_factory.mktemp(request.param)
-    for version in VERSIONS:
-        with ZipFile(version / f"{request.param}.zip") as packed:
-            packed.extractall(folder / version.name)
+@pytest.fixture
+def left(earlier: str, end: str, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A copy of what the runs left when they were killed, or suspended, with a folder for each kind of store."""
+    folder = tmp_path_factory.getbasetemp() / f"{earlier}-{end}"
+    if not folder.exists():  # the graphs share it
+        with ZipFile(STORED / earlier / f"{end}.zip") as packed:
+            packed.extractall(folder)
     return folder
 
 
-@each_stored_graph
-@pytest.mark.parametrize("kind", ["sqlite", "folder"])
-def test_a_run_goes_on_from_what_an_earlier_version_stored(left: Path, kind: str, earlier: Path, name: str) -> None:
-    folder = left / earlier.name / kind
+@pytest.mark.parametrize(("end", "kind", "earlier", "name"), RESUMES)
+def test_a_run_goes_on_from_what_an_earlier_version_stored(left: Path, kind: str, earlier: str, name: str) -> None:
+    folder = left / kind
     store = sw.SqliteStore(folder / "state.db") if kind == "sqlite" else sw.FolderStore(folder / "state")
     checkpoint = store.latest(name)
     assert checkpoint is not None
@@ -59,9 +63,11 @@ def test_a_run_goes_on_from_what_an_earlier_version_stored(left: Path, kind: str
     assert results(run, folder) == RIGHT[earlier][name]
 
 
-@each_stored_graph
+@pytest.mark.parametrize(
+    ("earlier", "name"), [example(each, name, long=each != NEWEST) for each, name in STORED_GRAPHS]
+)
 def test_an_uninterrupted_run_brings_out_what_it_did_in_an_earlier_version(
-    tmp_path: Path, earlier: Path, name: str
+    tmp_path: Path, earlier: str, name: str
 ) -> None:
     write_inputs(tmp_path)
     assert results(GRAPHS[name](name, tmp_path).run_to_end(), tmp_path) == RIGHT[earlier][name]

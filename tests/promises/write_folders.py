@@ -95,7 +95,7 @@ def write_folders(target: Path) -> None:
             write_inputs()
             subprocess.run([sys.executable, "-m", __spec__.name], env=environment, check=True)
         with TemporaryDirectory() as other:  # the saved errors of refused rows name the first temporary folder
-            pack(shutil.copytree(name, Path(other, "left")), target)
+            pack(shutil.copytree(name, Path(other, "left"), ignore=shutil.ignore_patterns("*-record")), target)
 
 
 if __name__ == "__main__":

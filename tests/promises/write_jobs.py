@@ -1,4 +1,4 @@
-"""Lets an earlier version leave the graph of `job` half-way, in each of its `CASES`. `write_stored` calls this.
+"""Lets an earlier version leave the graph of `job` half-way, in its `TYPICAL` cases. `write_stored` calls this.
 
 The sources advance in stages, so that each case is left at a known place:
 
@@ -28,14 +28,16 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Event
 from typing import Any
+from unittest.mock import patch
 
 import psutil
 
 import streamweave_lab as sw
 from tests.postgres import Server
-from tests.promises.job import CASES, FOLDER_MARK, SHARDS, complete, job, open_store
+from tests.promises.job import SHARDS, TYPICAL, complete, job, open_store
 from tests.promises.job_files import outputs, write_inputs
 from tests.promises.postgres_dump import dump
+from tests.promises.stored import FOLDER_MARK, STORED
 
 STAGE, HANG = Path("../stage"), Path("../hang")
 """Files by which this process steers its workers."""
@@ -75,7 +77,7 @@ async def leave(where: str, store: str, end: str, url: str) -> None:
     """Run the job half-way in the working directory; then suspend it, or kill this process and its workers."""
     await asyncio.to_thread(STAGE.touch)
     workers = {"workers": SHARDS, "shards": SHARDS} if where == "workers" else {}
-    run = job(url, steered).start(store=open_store(store, url), checkpoint_every=1e6, **workers)
+    run = job(url, steered).start(store=open_store(store, url), checkpoint_every=1e6, record=False, **workers)
     if workers:
         await run.started()
     for _ in range(3 if workers else 1):
@@ -105,18 +107,30 @@ async def uninterrupted(url: str) -> dict[str, Any]:
     return outputs(run, url)
 
 
-def pack(folder: Path, target: Path) -> None:
+def pack(folder: Path, target: Path, *, may_name_itself: bool = False) -> None:
     """Pack all files but locks, with their times. Check that none names a folder of this machine."""
+    places = [sys.prefix, Path(__file__).parents[2], Path(sw.__file__).parents[1]]
     with tarfile.open(target, "w:xz") as packed:
         for path in sorted(folder.rglob("*")):
             if path.is_file() and ".held" not in path.name and path.suffix != ".db-shm":
                 content, about = path.read_bytes(), tarfile.TarInfo(str(path.relative_to(folder)))
                 if path.suffix == ".streamweave":
                     content = content.replace(os.fsencode(folder / about.name.partition("/")[0]), FOLDER_MARK)
-                for place in (folder, sys.prefix, Path(__file__).parents[2], Path(sw.__file__).parents[1]):
+                for place in places if may_name_itself else [folder, *places]:
                     assert os.fsencode(place) not in content, f"{path} names {place}"
                 about.size, about.mtime = len(content), int(path.stat().st_mtime)
                 packed.addfile(about, BytesIO(content))
+
+
+@contextmanager
+def packing(version: str, name: str) -> Iterator[None]:
+    """Work in an empty folder, and store what is left there for `unpack`."""
+    with TemporaryDirectory() as top, patch("socket.gethostname", lambda: "earlier-host"):
+        Path(top, "run").mkdir()
+        with chdir(Path(top, "run")):
+            yield
+        (STORED / version).mkdir(exist_ok=True)
+        pack(Path(top), STORED / version / f"{name}.tar.xz")
 
 
 @contextmanager
@@ -136,11 +150,11 @@ def write_jobs(target: Path) -> None:
             write_inputs()
             for file in top.glob("in/*/*"):  # sources compare these times, and the archive keeps whole seconds
                 os.utime(file, (1e9, 1e9))
-            for case in CASES:
+            for case in TYPICAL:
                 for part in ("in", "out"):
                     shutil.copytree(part, Path("cases", "-".join(case), part))
             Path("cases/results.json").write_text(json.dumps(asyncio.run(uninterrupted(server.new_schema()))))
-        for case in CASES:
+        for case in TYPICAL:
             with chdir(top / "cases" / "-".join(case)):
                 url = server.new_schema()
                 ended = subprocess.run([sys.executable, "-m", __spec__.name, *case, url], env=environment, check=False)
@@ -148,7 +162,7 @@ def write_jobs(target: Path) -> None:
                 Path("postgres.sql").write_text(dump(url), encoding="utf-8")
                 STAGE.unlink()
                 HANG.unlink(missing_ok=True)
-        pack(top / "cases", target)
+        pack(top / "cases", target, may_name_itself=True)  # on workers, the state of a source has absolute paths
 
 
 if __name__ == "__main__":

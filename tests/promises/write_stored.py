@@ -6,6 +6,9 @@
 `results.json` beside it holds what uninterrupted runs of that version bring out, and `names.txt` where its classes and
 functions were. `names.json`, `commands.json` and `routes.json` describe what programs could use. `jobs.tar.xz` has the
 runs of `write_jobs`, for which `pg_dump` must be in the PATH, and `folders.tar.xz` those of `write_folders`.
+
+Then run `write_pieces`, `write_savepoint`, `write_record`, `write_streams`, `write_mqtt` and `write_web` in the same
+way, and set `NEWEST` in `stored.py`.
 """
 
 from __future__ import annotations
@@ -53,7 +56,10 @@ def pack(folder: Path, target: Path) -> None:
         for path in sorted(folder.rglob("*")):
             if path.is_file() and ".held" not in path.name and path.suffix != ".db-shm":
                 about = ZipInfo(str(path.relative_to(folder)), (2026, 1, 1, 0, 0, 0))
-                packed.writestr(about, path.read_bytes(), ZIP_DEFLATED)
+                content = path.read_bytes()
+                if path.suffix == ".streamweave":  # it has an absolute path; the tests resume as after a move
+                    content = content.replace(os.fsencode(folder), b"/earlier")
+                packed.writestr(about, content, ZIP_DEFLATED)
 
 
 def main(version: str) -> None:

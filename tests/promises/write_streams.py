@@ -12,6 +12,7 @@ import sys
 from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from unittest.mock import patch
 
 from confluent_kafka import Consumer, TopicCollection, TopicPartition
 
@@ -59,7 +60,8 @@ if __name__ == "__main__":
         kafka.create_topic(OUT)
         kafka.produce(kafka.create_topic(IN), rows(BEFORE))
         redis.add(IN, rows(BEFORE))
-        asyncio.run(copy(kafka, redis, Path(folder, "state.db"), len(BEFORE), resume=False))
+        with patch("socket.gethostname", lambda: "earlier-host"):
+            asyncio.run(copy(kafka, redis, Path(folder, "state.db"), len(BEFORE), resume=False))
         keys = {key.decode(): redis.client.dump(key).hex() for key in redis.client.scan_iter()}
         Path(folder, "servers.json").write_text(json.dumps({"kafka": kept_by(kafka), "redis": keys}))
         (STORED / sys.argv[1]).mkdir(exist_ok=True)
