@@ -17,26 +17,30 @@ from tests.benchmarks.report import QUICK, REPOSITORY, Result, as_json, show, ta
 def main(arguments: Sequence[str] | None = None, repository: Path = REPOSITORY) -> int:
     """Measure what was asked for."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks", description=__doc__)
-    parser.add_argument("--only", action="append", choices=groups.NAMES, help="measure this; can be given again")
-    parser.add_argument("--rounds", type=int, default=5, help="interleaved runs of which the median counts")
+    parser.add_argument("--only", action="append", metavar="NAME", help="measure this; can be given again")
+    parser.add_argument("--rounds", type=int, help="interleaved runs of which the median counts (default: 5)")
     parser.add_argument("--quick", action="store_true", help="shorter runs, smaller inputs, and no heap of the browser")
-    parser.add_argument("--against", metavar="COMMIT", help="compare with this commit's package, and not with peers")
+    parser.add_argument("--against", metavar="COMMIT", help="compare the README's figures with this commit's package")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the numbers there as well")
     asked = parser.parse_args(arguments)
-    if asked.rounds < 1:
+    known = groups.NAMES if asked.against is None else [case.name for case in against.CASES]
+    names = asked.only or known
+    if unknown := [name for name in names if name not in known]:
+        parser.error(f"--only needs one of {', '.join(known)}, not {unknown[0]!r}")
+    if asked.rounds is not None and asked.rounds < 1:
         parser.error(f"--rounds must be at least 1, not {asked.rounds}")
-    if asked.quick:
-        os.environ[QUICK] = "1"
-    names = asked.only or groups.NAMES
     if asked.against is None:
-        return _measure(names, asked.rounds, asked.json)
+        if asked.quick:
+            os.environ[QUICK] = "1"
+        return _measure(names, asked.rounds or 5, asked.json)
+    if asked.quick or asked.rounds:
+        parser.error("--against chooses its own sizes and rounds; leave out --quick and --rounds")
     with TemporaryDirectory() as folder:
         try:
             against.check_out(repository, asked.against, Path(folder))
         except ValueError as error:
             parser.error(str(error))
-        show(against.heading(asked.against))
-        return _compare(names, asked.rounds, asked.json, Path(folder), repository)
+        return _compare(names, asked.json, Path(folder))
 
 
 def _measure(names: Sequence[str], rounds: int, file: Path | None) -> int:
@@ -52,15 +56,12 @@ def _measure(names: Sequence[str], rounds: int, file: Path | None) -> int:
     return 1 if missed else 0
 
 
-def _compare(names: Sequence[str], rounds: int, file: Path | None, before: Path, now: Path) -> int:
-    done: list[against.Comparison] = []
-    for name in names:
-        done.append(against.compare(name, rounds, before, now))
-        show(done[-1].table())
-        if file:
-            file.write_text(json.dumps([each.as_dict() for each in done], indent=1) + "\n")
-    show(against.summary(done))
-    return 1 if any(each.has_loss or "now" in each.errors for each in done) else 0
+def _compare(names: Sequence[str], file: Path | None, folder: Path) -> int:
+    rows = against.compare([case for case in against.CASES if case.name in names], folder)
+    show(table(rows))
+    if file:
+        file.write_text(json.dumps([row.as_dict() for row in rows], indent=1) + "\n")
+    return 1 if any(row.is_bad for row in rows) else 0
 
 
 if __name__ == "__main__":

@@ -1,163 +1,178 @@
-"""Run the working tree's benchmarks on its own package ("now") and on that of another commit ("before"), in turn.
+"""Compare the working tree's package with that of another commit, and with three bars.
 
-The other package gets a folder with a copy of `tests` beside it. Subprocesses, kernels, workers and JupyterLab find the
-package by the working directory, by PYTHONPATH or by the place of `tests`, and all three lead to that folder.
+Each round starts a fresh pair of processes, because hash seed and memory layout favour one process for all its life.
+A pair gives one ratio for each row that is still undecided.
 """
 
 from __future__ import annotations
 
-import compileall
 import io
-import json
-import os
 import shutil
 import subprocess
-import sys
 import zipfile
-from dataclasses import asdict, dataclass, replace
-from importlib.util import find_spec
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
-from tempfile import TemporaryDirectory
-from time import perf_counter
+from statistics import median
+from time import monotonic
 from typing import Any
 
-from tests.benchmarks import groups
-from tests.benchmarks.report import REPOSITORY, Result, median, number, table
+from tests.benchmarks.pairs import JobError, Side, fresh_sides, on_one_core, together
+from tests.benchmarks.ratios import FEWEST_PAIRS, Verdict, estimate, judge_bar, judge_change
+from tests.benchmarks.report import told
+from tests.benchmarks.short_jobs import Setting, start_kafka, write_tables
 
 PACKAGE = "streamweave_lab"
-TOLERANCE = 0.10
-"""The share by which a figure may be worse before it counts as a loss."""
+BEFORE, NOW = "a", "b"
+"""The folders of the two packages. Paths of different lengths would give them different memory layouts."""
+SECONDS = 540
+"""No row is begun after this time, so that a comparison ends within ten minutes."""
 
 
 @dataclass(frozen=True)
-class Pair:
-    """A result of the working tree, and its value on the other commit if there is one."""
+class Bar:
+    """A limit for our time as a multiple of that of another job. With `at_least`, it is for our share of its rate."""
 
-    now: Result
-    before: float | None
+    job: str
+    limit: float
+    at_least: bool = False
+
+
+@dataclass(frozen=True)
+class Case:
+    """A row to measure. `name` is that of its job in `short_jobs`."""
+
+    name: str
+    what: str
+    needs: Callable[[Setting], None] | None = None
+    bar: Bar | None = None
+    turns: int = 3
+    most_pairs: int = 18
+
+
+CASES = (
+    Case("W1", "two Maps and a Filter"),
+    Case("W2", "word count"),
+    Case("W3", "sums in windows"),
+    Case("W4", "a Route and a merge"),
+    Case("flights", "the quickstart's first flights"),
+    Case("import", "import streamweave_lab", turns=1),
+    Case("flights_bar", "time / that of the loop", bar=Bar("flights_by_hand", 2.3), turns=1, most_pairs=6),
+    Case("W2_bar", "rate / that of the loop", bar=Bar("W2_by_hand", 0.78, at_least=True), turns=1, most_pairs=6),
+    Case("import_bar", "time / pydantic with one model", bar=Bar("pydantic", 1.4), turns=1),
+    Case("csv", "the README's job from CSV", write_tables),
+    Case("parquet", "the README's job from Parquet", write_tables),
+    Case("kafka_read", "JSON messages from Kafka", start_kafka),
+    Case("kafka_write", "JSON messages to Kafka", start_kafka),
+    Case("cell", "a cell beside a busy graph", most_pairs=12),
+    Case("click", "a click beside a busy graph", most_pairs=12),
+)
+
+
+@dataclass
+class Row:
+    """What is known about a case: a ratio from each pair, or why it cannot be measured."""
+
+    case: Case
+    ratios: list[float] = field(default_factory=list)
+    error: str | None = None
+    has_failed: bool = False
+    """Whether the error is not just one of the other commit."""
 
     @property
     def group(self) -> str:
         """The heading of the row."""
-        return self.now.group
+        kind = "Bars of the working tree" if self.case.bar else "Processor time / that of the other commit"
+        return f"{kind}, with intervals of 99 %"
 
     @property
-    def is_loss(self) -> bool:
-        """Whether the figure got worse by more than the tolerance, and by more than its own noise."""
-        if self.before is None:
-            return False
-        worse_by = self.before - self.now.value if self.now.at_least else self.now.value - self.before
-        return self.now.noise is not None and worse_by > max(TOLERANCE * abs(self.before), self.now.noise)
+    def verdict(self) -> Verdict:
+        """What the pairs so far show."""
+        if not self.ratios:
+            return Verdict.UNDECIDED
+        if bar := self.case.bar:
+            return judge_bar(estimate(self.ratios), bar.limit, at_least=bar.at_least)
+        return judge_change(estimate(self.ratios))
+
+    @property
+    def needs_pair(self) -> bool:
+        """Whether to measure it again."""
+        return not self.error and self.verdict is Verdict.UNDECIDED and len(self.ratios) < self.case.most_pairs
+
+    @property
+    def is_bad(self) -> bool:
+        """Whether it fails the comparison."""
+        if self.error:
+            return self.has_failed
+        return len(self.ratios) < FEWEST_PAIRS or self.verdict in (Verdict.SLOWER, Verdict.NOT_MET)
 
     def line(self) -> str:
         """Return the row of the table."""
-        now, before = self.now, self.before
-        ratio = f"{now.value / before:.2f}" if before is not None and before > 0 and now.value >= 0 else "-"
-        figures = f"{'-' if before is None else number(before):>10}{number(now.value):>10} {now.unit:<10}{ratio:>6}"
-        return f"  {now.what:<66}{figures} {'LOSS' if self.is_loss else '':<6}{now.verdict()}".rstrip()
-
-
-@dataclass(frozen=True)
-class Comparison:
-    """One benchmark on both packages. `errors` says why it could not run "before" or "now"."""
-
-    name: str
-    pairs: list[Pair]
-    errors: dict[str, str]
-    seconds: float
-
-    @property
-    def has_loss(self) -> bool:
-        """Whether any figure is a loss."""
-        return any(pair.is_loss for pair in self.pairs)
-
-    def table(self) -> str:
-        """Return the rows, the errors and the time taken."""
-        where = {"before": "cannot run on the other commit", "now": "FAILED in the working tree"}
-        errors = [f"  {self.name} {where[side]}: {error}" for side, error in self.errors.items()]
-        return "\n".join([table(self.pairs), *errors, f"  ({self.name} took {self.seconds:.0f} s)"])
+        start = f"  {self.case.name:<13}{self.case.what:<32}"
+        if self.error:
+            return f"{start}{'FAILED' if self.has_failed else 'cannot run on the other commit'}: {self.error}"
+        if len(self.ratios) < FEWEST_PAIRS:
+            return f"{start}NO TIME for {FEWEST_PAIRS} pairs; try --only {self.case.name}"
+        value, low, high = estimate(self.ratios)
+        figures = f"{value:.3f}  {low:.3f} to {high:.3f}  {len(self.ratios):>2} pairs"
+        if bar := self.case.bar:
+            figures += f"  {'≥' if bar.at_least else '≤'} {bar.limit}"
+        return f"{start}{figures}  {self.verdict}"
 
     def as_dict(self) -> dict[str, Any]:
         """Return the same for machines."""
-        rows = [asdict(p.now) | {"met": p.now.met, "before": p.before, "loss": p.is_loss} for p in self.pairs]
-        return {"name": self.name, "results": rows, "errors": self.errors, "seconds": self.seconds}
+        return {"name": self.case.name, "ratios": self.ratios, "verdict": self.verdict, "error": self.error}
 
 
 def check_out(repository: Path, commit: str, folder: Path) -> None:
-    """Put the package of `commit` and the working tree's tests into `folder`. Raises: ValueError if git has none."""
+    """Copy both packages into `folder`, each with today's benchmarks. Raises: ValueError if git has no such commit."""
     command = ["git", "archive", "--format=zip", "--end-of-options", commit, PACKAGE]
     done = subprocess.run(command, cwd=repository, capture_output=True, check=False)
     if done.returncode:
         said = done.stderr.decode(errors="replace").strip()
         raise ValueError(f"--against needs a commit that has {PACKAGE}, not {commit!r}; git says: {said}")
     with zipfile.ZipFile(io.BytesIO(done.stdout)) as archive:
-        archive.extractall(folder)
-    shutil.copytree(repository / "tests", folder / "tests", ignore=shutil.ignore_patterns("__pycache__"))
-    for root in (folder, repository):  # otherwise the first run of one side would include compiling
-        compileall.compile_dir(root / PACKAGE, quiet=2)
+        archive.extractall(folder / BEFORE)
+    for side, part in ((NOW, PACKAGE), (NOW, "tests/benchmarks"), (BEFORE, "tests/benchmarks")):
+        shutil.copytree(repository / part, folder / side / part, ignore=shutil.ignore_patterns("__pycache__"))
 
 
-def compare(name: str, rounds: int, before: Path, now: Path) -> Comparison:
-    """Return the medians of a benchmark in both folders. They take turns at going first."""
-    began, sides = perf_counter(), [("before", before), ("now", now)]
-    found: dict[str, dict[tuple[str, str], list[Result]]] = {"before": {}, "now": {}}
-    errors: dict[str, str] = {}
-    for _ in range(1 if name in groups.ONCE else rounds):
-        for side, root in sides:
-            answer = [] if side in errors else _run_round(name, root)
-            if isinstance(answer, str):
-                errors[side] = answer
-                continue
-            for result in answer:
-                found[side].setdefault((result.group, result.what), []).append(result)
-        sides.reverse()
-    old = {row: _middle(results).value for row, results in found["before"].items()}
-    pairs = [Pair(_middle(results), old.get(row)) for row, results in found["now"].items()]
-    return Comparison(name, pairs, errors, perf_counter() - began)
+def compare(cases: Sequence[Case], folder: Path, seconds: float = SECONDS) -> list[Row]:
+    """Measure the packages that `check_out` has put into `folder`, until all rows are decided or the time is up."""
+    deadline, rows = monotonic() + seconds, [Row(case) for case in cases]
+    roots = [folder / BEFORE, folder / NOW]
+    with on_one_core(), Setting(folder) as setting:
+        _make_inputs(rows, setting)
+        while (undecided := [row for row in rows if row.needs_pair]) and monotonic() < deadline:
+            with fresh_sides(roots, folder) as sides:
+                for row in undecided:
+                    if monotonic() < deadline:
+                        _add_pair(row, sides, folder)
+            roots.reverse()  # they take turns at going first
+    return sorted(rows, key=lambda row: row.case.bar is not None)
 
 
-def heading(commit: str) -> str:
-    """Return the names of the columns."""
-    return f"{commit:>78}{'now':>10}{'ratio':>17}"
+def _make_inputs(rows: list[Row], setting: Setting) -> None:
+    told("inputs")
+    for make in {row.case.needs for row in rows if row.case.needs}:
+        try:
+            make(setting)
+        except Exception as error:
+            for row in rows:
+                if row.case.needs is make:
+                    row.error, row.has_failed = f"{type(error).__name__}: {error}", True
 
 
-def summary(done: list[Comparison]) -> str:
-    """Return which benchmarks need another look, as the options that run them again."""
-    kinds = {
-        f"Losses of more than {TOLERANCE * 100:.0f} %": [each for each in done if each.has_loss],
-        "Bars not met": [each for each in done if any(pair.now.met is False for pair in each.pairs)],
-        "Cannot run on the other commit": [each for each in done if "before" in each.errors],
-        "Failed in the working tree": [each for each in done if "now" in each.errors],
-    }
-    options = {kind: " ".join(f"--only {each.name}" for each in some) for kind, some in kinds.items()}
-    return "".join(f"\n{kind}: {names or 'none'}" for kind, names in options.items())
-
-
-def _middle(results: list[Result]) -> Result:
-    return replace(results[0], value=median([result.value for result in results]))
-
-
-def _run_round(name: str, root: Path) -> list[Result] | str:
-    """Return the results of one round with the package in `root`, or why there are none."""
-    path = os.pathsep.join(filter(None, [str(root), os.environ.get("PYTHONPATH")]))
-    with TemporaryDirectory() as folder:
-        file = Path(folder, "answer.json")
-        command = [sys.executable, "-m", "tests.benchmarks.against", name, str(file)]
-        done = subprocess.run(command, cwd=root, env=os.environ | {"PYTHONPATH": path}, check=False)
-        answer = json.loads(file.read_text()) if file.exists() else f"its process ended with {done.returncode}"
-    return answer if isinstance(answer, str) else [Result(**row) for row in answer]
-
-
-def _measure_here(name: str) -> list[dict[str, Any]] | str:
-    spec = find_spec(PACKAGE)
-    origin = spec.origin if spec else None
-    if origin is None or Path(origin).resolve().parents[1] != REPOSITORY.resolve():
-        return f"Python finds {PACKAGE} at {origin}, and not in {REPOSITORY}"
+def _add_pair(row: Row, sides: list[Side], folder: Path) -> None:
+    case, bar = row.case, row.case.bar
+    told(f"pair {len(row.ratios) + 1}: {case.name}")
+    names = {NOW: case.name, BEFORE: bar.job if bar else case.name}
+    jobs = {side: names[side.root.name] for side in sides}
     try:
-        return [asdict(result) for result in groups.measure(name, 1, peers=False)]
-    except Exception as error:
-        return f"{type(error).__name__}: {error}".strip()
-
-
-if __name__ == "__main__":
-    Path(sys.argv[2]).write_text(json.dumps(_measure_here(sys.argv[1])))
+        together(jobs)  # prepares them
+        turns = [together(jobs) for _ in range(case.turns)]
+    except JobError as error:
+        row.error, row.has_failed = str(error), error.root.name == NOW
+        return
+    ratio = median(seconds[folder / NOW] / seconds[folder / BEFORE] for seconds in turns)
+    row.ratios.append(1 / ratio if bar and bar.at_least else ratio)

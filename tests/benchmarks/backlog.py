@@ -96,11 +96,11 @@ def measure(rounds: int) -> list[Result]:
                 first, _, last = thirds = found["thirds"]
                 group = f"{MESSAGES:,} messages in {system} before a step of {name}, for {SECONDS} s"
                 results += [
-                    Result(group, "items done", found["done"], at_least=True, noise=None),
+                    Result(group, "items done", found["done"], at_least=True),
                     Result(group, "memory at the start", found["before"], "MiB"),
                     *(Result(group, f"most memory in third {n}", each, "MiB") for n, each in enumerate(thirds, 1)),
-                    Result(group, "growth from the first third to the last", last - first, "MiB", 10, noise=5.0),
-                    Result(group, "drain", found["drain"], "s", 3, noise=0.5),
+                    Result(group, "growth from the first third to the last", last - first, "MiB", 10),
+                    Result(group, "drain", found["drain"], "s", 3),
                 ]
     return results
 

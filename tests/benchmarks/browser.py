@@ -58,7 +58,7 @@ def _watched(lab: Lab, name: str, graph: dict[str, object], most: float, *, heap
     if heap:
         told(f"browser: the heap over {HEAP_MINUTES} minutes")
         growth = _heap_growth(book, session)
-        results.append(Result(group, f"heap growth over {HEAP_MINUTES} minutes", growth, "MB", 1.0, noise=0.5))
+        results.append(Result(group, f"heap growth over {HEAP_MINUTES} minutes", growth, "MB", 1.0))
     book.shut_down()
     return results
 

@@ -119,8 +119,8 @@ def measure(rounds: int) -> list[Result]:
 
     group = "Two workers with 16 shards and PostgreSQL"
     return [
-        Result(group, f"WAL without input, with {KEYS:,} keys", of("idle", "wal") / 1000, "kB/s", 20, noise=2),
-        Result(group, "processor time of all our processes meanwhile", of("idle", "cpu") * 100, "%", 10, noise=1),
+        Result(group, f"WAL without input, with {KEYS:,} keys", of("idle", "wal") / 1000, "kB/s", 20),
+        Result(group, "processor time of all our processes meanwhile", of("idle", "cpu") * 100, "%", 10),
         Result(group, "latency through one keyed step at low load, median", of("latency", "p50"), "s", 0.15),
         Result(group, "latency through one keyed step at low load, p99", of("latency", "p99"), "s", 0.5),
         Result(group, "numbers exchanged", of("16 shards", "rate") / 1000, "k items/s", at_least=True),

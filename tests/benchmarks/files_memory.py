@@ -41,7 +41,7 @@ def measure(rounds: int) -> list[Result]:
         with TemporaryDirectory() as folder:
             small, large = (_peak(Path(folder, file), size) for size in (SMALL, LARGE))
         results.append(Result(GROUP, f"{name}, {LARGE // 10**6:,} MB", large, "MiB"))
-        results.append(Result(GROUP, f"{name}, more than for {SMALL // 10**6} MB", large - small, "MiB", 10, noise=2.0))
+        results.append(Result(GROUP, f"{name}, more than for {SMALL // 10**6} MB", large - small, "MiB", 10))
     return results
 
 

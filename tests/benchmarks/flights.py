@@ -9,18 +9,14 @@ from __future__ import annotations
 import asyncio
 import csv
 import io
-import sys
 import zipfile
-from collections.abc import Callable
 from datetime import datetime
 from importlib import import_module
 from math import inf
-from time import perf_counter, process_time
 from typing import NamedTuple
 
 from streamweave_lab.connectors import NYCFlights
 from streamweave_lab.examples.flights import FlightsConfig, flights_graph
-from tests.benchmarks.report import Result, alone, answer, median, told
 
 LAG = 30 * 60
 
@@ -34,11 +30,16 @@ class Found(NamedTuple):
     mean_delay_of_ev: float
 
 
-def graph() -> Found:
-    """The graph of the quickstart, all metrics on."""
+OF_THE_YEAR = Found(airline_hours=58206, late=29690, cancelled=8255, mean_delay_of_ev=19.95539)
+
+
+def graph(limit: int | None = None) -> Found:
+    """The graph of the quickstart, all metrics on, over all flights or the first ones."""
+    drawn = flights_graph(paced=False)
+    drawn.nodes["departures"].limit = limit
 
     async def work() -> Found:
-        run = flights_graph(paced=False).start(FlightsConfig())
+        run = drawn.start(FlightsConfig())
         await run.done()
         board = run.status().node("board")
         mean = round(run["year"].items["EV"].mean_delay, 6)
@@ -86,32 +87,3 @@ def by_hand() -> Found:
     board = [(carrier, hour * 3600, number, total / number) for (carrier, hour), (number, total) in windows.items()]
     number, total = year["EV"]
     return Found(len(board), late, cancelled, round(total / number, 6))
-
-
-JOBS: dict[str, Callable[[], Found]] = {"graph": graph, "by_hand": by_hand}
-
-
-def _measured(job: str) -> dict[str, float]:
-    JOBS[job]()  # imports, and the table in the system's cache
-    cpu, wall = process_time(), perf_counter()
-    JOBS[job]()
-    return {"cpu": process_time() - cpu, "wall": perf_counter() - wall}
-
-
-def measure(rounds: int) -> list[Result]:
-    """Processor time of both in turn; and how long the graph waits while it has work."""
-    ratios, waits = [], []
-    for number in range(rounds):
-        told(f"flights round {number + 1} of {rounds}")
-        ours, theirs = alone("flights", "graph"), alone("flights", "by_hand")
-        ratios.append(ours["cpu"] / theirs["cpu"])
-        waits.append(ours["wall"] / ours["cpu"])
-    group = "Flights  the quickstart's job over 336,776 rows"
-    return [
-        Result(group, "processor time / one pass written by hand", median(ratios), "×", 2.5),
-        Result(group, "real time / processor time, on a machine that does nothing else", median(waits), "×", 1.1),
-    ]
-
-
-if __name__ == "__main__":
-    answer(_measured(sys.argv[1]))

@@ -8,18 +8,15 @@ from tests.benchmarks import throughput
 from tests.benchmarks.report import Result
 
 MODULES = (
-    "flights",
     "slow_sink",
     "slow_graphs",
     "aggregates",
-    "metrics",
     "latency",
     "lag",
     "workers",
     "cluster",
     "cluster_at_rest",
     "memory",
-    "startup",
     "console",
     "charts",
     "kernel",
@@ -41,13 +38,11 @@ MODULES = (
     "windows",
 )
 NAMES = (*throughput.CONTENDERS, *MODULES)
-ONCE = ("backlog", "browser", "files_memory", "folders", "large_state", "record", "looking", "slow_graphs")
-"""These take minutes, and are measured once however many rounds are asked for."""
 
 
-def measure(name: str, rounds: int, *, peers: bool = True) -> list[Result]:
-    """Run one benchmark. Only its own module is imported, because an older package may lack what the others need."""
+def measure(name: str, rounds: int) -> list[Result]:
+    """Run one benchmark. Only its own module is imported, because the others may need packages that are missing."""
     if name in throughput.CONTENDERS:
-        return throughput.measure(name, rounds, peers=peers)
+        return throughput.measure(name, rounds)
     results: list[Result] = import_module(f"tests.benchmarks.{name}").measure(rounds)
     return results

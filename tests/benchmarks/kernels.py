@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 import ast
+import ctypes
 import os
 import queue
+import sys
+import time
+from collections.abc import Callable
+from functools import partial
 from subprocess import DEVNULL
 from time import perf_counter
 from typing import TYPE_CHECKING, Any
@@ -66,6 +71,14 @@ class Kernel:
     def value(self, code: str) -> Any:
         """The result of a cell, read from its repr."""
         return ast.literal_eval(self.cell(code))
+
+    def processor_clock(self) -> Callable[[], float]:
+        """Return a clock of the kernel's processor time. Only Linux has one; elsewhere it shows real time."""
+        if sys.platform != "linux":
+            return perf_counter
+        clock = ctypes.c_int()
+        assert ctypes.CDLL(None).clock_getcpuclockid(self.value("import os; os.getpid()"), ctypes.byref(clock)) == 0
+        return partial(time.clock_gettime, clock.value)
 
     def timed_cell(self, code: str = "1+1") -> float:
         """Seconds until a cell's result and its end have come back."""

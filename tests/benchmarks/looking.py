@@ -65,9 +65,7 @@ def measure(_rounds: int) -> list[Result]:
     for name in NODES:
         told(f"looking: {name}")
         group = f"the longest hold of the loop by a look at a {name} with {KEYS:,} keys, in processor time"
-        results += [
-            Result(group, what, ms, "ms", LOOKS[what][1], noise=5) for what, ms in alone("looking", name).items()
-        ]
+        results += [Result(group, what, ms, "ms", LOOKS[what][1]) for what, ms in alone("looking", name).items()]
     return results
 
 

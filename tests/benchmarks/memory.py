@@ -72,9 +72,9 @@ def measure(rounds: int) -> list[Result]:
         found = alone("memory", items, kind)
         group = f"Memory, {items:,} items through two nodes into a slow sink that {kind}"
         results += [
-            Result(group, "growth (bar: three full channels and 2 MB)", found["megabytes"], "MB", bar, noise=1.0),
-            Result(group, "the fullest channel held", found["peak"], "items", DEFAULT_CAPACITY, noise=None),
-            Result(group, "senders waited for", found["waited"], "s", noise=None),
+            Result(group, "growth (bar: three full channels and 2 MB)", found["megabytes"], "MB", bar),
+            Result(group, "the fullest channel held", found["peak"], "items", DEFAULT_CAPACITY),
+            Result(group, "senders waited for", found["waited"], "s"),
         ]
     return results
 

@@ -47,8 +47,8 @@ def measure(rounds: int) -> list[Result]:
         found, what = alone("record", kind, nodes), f"{nodes} {kind} nodes"
         size = (found["bytes"] / 1e3, "kB", 50.0) if kind == "idle" else (found["bytes"] / 1e6, "MB", None)
         results += [
-            Result("Record", f"{what}: share of one processor", found["percent"], "%", 2.0, noise=0.3),
-            Result("Record", f"{what}: written in an hour", *size, noise=None),
+            Result("Record", f"{what}: share of one processor", found["percent"], "%", 2.0),
+            Result("Record", f"{what}: written in an hour", *size),
         ]
     return results
 

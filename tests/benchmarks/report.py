@@ -26,10 +26,7 @@ def sized(full: T, *, quick: T) -> T:
 
 @dataclass(frozen=True)
 class Result:
-    """One number. `at_least` says that more is better, with or without a bar.
-
-    Commits are compared by `group` and `what`, so these must not contain anything that was measured.
-    """
+    """One number. `at_least` says that more is better."""
 
     group: str
     what: str
@@ -37,8 +34,6 @@ class Result:
     unit: str = ""
     bar: float | None = None
     at_least: bool = False
-    noise: float | None = 0.0
-    """A difference between commits that means nothing, in `unit`. None if no difference is a loss."""
 
     @property
     def met(self) -> bool | None:

@@ -81,7 +81,7 @@ def measure(rounds: int) -> list[Result]:
             results.append(Result(group, f"looks that name the cause, {what}", share, "%", 98, at_least=True))
         for verb in ("reload", "checkpoint", "suspend", "drain"):
             longest = max(each[verb] for each in runs if verb in each)
-            results.append(Result(group, f"longest {verb}, less the calls in progress", longest, "s", bar, noise=0.5))
+            results.append(Result(group, f"longest {verb}, less the calls in progress", longest, "s", bar))
         results.append(Result(group, "items dropped", sum(each.get("dropped", 0) for each in runs), "items", 0))
     return results
 

@@ -57,7 +57,7 @@ def in_turns(ways: dict[str, Way], rounds: int, check: Callable[[Any], None]) ->
 def compared(group: str, seconds: Seconds, pairs: dict[str, str], messages: int) -> list[Result]:
     """Return the rate of each way, and its share of the rate of the bare loop that `pairs` names for it."""
     rates = [
-        Result(group, name, messages / median([wall for wall, _ in each]) / 1000, "k/s", at_least=True, noise=None)
+        Result(group, name, messages / median([wall for wall, _ in each]) / 1000, "k/s", at_least=True)
         for name, each in seconds.items()
     ]
     return rates + ratios(group, seconds, pairs, "the loop")

@@ -145,8 +145,8 @@ def _memory() -> list[Result]:
                 peaks[name].append(alone("tables", "peak", path)["peak"])
     results = []
     for name, (small, large) in peaks.items():
-        results.append(Result(MEMORY, f"{name}, {ROWS:,} rows", small, "MiB", noise=5.0))
-        results.append(Result(MEMORY, f"{name}, more for ten times the rows", large - small, "MiB", 20, noise=5.0))
+        results.append(Result(MEMORY, f"{name}, {ROWS:,} rows", small, "MiB"))
+        results.append(Result(MEMORY, f"{name}, more for ten times the rows", large - small, "MiB", 20))
     return results
 
 
@@ -166,8 +166,8 @@ def measure(rounds: int) -> list[Result]:
     if "CSV, Pathway" not in times:
         show(f"Pathway is left out; set {PATHWAY} to an interpreter that has it.")
     late = {name.removeprefix(_LATE): times.pop(name)[0] for name in list(times) if name.startswith(_LATE)}
-    results = [Result(TIMES, name, median(each), "µs", noise=None) for name, each in times.items()]
-    results += [Result(LATENESS, name, each, "ms", noise=2.0) for name, each in late.items()]
+    results = [Result(TIMES, name, median(each), "µs") for name, each in times.items()]
+    results += [Result(LATENESS, name, each, "ms") for name, each in late.items()]
     for ours, theirs, bar in COMPARED:
         ratio = median([one / other for one, other in zip(times[ours], times[theirs], strict=True)])
         results.append(Result(RATIOS, f"{ours} / {theirs.rpartition(', ')[2]}", ratio, "×", bar))

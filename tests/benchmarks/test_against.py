@@ -1,100 +1,107 @@
-"""`--against` runs today's benchmarks on the package of another commit."""
+"""`--against` marks what is slower, and nothing else. No test here reads a clock: the times are made up."""
 
 import json
 import shutil
 import subprocess
 from pathlib import Path
+from random import Random
 
 import pytest
 
+from tests.benchmarks import against, short_jobs
 from tests.benchmarks.__main__ import main
-from tests.benchmarks.against import Pair
-from tests.benchmarks.report import REPOSITORY, Result
+from tests.benchmarks.ratios import Ratio, Verdict, estimate, judge_bar, judge_change
+from tests.benchmarks.report import REPOSITORY
 
-BENCHMARK = """
-from streamweave_lab import {name} as VALUE
-from tests.benchmarks.report import Result, alone, answer
-
-def measure(rounds):
-    with open({log!r}, "a") as log:
-        print(VALUE, file=log)
-    return [Result("Rates", "in a process", alone({module!r})["value"], at_least=True)]
-
-if __name__ == "__main__":
-    answer(dict(value=VALUE))
-"""
-
-IN_A_KERNEL = """
-from tests.benchmarks.kernels import Kernel
-from tests.benchmarks.report import Result
-
-def measure(rounds):
-    with Kernel() as kernel:
-        return [Result("Rates", "in a kernel", kernel.value("import streamweave_lab; streamweave_lab.RATE"))]
-"""
+MADE_UP_JOBS = """
+from streamweave_lab import SECONDS
+JOBS = {name: lambda _, name=name: lambda: SECONDS[name] for name in JOBS}
+if __name__"""
 
 
 @pytest.fixture
 def repository(tmp_path: Path) -> Path:
-    """A repository whose package has changed since its only commit, with benchmarks that report its constants."""
+    """A repository whose package has changed since its only commit, and says how long each job takes."""
     package, benchmarks = tmp_path / "streamweave_lab" / "__init__.py", tmp_path / "tests" / "benchmarks"
     package.parent.mkdir()
-    package.write_text("RATE = 200\nGONE = 1\n")
+    package.write_text("SECONDS = dict(W1=1.0, W2=1.0, W4=1.0, W2_by_hand=0.8)")
     author = ["-c", "user.name=Ada", "-c", "user.email=ada@example.org", "-c", "commit.gpgsign=false"]
     for arguments in (["init"], ["add", "."], ["commit", "-m", "First"]):
         subprocess.run(["git", *author, *arguments], cwd=tmp_path, check=True, capture_output=True)
-    package.write_text("RATE = 100\nNEW = 7\n")
+    package.write_text("SECONDS = dict(W1=1.1, W2=1.0, W3=1.0, W2_bar=1.0)")
     shutil.copytree(REPOSITORY / "tests" / "benchmarks", benchmarks, ignore=shutil.ignore_patterns("__pycache__"))
-    for module, name in {"lag": "RATE", "keys": "NEW", "files": "GONE"}.items():
-        (benchmarks / f"{module}.py").write_text(BENCHMARK.format(name=name, module=module, log=str(tmp_path / "log")))
-    (benchmarks / "kernel.py").write_text(IN_A_KERNEL)
+    jobs = benchmarks / "short_jobs.py"
+    jobs.write_text(jobs.read_text().replace("if __name__", MADE_UP_JOBS))
     return tmp_path
 
 
-def printed(capsys) -> list[str]:
-    return [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()]
-
-
-def test_both_packages_take_turns_and_a_loss_is_marked(repository, capsys):
+@pytest.mark.long
+def test_each_side_has_its_own_package_and_a_slower_row_is_marked(repository, capsys):
     file = repository / "figures.json"
-    assert main(["--against=HEAD", "--only=lag", "--rounds=2", f"--json={file}"], repository) == 1
-    assert {"in a process 200 100 0.50 LOSS", "Losses of more than 10 %: --only lag"} <= set(printed(capsys))
-    assert (repository / "log").read_text().split() == ["200", "100", "100", "200"]
-    [row] = json.loads(file.read_text())[0]["results"]
-    assert (row["before"], row["value"], row["loss"]) == (200, 100, True)
+    assert main(["--against=HEAD", "--only=W1", "--only=W2", "--only=W2_bar", f"--json={file}"], repository) == 1
+    assert {" ".join(line.split()) for line in capsys.readouterr().out.splitlines()} >= {
+        "W1 two Maps and a Filter 1.100 1.100 to 1.100 4 pairs SLOWER",
+        "W2 word count 1.000 1.000 to 1.000 4 pairs level",
+        "W2_bar rate / that of the loop 0.800 0.800 to 0.800 4 pairs ≥ 0.78 met",
+    }
+    assert json.loads(file.read_text())[0] == {"name": "W1", "ratios": [1.1] * 4, "verdict": "SLOWER", "error": None}
 
 
-def test_what_the_commit_cannot_run_is_reported_and_the_next_benchmark_has_its_package_in_a_kernel(repository, capsys):
-    assert main(["--against=HEAD", "--only=keys", "--only=kernel", "--rounds=1"], repository) == 0
-    lines = printed(capsys)
-    assert "keys cannot run on the other commit: ImportError: cannot import name 'NEW'" in "\n".join(lines)
-    assert {"in a process - 7 -", "in a kernel 200 100 0.50"} <= set(lines)
-
-
-def test_a_benchmark_that_fails_in_the_working_tree_fails_the_comparison(repository, capsys):
-    assert main(["--against=HEAD", "--only=files", "--rounds=1"], repository) == 1
-    assert "Failed in the working tree: --only files" in printed(capsys)
-
-
-def test_an_unknown_commit_is_refused(repository, capsys):
-    with pytest.raises(SystemExit, match="2"):
-        main(["--against=nowhere"], repository)
-    assert "--against needs a commit that has streamweave_lab, not 'nowhere'" in capsys.readouterr().err
+@pytest.mark.parametrize(("name", "said", "code"), [("W3", "cannot run on the other commit", 0), ("W4", "FAILED", 1)])
+def test_only_an_error_of_the_working_tree_fails_the_comparison(repository, capsys, name, said, code):
+    assert main(["--against=HEAD", f"--only={name}"], repository) == code
+    assert f"{said}: KeyError: '{name}'" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(
-    ("before", "now", "options", "is_loss"),
+    ("arguments", "said"),
     [
-        (10, 12, {}, True),
-        (10, 10.5, {}, False),
-        (10, 12, {"at_least": True}, False),
-        (10, 8, {"at_least": True}, True),
-        (0, 1, {}, True),
-        (0, 0, {}, False),
-        (-1, 1, {"noise": 3}, False),
-        (-1, 4, {"noise": 3}, True),
-        (1, 100, {"noise": None}, False),
+        (["--against=nowhere"], "--against needs a commit that has streamweave_lab, not 'nowhere'"),
+        (["--against=HEAD", "--only=lag"], "--only needs one of W1, W2"),
+        (["--against=HEAD", "--quick"], "leave out --quick"),
     ],
 )
-def test_a_loss_is_a_change_for_the_worse_beyond_the_noise(before, now, options, is_loss):
-    assert ("LOSS" in Pair(Result("group", "what", now, **options), before).line()) is is_loss
+def test_wrong_arguments_are_refused(repository, capsys, arguments, said):
+    with pytest.raises(SystemExit, match="2"):
+        main(arguments, repository)
+    assert said in capsys.readouterr().err
+
+
+def test_a_row_for_which_there_was_no_time_does_not_pass(tmp_path):
+    [row] = against.compare(against.CASES[:1], tmp_path, seconds=0)
+    assert row.is_bad
+    assert "NO TIME" in row.line()
+
+
+def test_every_case_has_its_jobs():
+    bars = {case.bar.job for case in against.CASES if case.bar}
+    assert {case.name for case in against.CASES} | bars == set(short_jobs.JOBS)
+
+
+def test_the_interval_is_that_of_student_on_logarithms():
+    assert estimate([1.0, 1.0, 1.21, 1.21]) == pytest.approx((1.1, 0.798, 1.517), abs=0.001)
+
+
+@pytest.mark.parametrize(
+    ("low", "high", "verdict"),
+    [(1.03, 1.2, "SLOWER"), (1.01, 1.2, "undecided"), (1.01, 1.07, "level"), (0.8, 0.97, "faster")],
+)
+def test_a_change_is_judged_by_its_whole_interval(low, high, verdict):
+    assert judge_change(Ratio((low + high) / 2, low, high)) == verdict
+
+
+@pytest.mark.parametrize(
+    ("bar", "at_least", "verdict"),
+    [(4, False, "met"), (4, True, "NOT MET"), (0.5, False, "NOT MET"), (0.5, True, "met"), (2.5, False, "undecided")],
+)
+def test_a_bar_is_judged_by_the_whole_interval(bar, at_least, verdict):
+    assert judge_bar(Ratio(2, 1, 3), bar, at_least=at_least) == verdict
+
+
+@pytest.mark.parametrize(("truth", "expected"), [(1.0, 0), (1.1, 200)])
+def test_with_noise_of_three_percent_a_slowdown_is_marked_and_no_change_is_not(truth, expected):
+    chance, rows = Random(1), [against.Row(against.CASES[0]) for _ in range(200)]
+    for row in rows:
+        while row.needs_pair:
+            row.ratios.append(truth * chance.lognormvariate(0, 0.03))
+    assert sum(row.verdict is Verdict.SLOWER for row in rows) == pytest.approx(expected, abs=1)

@@ -66,4 +66,4 @@ def test_all_ways_to_do_the_job_on_tables_agree(tmp_path):
 
 
 def test_the_graph_of_the_quickstart_says_what_the_loop_written_by_hand_says():
-    assert flights.graph() == flights.by_hand()
+    assert flights.graph() == flights.by_hand() == flights.OF_THE_YEAR

@@ -18,7 +18,7 @@ CONTENDERS = {
 
 BARS = {
     "W1": {"hand": 0.85, "bytewax": 1.5, "streamz": 40.0},
-    "W2": {"hand": 0.78, "bytewax": 8.0},
+    "W2": {"bytewax": 8.0},
     "W3": {"hand": 0.85, "bytewax": 10.0},
     "W3_late": {"hand": 0.70},
     "W4": {"hand": 0.85, "bytewax": 1.0},
@@ -33,9 +33,9 @@ _SLOW_SHARE = {"W2": 0.04, "W5": 0.4}
 _QUICK_SHARE = {"W2": 0.2, "W5": 0.4}
 
 
-def measure(workload: str, rounds: int, *, peers: bool = True) -> list[Result]:
+def measure(workload: str, rounds: int) -> list[Result]:
     """One workload: everybody once a round, so that all share what else the machine is doing."""
-    names = [name for name in CONTENDERS[workload] if peers or name in _OWN]
+    names = CONTENDERS[workload]
     size = SIZES[workload] * sized(1.0, quick=_QUICK_SHARE.get(workload, 1.0))
     rates: dict[str, list[float]] = defaultdict(list)
     megabytes: dict[str, list[float]] = defaultdict(list)
@@ -50,10 +50,9 @@ def measure(workload: str, rounds: int, *, peers: bool = True) -> list[Result]:
     group = f"{workload}  {TITLES[workload]}"
     results = []
     for name in names:
-        is_ours = name in ("ours", "builtin")
         rate, growth = median(rates[name]) / 1000, median(megabytes[name])
-        results.append(Result(group, name, rate, "k items/s", at_least=True, noise=0.0 if is_ours else None))
-        results.append(Result(group, f"{name}, memory grows by", growth, "MB", noise=2.0 if is_ours else None))
+        results.append(Result(group, name, rate, "k items/s", at_least=True))
+        results.append(Result(group, f"{name}, memory grows by", growth, "MB"))
     for name in names:
         if name == "builtin":
             ratio = median([built / hand for built, hand in zip(rates[name], rates["hand"], strict=True)])

@@ -6,6 +6,7 @@ import asyncio
 import os
 import random
 import tempfile
+from itertools import accumulate
 from pathlib import Path
 from typing import Any
 
@@ -105,8 +106,8 @@ def _lines(size: int) -> list[str]:
 def _zipf(size: int) -> list[str]:
     chance = random.Random(7)
     vocabulary = ["".join(chance.choices("etaoinshrdlucmfw", k=2 + rank % 9)) for rank in range(50_000)]
-    weights = [1 / rank for rank in range(1, len(vocabulary) + 1)]
-    page = [" ".join(chance.choices(vocabulary, weights, k=12)) for _ in range(min(60_000, size // 40 + 1))]
+    weights = list(accumulate(1 / rank for rank in range(1, len(vocabulary) + 1)))
+    page = [" ".join(chance.choices(vocabulary, cum_weights=weights, k=12)) for _ in range(min(60_000, size // 40 + 1))]
     length = sum(map(len, page)) + len(page)
     return (page * (size // length + 1))[: max(1, len(page) * size // length)]
 

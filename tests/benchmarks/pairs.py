@@ -1,0 +1,91 @@
+"""Two fresh processes, each with its own package, that do a job at the same time on the same core.
+
+The system lets them alternate every few milliseconds, so both meet the same machine, however its speed swings.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+
+class JobError(Exception):
+    """A job could not be done with the package in `root`."""
+
+    def __init__(self, root: Path, why: str) -> None:
+        super().__init__(why)
+        self.root = root
+
+
+class Side:
+    """A process of `short_jobs` that finds the package and the benchmarks in `root`."""
+
+    def __init__(self, root: Path, inputs: Path) -> None:
+        self.root = root
+        unwanted = ("PYTHONDONTWRITEBYTECODE", "PYTHONHASHSEED")
+        environ = {name: value for name, value in os.environ.items() if name not in unwanted}
+        self._process = subprocess.Popen(
+            [sys.executable, "-m", "tests.benchmarks.short_jobs", str(inputs)],
+            cwd=root,
+            env=environ | {"PYTHONPATH": str(root)},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            bufsize=0,
+        )
+
+    def begin(self, job: str) -> None:
+        """Start a turn of a job. Its first turn only prepares it."""
+        with suppress(BrokenPipeError):  # `answer` reports it
+            self._process.stdin.write(f"{job}\n".encode())
+
+    def answer(self) -> float | str:
+        """Wait for the turn. Return its processor seconds, or why it failed."""
+        line = self._process.stdout.readline()
+        return json.loads(line) if line else f"its process ended with {self._process.wait()}"
+
+    def close(self) -> None:
+        """Let the process end."""
+        self._process.communicate()
+
+
+@contextmanager
+def fresh_sides(roots: Sequence[Path], inputs: Path) -> Iterator[list[Side]]:
+    """Start a process for each root."""
+    with ExitStack() as stack:
+        sides = []
+        for root in roots:
+            sides.append(Side(root, inputs))
+            stack.callback(sides[-1].close)
+        yield sides
+
+
+def together(jobs: dict[Side, str]) -> dict[Path, float]:
+    """Return the processor seconds of one turn by root. Raises: JobError, for the last root by name if both fail."""
+    for side, job in jobs.items():
+        side.begin(job)
+    answers = {side.root: side.answer() for side in jobs}
+    seconds = {}
+    for root, answer in sorted(answers.items(), reverse=True):
+        if isinstance(answer, str):
+            raise JobError(root, answer)
+        seconds[root] = answer
+    return seconds
+
+
+@contextmanager
+def on_one_core() -> Iterator[None]:
+    """Keep this thread and all that it starts on one core, where the system allows that."""
+    if not hasattr(os, "sched_setaffinity"):
+        yield
+        return
+    cores = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {max(cores)})
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, cores)
