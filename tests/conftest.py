@@ -1,6 +1,7 @@
 """Options and settings for all tests."""
 
 import gc
+import signal
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,8 +12,8 @@ from ephemeral_port_reserve import reserve
 from hypothesis import HealthCheck, settings
 from jupyter_client.connect import LocalPortCache
 
-from tests import messages
-from tests.examples import examples
+from tests import messages, suites
+from tests.examples import ARE_ALWAYS_THE_SAME, examples
 from tests.postgres import pgbouncer, pgbouncer_in_session_mode, postgres, postgres_server
 from tests.recording.patience import patient_record
 
@@ -20,7 +21,11 @@ __all__ = ["patient_record", "pgbouncer", "pgbouncer_in_session_mode", "postgres
 
 # How fast a machine is, and how long it stands still now and then, is not a property of what is tested.
 settings.register_profile(
-    "any machine", max_examples=examples(30), deadline=None, suppress_health_check=[HealthCheck.too_slow]
+    "any machine",
+    max_examples=examples(30),
+    derandomize=ARE_ALWAYS_THE_SAME,
+    deadline=None,
+    suppress_health_check=[HealthCheck.too_slow],
 )
 settings.load_profile("any machine")
 
@@ -57,29 +62,44 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Begin with the tests in a browser, and let one process do all of them (`--dist loadgroup`).
-
-    They take longest, and two browsers at once would slow each other down.
-    """
-    items.sort(key=lambda item: item.get_closest_marker("browser") is None)
-    for item in items:
-        group = "browser" if item.get_closest_marker("browser") else item.nodeid.partition("::")[0]
-        group = "kafka" if "kafka" in getattr(item, "fixturenames", ()) else group  # They share one broker.
-        item.add_marker(pytest.mark.xdist_group(group))
+    suites.arrange(items)
 
 
-def pytest_collection_finish() -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem() -> Any:
+    cases = yield
+    if cases and isinstance(cases, list):
+        suites.check_representatives(cases)
+    return cases
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Any:
     """Hide the tests and their imports from the garbage collector, which would stop for half a second to visit them."""
-    gc.collect()
-    gc.freeze()
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
+        gc.collect()
+        gc.freeze()
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    _stop_ignoring_signals()
     # Jupyter picks a kernel's ports without reserving them. The kernel dies if another test takes one while it starts.
     LocalPortCache.find_available_port = lambda _self, ip: reserve(ip)
     if config.getoption("reword", default=False):
         messages.reworded = {}
         pytest.raises, pytest.warns = _any_message(pytest.raises), _any_message(pytest.warns)
+
+
+def _stop_ignoring_signals() -> None:
+    """A background job ignores SIGINT, and `nohup` SIGHUP. The processes that tests send them to would inherit that."""
+    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+    if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
+        signal.signal(signal.SIGHUP, lambda *_: None)  # a new program does not inherit a handler
 
 
 def _any_message(checked: Any) -> Any:

@@ -91,7 +91,7 @@ class Pooler:
 
     def __init__(self, direct: str, mode: str = "transaction", size: int = 20) -> None:
         program = shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin")
-        assert program, "the tests need PgBouncer; tests/run installs it"
+        assert program, "the tests need PgBouncer; `bash tests/run systems` installs it"
         self.folder = Path(tempfile.mkdtemp(prefix="streamweave-pgbouncer-"))
         port = reserve()
         self.url = f"postgresql://me:{quote(PASSWORD, safe='')}@127.0.0.1:{port}/pooled"
@@ -148,7 +148,7 @@ def _programs() -> Path:
     """Return the folder with the server's programs. Debian does not add it to the PATH."""
     found = shutil.which("initdb")
     folders = [Path(found).resolve().parent] if found else sorted(Path("/usr/lib/postgresql").glob("*/bin"))
-    assert folders, "the tests need PostgreSQL; tests/run installs it"
+    assert folders, "the tests need PostgreSQL; `bash tests/run systems` installs it"
     return folders[-1]
 
 

@@ -41,9 +41,9 @@ OLD = (
 def copy(tmp_path: Path) -> Path:
     """Return a folder with tests and messages of its own."""
     tests = tmp_path / "tests"
-    tests.mkdir()
-    for name in ("conftest.py", "examples.py", "messages.py", "postgres.py"):
-        shutil.copy(FILE.with_name(name), tests)
+    (tests / "recording").mkdir(parents=True)
+    for name in ("conftest.py", "examples.py", "messages.py", "postgres.py", "recording/patience.py", "suites.py"):
+        shutil.copy(FILE.parent / name, tests / name)
     (tests / "test_wordings.py").write_text(TESTS)
     (tests / "messages.txt").write_text(OLD)
     return tests

@@ -10,6 +10,8 @@ import pytest
 
 from tests.promises import commands, names, routes
 
+pytestmark = pytest.mark.systems
+
 ROOT = Path(__file__).parent.parent
 
 # This runs in a process of its own, because Sphinx changes the classes that it reads.

@@ -13,9 +13,12 @@ from typing import TYPE_CHECKING
 import pytest
 from playwright.sync_api import expect
 
+from tests.browser.bare import BarePage
 from tests.browser.lab import REPOSITORY, Lab, a_browser
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from playwright.sync_api import Browser
 
 expect.set_options(timeout=120_000)  # a busy machine can stand still for longer than the default of 5 s
@@ -38,6 +41,13 @@ def lab(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Lab:
         folder = tmp_path_factory.mktemp("lab")
         _labs.append(_opened.enter_context(Lab(folder, Path(REPOSITORY, "artifacts"), browser)))
     return _labs[0]
+
+
+@pytest.fixture
+def page(browser: Browser) -> Iterator[BarePage]:
+    with BarePage(Path(REPOSITORY, "artifacts"), browser) as bare:
+        yield bare
+        assert bare.problems == []
 
 
 @pytest.hookimpl(trylast=True)

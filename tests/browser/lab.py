@@ -46,7 +46,8 @@ if TYPE_CHECKING:
 
     from tests.browser.traffic import Traffic
 
-CHROMIUM = shutil.which(os.environ.get("CHROMIUM", "chromium")) or shutil.which("chromium-browser") or ""
+_PROGRAMS = (os.environ.get("CHROMIUM", "chromium-headless-shell"), "chromium", "chromium-browser")
+CHROMIUM = next(filter(None, map(shutil.which, _PROGRAMS)), "")
 FLAGS = [
     *("--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run"),
     *("--disable-background-networking", "--disable-component-update", "--disable-sync"),

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import re
 from math import inf
-from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 from playwright.sync_api import expect
@@ -13,12 +12,6 @@ from playwright.sync_api import expect
 from streamweave_lab import Status
 from streamweave_lab.status.document import CheckpointStatus, EdgeStatus, EventStatus, NodeStatus
 from tests.browser.bare import BarePage
-from tests.browser.lab import REPOSITORY
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from playwright.sync_api import Browser
 
 pytestmark = pytest.mark.browser
 
@@ -30,12 +23,6 @@ SAID = """all => all.flatMap(
 TOO_WIDE = """all => all
     .filter(e => e.getBoundingClientRect().right > innerWidth + 1 && !e.closest(".sw-scroll, .sw-paper, .sw-facts"))
     .map(e => e.className)"""
-
-
-@pytest.fixture
-def page(browser: Browser) -> Iterator[BarePage]:
-    with BarePage(Path(REPOSITORY, "artifacts"), browser) as bare:
-        yield bare
 
 
 def seen(
@@ -82,6 +69,9 @@ def seen(
     return Status(**{**given, **more}, nodes=nodes, edges=(edge,))
 
 
+@pytest.mark.represented_by(
+    "-5.5--5.5 s", "253402300799.0-9999-12-31 23:59", "1700000000.0-2023-11-14 22:13", "inf-the end"
+)
 @pytest.mark.parametrize(
     ("newest", "shown"),
     [
@@ -250,6 +240,7 @@ def test_a_run_that_cannot_be_read_is_not_shown_as_live(page: BarePage) -> None:
     assert page.text(".sw-pill") == "Ready"
 
 
+@pytest.mark.represented_by("-1700000000000.0", "1.7e+18")
 @pytest.mark.parametrize("newest", [START, 1.7e12, 1.7e18, -1.7e12, 1e300, inf])
 def test_charts_are_drawn_whatever_the_event_times_are(page: BarePage, newest: float) -> None:
     page.open(seen(times=(newest, newest)))

@@ -35,6 +35,7 @@ def test_all_panels_show_the_run_and_nothing_goes_wrong(lab: Lab) -> None:
     book.shut_down()
 
 
+@pytest.mark.long
 def test_two_cells_and_a_second_browser_show_the_same_run(lab: Lab) -> None:
     book = lab.open([STEADY, "sw.console(run)", "run.ask('pause').result"], height=2400)
     book.run(0)
@@ -79,6 +80,7 @@ def test_a_reloaded_page_has_the_history_at_once(lab: Lab) -> None:
     book.shut_down()
 
 
+@pytest.mark.long
 def test_a_console_that_nobody_has_seen_yet_keeps_its_history(lab: Lab) -> None:
     kept = "while len(shown._feed.history) < 3:\n    await asyncio.sleep(0.1)"
     book = lab.open([STEADY + "shown = sw.console(run)\nshown", kept])
@@ -136,6 +138,7 @@ def test_nothing_is_sent_while_it_cannot_be_seen(lab: Lab) -> None:
     book.shut_down()
 
 
+@pytest.mark.long
 def test_nothing_but_a_sign_of_life_is_sent_while_nothing_changes(lab: Lab) -> None:
     traffic = Traffic()
     book = lab.open([STILL], traffic=traffic)
@@ -190,6 +193,7 @@ def test_a_run_with_a_store_is_checkpointed_stepped_suspended_and_reported_by_it
     book.shut_down()
 
 
+@pytest.mark.long
 def test_the_question_whether_to_drain_goes_when_the_run_ends_by_other_means(lab: Lab) -> None:
     book = lab.open([STEADY, "await run.drain();"])
     book.run(0)
@@ -202,6 +206,7 @@ def test_the_question_whether_to_drain_goes_when_the_run_ends_by_other_means(lab
     book.shut_down()
 
 
+@pytest.mark.long
 def test_each_step_of_a_paused_replay_lets_in_an_item(lab: Lab) -> None:
     replay = "import streamweave_lab as sw\ndepartures = sw.connectors.NYCFlights('departures', speed=60)"
     graph = "run = sw.Graph('replay', departures >> sw.Count('count')).start()\nrun"
@@ -219,6 +224,7 @@ def test_each_step_of_a_paused_replay_lets_in_an_item(lab: Lab) -> None:
     book.shut_down()
 
 
+@pytest.mark.long
 def test_of_a_slow_map_the_console_names_that_node_and_no_other(lab: Lab) -> None:
     book = lab.open([SLOW])
     book.run(0)
@@ -241,6 +247,7 @@ def test_of_a_slow_map_the_console_names_that_node_and_no_other(lab: Lab) -> Non
     book.shut_down()
 
 
+@pytest.mark.long
 def test_a_paused_run_has_no_time_left_and_its_reload_waits_until_it_is_resumed(lab: Lab) -> None:
     book = lab.open([CONFIGURED])
     book.run(0)

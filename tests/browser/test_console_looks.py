@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.browser
 
 
+@pytest.mark.long
 def test_words_can_be_read_in_every_theme(lab: Lab) -> None:
     book = lab.open([STEADY])
     book.run(0)
@@ -54,6 +55,7 @@ def contrast(element: Locator) -> float:
     return ratio
 
 
+@pytest.mark.long
 def test_a_node_is_chosen_by_key_and_found_in_the_tables(lab: Lab) -> None:
     book = lab.open([STEADY])
     book.run(0)
@@ -70,6 +72,7 @@ def test_a_node_is_chosen_by_key_and_found_in_the_tables(lab: Lab) -> None:
     book.shut_down()
 
 
+@pytest.mark.long
 def test_a_laptop_shows_state_graph_and_busiest_edge_at_once_beside_the_file_browser(lab: Lab) -> None:
     flights = "from streamweave_lab.examples.flights import *\nrun = flights_graph().start(FlightsConfig())\nrun"
     book = lab.open([flights])
@@ -120,6 +123,7 @@ def test_what_items_and_errors_say_is_never_markup(lab: Lab) -> None:
     book.shut_down()
 
 
+@pytest.mark.long
 def test_refused_items_are_all_counted_in_the_events_and_push_out_no_other(lab: Lab) -> None:
     book = lab.open([REFUSING, "print(run.status().node('parse').errors)"])
     book.run(0)

@@ -75,6 +75,7 @@ def test_a_small_graph_fits_shows_each_step_and_is_walked_by_keys(lab: Lab) -> N
     book.shut_down()
 
 
+@pytest.mark.long
 def test_a_node_is_found_among_300_and_the_view_is_moved(lab: Lab) -> None:
     book = lab.open([WIDE])
     book.run(0)

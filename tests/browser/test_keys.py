@@ -92,6 +92,7 @@ def test_the_keys_of_the_console_work(lab: Lab) -> None:
     book.shut_down()
 
 
+@pytest.mark.long
 def test_beside_the_console_the_notebook_has_its_keys(lab: Lab) -> None:
     book = lab.open([STEADY, "b = 2"])
     book.run(0)
@@ -102,6 +103,7 @@ def test_beside_the_console_the_notebook_has_its_keys(lab: Lab) -> None:
     book.shut_down()
 
 
+@pytest.mark.long
 def test_the_key_for_saving_works_in_the_console_and_in_the_table_of_a_sink(lab: Lab) -> None:
     table = (
         "import streamweave_lab as sw\nsw.Graph('few', sw.Replay('n', range(5)) >> sw.Collect('all')).start()['all']"

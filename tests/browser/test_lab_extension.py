@@ -110,6 +110,7 @@ def test_the_run_of_a_closed_notebook_is_found_opened_in_a_tab_and_drained(lab: 
     book.shut_down()
 
 
+@pytest.mark.long
 def test_a_tab_follows_the_newest_run_of_its_name_and_an_ended_run_is_dismissed(lab: Lab) -> None:
     book = lab.open([STEADY], height=800)
     book.run(0)
@@ -145,6 +146,7 @@ def test_a_tab_follows_the_newest_run_of_its_name_and_an_ended_run_is_dismissed(
     book.shut_down()
 
 
+@pytest.mark.long
 def test_a_reloaded_page_shows_widgets_that_arrive_as_the_widget_manager_gives_up(lab: Lab) -> None:
     book = lab.open([THEN_QUIET])
     book.run(0)
@@ -223,6 +225,7 @@ def test_the_card_of_the_launcher_starts_a_new_quickstart_and_leaves_an_existing
     book.shut_down()
 
 
+@pytest.mark.long
 def test_jupyter_notebook_has_the_light_the_panel_a_tab_pictures_and_the_quickstart(lab: Lab) -> None:
     book = lab.open_in_notebook_7([STEADY])
     book.run(0)

@@ -2,21 +2,14 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
 from streamweave_lab import Status
 from streamweave_lab.status.document import HeavyKey, HotShard
 from tests.browser.bare import BarePage
-from tests.browser.lab import REPOSITORY
 from tests.status.example import CONFIG, EDGES, NODES, on_cluster
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from playwright.sync_api import Browser
 
 pytestmark = pytest.mark.browser
 
@@ -31,12 +24,6 @@ DARK = """() => {
     for (const [name, colour] of Object.entries(colours)) style.setProperty(`--jp-${name}`, colour);
     document.body.style.background = colours["layout-color1"];
 }"""
-
-
-@pytest.fixture
-def page(browser: Browser) -> Iterator[BarePage]:
-    with BarePage(Path(REPOSITORY, "artifacts"), browser) as bare:
-        yield bare
 
 
 def seen(uptime: float = 200.0, **more: Any) -> Status:

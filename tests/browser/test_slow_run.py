@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -13,13 +12,10 @@ from playwright.sync_api import expect
 from tests.browser.axe import findings
 from tests.browser.bare import BarePage
 from tests.browser.cells import live, open_tab
-from tests.browser.lab import REPOSITORY
 from tests.jupyter.slow import silent, slow
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from playwright.sync_api import Browser
+    from collections.abc import Sequence
 
     from streamweave_lab import Status
     from tests.browser.lab import Lab
@@ -35,12 +31,6 @@ def seen() -> dict[str, list[Status]]:
     """Made in another thread, because playwright has an event loop in this one."""
     with ThreadPoolExecutor(1) as pool:
         return pool.submit(lambda: {"slow": slow(), "late": slow(500, drain=30)}).result()
-
-
-@pytest.fixture
-def page(browser: Browser) -> Iterator[BarePage]:
-    with BarePage(Path(REPOSITORY, "artifacts"), browser) as bare:
-        yield bare
 
 
 def play(page: BarePage, statuses: Sequence[Status]) -> None:
@@ -66,6 +56,7 @@ def test_with_default_edges_the_tile_and_the_drawing_name_the_slow_node_and_a_dr
     book.shut_down()
 
 
+@pytest.mark.long
 def test_both_drain_dialogs_warn_before_items_are_dropped_and_offer_enough_time(lab: Lab) -> None:
     book = lab.open([SHOP.format(500), "print(run.status().drain.timeout > 50)\nawait run.stop();"])
     book.run(0)

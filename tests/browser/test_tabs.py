@@ -2,34 +2,18 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-from typing import TYPE_CHECKING
-
 import pytest
 from playwright.sync_api import expect
 
 import streamweave_lab as sw
 from streamweave_lab.status.document import EventStatus
 from tests.browser.bare import BarePage
-from tests.browser.lab import REPOSITORY
 from tests.browser.test_any_status import START, drawn, seen
 from tests.jupyter.runs import finished
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from playwright.sync_api import Browser
 
 pytestmark = pytest.mark.browser
 
 TROUBLE = ":is(.sw-strip, .sw-tabs) :is([data-trouble], .sw-badge:not(:empty))"
-
-
-@pytest.fixture
-def page(browser: Browser) -> Iterator[BarePage]:
-    with BarePage(Path(REPOSITORY, "artifacts"), browser) as bare:
-        yield bare
-        assert bare.problems == []
 
 
 def test_a_long_table_is_sorted_filtered_and_walked_by_key_with_few_rows_in_the_page(page: BarePage) -> None:

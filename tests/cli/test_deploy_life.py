@@ -18,6 +18,8 @@ from ephemeral_port_reserve import reserve
 from streamweave_lab.cli.main import main
 from streamweave_lab.cli.outcome import Exit
 
+pytestmark = pytest.mark.systems
+
 ROOT = Path(__file__).parents[2]
 PATIENCE = 120.0
 TOKEN = "of-the-test-of-a-pod-1234567890"

@@ -70,6 +70,8 @@ def importing(start: Start, tmp_path: Path) -> Iterator[Begin]:
         process.communicate()
 
 
+@pytest.mark.represented_by("swallows-2", "waits-15")
+@pytest.mark.systems
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 @pytest.mark.parametrize("body", [WAITS, SWALLOWS, OUTSIDE_PYTHON], ids=["waits", "swallows", "outside Python"])
 def test_a_signal_ends_a_graph_that_is_still_being_imported(importing: Begin, body: str, number: int) -> None:
@@ -80,6 +82,7 @@ def test_a_signal_ends_a_graph_that_is_still_being_imported(importing: Begin, bo
     assert mentions(said, "a signal came before the run began", name=signal.Signals(number).name)
 
 
+@pytest.mark.systems
 def test_a_job_that_has_not_begun_is_not_done(importing: Begin) -> None:
     process, first = importing(WAITS, "run", "--to-end", "late.py:graph")
     os.kill(first, signal.SIGTERM)
@@ -87,6 +90,7 @@ def test_a_job_that_has_not_begun_is_not_done(importing: Begin) -> None:
     assert process.returncode == 75
 
 
+@pytest.mark.systems
 def test_validate_ends_by_a_signal_too(importing: Begin) -> None:
     process, first = importing(WAITS, "validate", "late.py:graph")
     os.kill(first, signal.SIGTERM)

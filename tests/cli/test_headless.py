@@ -185,6 +185,7 @@ def test_settings_are_read_and_bad_ones_are_refused_with_78(start: Start, tmp_pa
     assert "Traceback" not in err
 
 
+@pytest.mark.represented_by("arguments2-environ2")
 @pytest.mark.parametrize(
     ("arguments", "environ"),
     [(["--config", "missing.toml"], {}), ([], {"STREAMWEAVE_LOG": "loud"}), ([], {"STREAMWEAVE_SPEED": "fast"})],

@@ -15,6 +15,8 @@ from tests.cli.test_process_commands import Ask
 from tests.http.helpers import TOKEN, Process
 from tests.messages import mentions
 
+pytestmark = pytest.mark.systems
+
 KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
 
 

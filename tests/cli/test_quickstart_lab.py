@@ -130,6 +130,7 @@ def test_the_cells_above_the_tag_run_by_themselves_once_and_the_others_wait(
         )
 
 
+@pytest.mark.long
 def test_a_changed_copy_and_other_notebooks_open_as_they_are_and_nothing_runs(
     start: Start, browser: Browser, tmp_path: Path
 ) -> None:

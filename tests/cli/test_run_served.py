@@ -21,6 +21,8 @@ from tests.cli.conftest import Start
 from tests.cli.test_run import CODE, Command, ended, said
 from tests.messages import mentions, wording
 
+pytestmark = pytest.mark.systems
+
 CHECKED = """
 import streamweave_lab as sw
 from plant import Numbers, Settings

@@ -162,6 +162,7 @@ def test_a_drain_is_not_yet_stopping_and_a_second_signal_stops_it(service: Begin
     assert one.told()[1:3] == [("run.draining", "signal SIGTERM"), ("run.stopped", "signal SIGINT")]
 
 
+@pytest.mark.represented_by("2")
 @pytest.mark.parametrize("late", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
 def test_a_signal_after_the_end_changes_nothing(service: Begin, late: signal.Signals) -> None:
     """As of somebody who presses Ctrl-C twice, where the drain took no time."""
@@ -175,6 +176,7 @@ def test_a_signal_after_the_end_changes_nothing(service: Begin, late: signal.Sig
     assert "run service was drained" in said
 
 
+@pytest.mark.systems
 def test_a_blocked_loop_says_no_more_so_that_the_watchdog_bites(service: Begin) -> None:
     one = service("blocked")
     one.hear_next("READY")
@@ -277,6 +279,7 @@ graph = sw.Graph(
 """
 
 
+@pytest.mark.systems
 @pytest.mark.parametrize(("on_term", "panes"), [("suspend", ["5"]), ("drain", ["3", "2"])])
 def test_a_restart_keeps_windows_open_where_sigterm_suspends(
     start: Start, tmp_path: Path, on_term: str, panes: list[str]

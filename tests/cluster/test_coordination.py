@@ -28,6 +28,8 @@ from streamweave_lab.errors import (
 )
 from tests.cluster.test_workers import until
 
+pytestmark = pytest.mark.systems
+
 
 class Settings(sw.Config):
     mode: str = sw.live("well")

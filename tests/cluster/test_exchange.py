@@ -68,7 +68,10 @@ def test_sources_wait_while_the_store_is_down_and_go_on_afterwards(source: sw.So
         assert stuck_edges(first.core) == []
         assert first.status().node("n").state == "blocked"
         log.is_down = False
-        await asyncio.sleep(3)
+        for _ in range(300):  # at most 3 s; a virtual second at full speed takes several real ones
+            await asyncio.sleep(0.01)
+            if counted(shards) > 2000:
+                break
         assert counted(shards) > 2000
 
     log, keyed = Unreachable(), spread()
@@ -100,6 +103,7 @@ def test_fast_receivers_soon_get_far_more_than_the_capacity_of_the_edge() -> Non
     watch(sw.Graph("fast", sw.Replay("n", range(400_000)) >> spread() >> sw.Count("count")), look)
 
 
+@pytest.mark.represented_by("5-2", "8192-7")
 @pytest.mark.parametrize("shards", [2, 7])
 @pytest.mark.parametrize("capacity", [5, 8192])
 def test_the_same_items_are_late_behind_several_senders(shards: int, capacity: int) -> None:

@@ -13,7 +13,10 @@ from distributed import Client
 from streamweave_lab.cluster import owner_only
 from streamweave_lab.cluster.local import LocalWorkers
 
-pytestmark = pytest.mark.skipif(not owner_only.IS_AVAILABLE, reason="other systems have plain TCP")
+pytestmark = [
+    pytest.mark.systems,
+    pytest.mark.skipif(not owner_only.IS_AVAILABLE, reason="other systems have plain TCP"),
+]
 
 ANOTHER_USER = """
 import os, socket, sys

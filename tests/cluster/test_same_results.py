@@ -39,6 +39,7 @@ def test_the_graphs_of_a_page_give_the_same(page: str, names: dict[str, Any], mo
     assert comparison.differences == []
 
 
+@pytest.mark.represented_by("11_live_feed", "03_keys_and_state")
 @pytest.mark.parametrize("notebook", sorted((ROOT / "notebooks/teach").glob("*.ipynb")), ids=lambda path: path.stem)
 def test_the_graphs_of_a_notebook_give_the_same(
     notebook: Path, names: dict[str, Any], monkeypatch: pytest.MonkeyPatch

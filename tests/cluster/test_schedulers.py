@@ -9,6 +9,8 @@ from distributed import Client, LocalCluster, Security
 
 import streamweave_lab as sw
 
+pytestmark = pytest.mark.systems
+
 HERE = {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0", "scheduler_kwargs": {"dashboard": False}}
 GRAPH = sw.Graph("given", sw.Replay("n", [1, 2, 3]) >> sw.Count("seen"))
 

@@ -17,6 +17,8 @@ from streamweave_lab.cluster.user_code.gather import digest_of
 from streamweave_lab.errors import GraphError
 from tests.cluster.test_workers import until
 
+pytestmark = pytest.mark.systems
+
 PRICES = """
 from . import rates
 

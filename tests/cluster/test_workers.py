@@ -22,6 +22,8 @@ from streamweave_lab.cluster.run import ClusterRun
 from streamweave_lab.errors import GraphError, StateError
 from tests.messages import mentions
 
+pytestmark = pytest.mark.systems
+
 TOTAL = 30_000
 
 

@@ -11,6 +11,7 @@ from pydantic import BaseModel, Field, SecretStr, field_validator
 
 from streamweave_lab import Config, live
 from streamweave_lab.errors import ConfigError
+from tests.examples import few_or_many
 
 SECRET = "sesame-7319"
 SEED = 20130613
@@ -205,7 +206,7 @@ def _moved_within(tree: Any) -> bool:
     )
 
 
-FEW_OR_MANY = pytest.mark.parametrize("files", [400, pytest.param(4000, marks=pytest.mark.long)])
+FEW_OR_MANY = few_or_many("files", 400, 4000)
 
 
 @pytest.fixture

@@ -22,6 +22,7 @@ from streamweave_lab.connectors.formats.csv import blocks
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.on_columns import NeedsRows, Wanted
 from tests.connectors.following import Following, append
+from tests.examples import few_or_many
 
 NAMES = ["at", "name", "temp", "n", "ok", "day"]
 
@@ -214,6 +215,12 @@ def frame(rows=3000):
     )
 
 
+@pytest.mark.represented_by(
+    "{'date_format': '%Y-%m-%d %H:%M:%S-05:00', 'quoting': 1}",
+    "{'lineterminator': '\\\\r\\\\n', 'encoding': 'utf-8-sig'}",
+    "{'date_format': '%Y-%m-%dT%H:%M:%S.%fZ', 'na_rep': 'NA'}",
+    "{'sep': '\\\\t', 'encoding': 'utf-16'}",
+)
 @pytest.mark.parametrize(
     "written",
     [
@@ -374,7 +381,7 @@ def mutated(chance, text):
     return text
 
 
-@pytest.mark.parametrize("tries", [1500, pytest.param(100_000, marks=pytest.mark.long)])
+@few_or_many("tries", 1500, 100_000)
 @pytest.mark.parametrize(
     "usual", ["12", "-10.25", "1.5e-07", "0,25", "2000-02-29", "1999-12-31 23:59:59.25", "2024-02-29T00:10:00-03:30"]
 )

@@ -107,6 +107,7 @@ async def started(graph, shards):
 CASES = {"seed": st.integers(0, 2**32), "division": st.sampled_from(list(DIVISIONS)), "is_tight": st.booleans()}
 
 
+@pytest.mark.represented_by("csv", "logfmt")
 @pytest.mark.parametrize("form", FORMATS)
 @settings(max_examples=examples(8), deadline=None)
 @given(**CASES, shards=st.sampled_from([None, None, 2, 7]), follow=st.booleans())
@@ -253,6 +254,7 @@ def test_a_quiet_log_holds_windows_open_for_a_minute_but_no_rows_back(tmp_path, 
     run_virtual(main())
 
 
+@pytest.mark.represented_by("1-jsonl-4", "None-parquet-None", "1-parquet-4")
 @pytest.mark.parametrize("shards", [None, 4])
 @pytest.mark.parametrize("form", ["jsonl", "parquet"])
 @pytest.mark.parametrize("idle_after", [None, 1])
@@ -381,6 +383,7 @@ def test_more_files_of_one_period_are_read_than_the_process_may_open(tmp_path):
     assert (done.stdout, done.stderr) == ("120000 True\n" * 2, "")
 
 
+@pytest.mark.systems
 def test_on_a_worker_a_followed_folder_closes_windows_and_a_burst_of_files_is_not_late(tmp_path):
     (tmp_path / "first.log").write_text(lines(0, 100))
     graph = windowed(JSONLines("in", tmp_path, time=time_of, follow=True, idle_after=1))

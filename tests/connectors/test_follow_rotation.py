@@ -1,7 +1,6 @@
 """Examples of rotations and of followed folders, with the events that they cause."""
 
 import gzip
-import shutil
 import subprocess
 from hashlib import sha256
 
@@ -192,7 +191,7 @@ def test_parts_read_each_line_of_rotated_logs_once(follow, tmp_path):
     assert sorted(int(line) for reader in readers for line in reader.read()) == list(range(30))
 
 
-@pytest.mark.skipif(not shutil.which("logrotate"), reason="logrotate is not installed")
+@pytest.mark.systems
 @pytest.mark.parametrize("down", [False, True])
 @pytest.mark.parametrize("options", ["create", "create compress", "copytruncate compress delaycompress"])
 def test_logrotate_loses_nothing(follow, log, options, down):
@@ -203,7 +202,7 @@ def test_logrotate_loses_nothing(follow, log, options, down):
         if down:
             reader.suspend()
         for n in range(first, first + 3):
-            subprocess.run([shutil.which("logrotate"), "-f", "-s", log.with_name("status"), config], check=True)
+            subprocess.run(["logrotate", "-f", "-s", log.with_name("status"), config], check=True)
             append(log, f"{n}\n")
         if down:
             reader.resume()

@@ -16,6 +16,8 @@ from streamweave_lab.connectors import JSONLines, JSONLinesFile, PostgresTable, 
 from streamweave_lab.errors import RunFailedError
 from tests.messages import wording
 
+pytestmark = pytest.mark.systems
+
 TOTAL = 12_000
 
 

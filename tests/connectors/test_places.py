@@ -117,6 +117,7 @@ def test_reading_ahead_is_bounded_and_an_error_comes_after_the_values():
         reader.take(60)
 
 
+@pytest.mark.systems
 def test_https_needs_no_ranges_keeps_a_signature_and_checks_the_certificate(tmp_path):
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out cert -subj /CN=t"
     command += " -addext subjectAltName=IP:127.0.0.1"

@@ -16,7 +16,7 @@ from streamweave_lab.http import decoding
 from streamweave_lab.status.combined import combine
 from streamweave_lab.status.explain import explain
 from streamweave_lab.testing.loop import run_virtual
-from tests.examples import examples
+from tests.examples import examples, few_or_many
 from tests.planted import CAUSES, SLOW, Planted, Settings, plant, spend
 
 LOOKS = 20
@@ -57,13 +57,16 @@ async def misses(planted: Planted, status: Callable[[], sw.Status], slow: str = 
         *(pytest.param(cause, 3, marks=pytest.mark.long if cause in SLOW[1:] else ()) for cause in CAUSES),
     ],
 )
-def test_the_planted_cause_is_named_in_98_percent_of_the_looks_after_three_seconds(cause: str, shards: int) -> None:
+@few_or_many("graphs", 2, 6)
+def test_the_planted_cause_is_named_in_98_percent_of_the_looks_after_three_seconds(
+    cause: str, shards: int, graphs: int
+) -> None:
     async def main(planted: Planted) -> list[str]:
         async with running(planted, shards) as (status, _):
             await asyncio.sleep(3)
             return await misses(planted, status)
 
-    wrong = {seed: run_virtual(main(plant(cause, seed))) for seed in range(examples(6))}
+    wrong = {seed: run_virtual(main(plant(cause, seed))) for seed in range(examples(graphs))}
     assert sum(map(len, wrong.values())) <= 0.02 * LOOKS * len(wrong), {
         k: (len(v), v[0]) for k, v in wrong.items() if v
     }
@@ -77,7 +80,8 @@ def test_the_planted_cause_is_named_in_98_percent_of_the_looks_after_three_secon
         *(pytest.param(cause, 3, marks=pytest.mark.long) for cause in SLOW[1:]),  # minutes, also in virtual time
     ],
 )
-def test_the_diagnosis_follows_within_five_seconds_when_the_cause_moves(cause: str, shards: int) -> None:
+@few_or_many("graphs", 1, 3)
+def test_the_diagnosis_follows_within_five_seconds_when_the_cause_moves(cause: str, shards: int, graphs: int) -> None:
     async def main(planted: Planted) -> list[str]:
         async with running(planted, shards) as (status, runs):
             await asyncio.sleep(3)
@@ -85,7 +89,7 @@ def test_the_diagnosis_follows_within_five_seconds_when_the_cause_moves(cause: s
             await asyncio.sleep(5)
             return await misses(planted, status, "other")
 
-    wrong = {seed: run_virtual(main(plant(cause, seed))) for seed in range(examples(3))}
+    wrong = {seed: run_virtual(main(plant(cause, seed))) for seed in range(examples(graphs))}
     assert sum(map(len, wrong.values())) <= 0.02 * LOOKS * len(wrong), {
         k: (len(v), v[0]) for k, v in wrong.items() if v
     }

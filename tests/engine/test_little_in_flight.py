@@ -18,6 +18,9 @@ from tests.examples import examples
 from tests.planted import SLOW, Planted, Settings, plant, spend
 
 
+@pytest.mark.represented_by(
+    "blocking step-configure", "process step-drain", "sink-suspend", "async step-checkpoint", "source-checkpoint"
+)
 @pytest.mark.parametrize("verb", ["configure", "checkpoint", "suspend", "drain"])
 @pytest.mark.parametrize("cause", SLOW)
 def test_a_barrier_passes_a_slow_node_within_two_seconds_from_the_first_second_on(
@@ -108,6 +111,7 @@ def test_a_slow_node_has_little_before_it_and_never_starves(before: str, slow: A
     assert seconds < 20 or taken(status) >= 9.3
 
 
+@pytest.mark.represented_by("float-True")
 @pytest.mark.parametrize("ordered", [True, False])
 @pytest.mark.parametrize("time", [None, float])
 def test_calls_of_very_different_lengths_are_as_many_as_behind_a_full_edge(ordered: bool, time: Any) -> None:
@@ -193,6 +197,7 @@ def test_a_filter_that_opens_lets_no_more_in_than_before() -> None:
     run_virtual(main())
 
 
+@pytest.mark.represented_by("after-blocking", "right-calls")
 @pytest.mark.parametrize("slow", [calls, blocking])
 @pytest.mark.parametrize("place", ["left", "right", "after"])
 def test_a_zip_whose_one_side_comes_thousands_of_items_later_does_not_stall(place: str, slow: Any) -> None:
@@ -270,6 +275,7 @@ def suddenly_slow() -> sw.Graph:
     return sw.Graph("g", numbers() >> calls(lambda: next(lengths, 0.1)) >> sw.Count("end"))
 
 
+@pytest.mark.represented_by("suspend")
 @pytest.mark.parametrize("verb", ["configure", "checkpoint", "suspend"])
 def test_a_barrier_behind_a_node_that_became_slow_says_where_it_is_and_how_long_it_takes(
     verb: str, tmp_path: Path
@@ -344,6 +350,7 @@ def test_frequent_checkpoints_do_not_empty_the_slots(ordered: bool) -> None:
     assert run_virtual(rate(0.5)) >= 0.97 * run_virtual(rate(1000))
 
 
+@pytest.mark.represented_by("2-False", "1-True", "4-False", "0-False")
 @pytest.mark.parametrize("ordered", [True, False])
 @pytest.mark.parametrize("seed", range(examples(5)))
 def test_calls_behind_the_barrier_of_a_checkpoint_are_not_in_it(seed: int, ordered: bool, tmp_path: Path) -> None:

@@ -227,6 +227,7 @@ def certificate(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Path]:
     return cert, key
 
 
+@pytest.mark.systems
 def test_with_a_certificate_it_speaks_tls_and_nothing_else(run: LocalRun, certificate: tuple[Path, Path]) -> None:
     cert, key = certificate
     with run.serve(token=TOKEN, certfile=cert, keyfile=key) as server:
@@ -238,6 +239,7 @@ def test_with_a_certificate_it_speaks_tls_and_nothing_else(run: LocalRun, certif
             httpx.get(server.url.replace("https", "http") + "/live", timeout=60)
 
 
+@pytest.mark.systems
 def test_a_certificate_that_cannot_be_used_is_refused_before_anything_listens(
     run: LocalRun, certificate: tuple[Path, Path], tmp_path: Path
 ) -> None:

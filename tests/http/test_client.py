@@ -99,6 +99,7 @@ def test_what_answers_and_is_no_run_is_named(tmp_path: Path) -> None:
     served.stdout.close()
 
 
+@pytest.mark.systems
 def test_a_certificate_of_its_own_is_trusted_when_it_is_named(tmp_path: Path) -> None:
     pem, made = tmp_path / "server.pem", tmp_path / "certificate.pem"
     subprocess.run(

@@ -11,6 +11,8 @@ from streamweave_lab.status.shards import quorum_reasons
 from tests.messages import wording
 from tests.status.example import on_cluster
 
+pytestmark = pytest.mark.systems
+
 
 def pretend(run: LocalRun, patch: pytest.MonkeyPatch, *states: ShardState) -> None:
     """Let the run answer as if it had a shard in each of these states."""

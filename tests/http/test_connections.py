@@ -56,6 +56,7 @@ def der(cert: str) -> bytes:
     return ssl.PEM_cert_to_DER_cert(Path(cert).read_text())
 
 
+@pytest.mark.systems
 def test_new_connections_meet_a_renewed_certificate_and_a_broken_one_leaves_the_one_before(
     run: LocalRun, made: Made, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -75,6 +76,7 @@ def test_new_connections_meet_a_renewed_certificate_and_a_broken_one_leaves_the_
         assert shown(server.port) == der(renewed[0])
 
 
+@pytest.mark.systems
 def test_one_that_is_still_being_written_is_left_alone_and_one_of_another_kind_takes_its_place(made: Made) -> None:
     told: list[str] = []
     (cert, key), other = made("first"), made("second", *RSA)
@@ -114,6 +116,7 @@ def met(listening: ssl.SSLContext) -> bytes:
     return found
 
 
+@pytest.mark.systems
 def test_a_server_that_closes_leaves_no_connection_of_who_does_not_answer_its_farewell(
     run: LocalRun, made: Made
 ) -> None:
@@ -138,6 +141,7 @@ def open_files() -> int:
     return len(list(Path("/proc/self/fd").iterdir()))
 
 
+@pytest.mark.systems
 @pytest.mark.skipif(not Path("/proc/self/fd").exists(), reason="open files are not counted there")
 @pytest.mark.parametrize("tls", [True, False])
 def test_who_connects_and_says_nothing_uses_up_no_files_and_keeps_nobody_out(

@@ -37,6 +37,7 @@ def fuzzed() -> Iterator[Server]:
         yield server
 
 
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_nothing_that_schemathesis_thinks_of_is_answered_otherwise_than_described(fuzzed: Server) -> None:
     schema = schemathesis.openapi.from_url(f"{fuzzed.url}/openapi.json")

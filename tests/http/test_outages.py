@@ -20,6 +20,8 @@ from tests.http.helpers import TOKEN, Process, until
 from tests.http.lossy import Lossy
 from tests.messages import mentions, wording
 
+pytestmark = pytest.mark.systems
+
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:

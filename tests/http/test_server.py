@@ -90,6 +90,7 @@ def test_a_running_graph_is_live_and_ready(server: Server) -> None:
         assert answer.json()["since"].endswith("Z")
 
 
+@pytest.mark.systems
 def test_metrics_are_those_of_the_run_and_promtool_finds_nothing_wrong(server: Server, run: LocalRun) -> None:
     answer = get(server, "/metrics")
     assert answer.headers["content-type"] == "text/plain; version=0.0.4; charset=utf-8"

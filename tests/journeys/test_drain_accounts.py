@@ -144,6 +144,7 @@ def test_a_drain_that_finishes_gives_one_account_whoever_asked(kernel: Shown, tm
         }, by  # fmt: skip
 
 
+@pytest.mark.systems
 def test_a_drain_whose_time_is_up_gives_one_account_to_the_item_whoever_asked(kernel: Shown, tmp_path: Path) -> None:
     for by, account in accounts(kernel, tmp_path, SHORT, finishes=False).items():
         assert {loss["place"]: loss["items"] for loss in account.pop("losses")} == account["dropped"], by

@@ -13,6 +13,8 @@ from tests.journeys.plant import Plant, until
 from tests.journeys.small_disk import SmallDisk, small_disk
 from tests.messages import mentions
 
+pytestmark = pytest.mark.systems
+
 
 @pytest.fixture
 def disk(one: Plant) -> Iterator[SmallDisk]:
@@ -22,6 +24,7 @@ def disk(one: Plant) -> Iterator[SmallDisk]:
         one.kill()
 
 
+@pytest.mark.represented_by("small/state-No space left on device")
 @pytest.mark.parametrize(
     ("store", "full"), [("small/state.db", "database or disk is full"), ("small/state", "No space left on device")]
 )

@@ -11,10 +11,14 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from streamweave_lab.cli.outcome import Exit
 from tests.journeys.plant import ROOT, TOKEN, Plant, plant, until
 from tests.journeys.saturated_graph import ROOM
 from tests.messages import mentions, wording
+
+pytestmark = pytest.mark.systems
 
 OTHER = "another-token-that-is-as-good-as-the-first"
 
@@ -47,6 +51,7 @@ def test_a_second_process_is_turned_away_while_the_first_one_works_or_drains_and
     assert one.output()[0] == whole[0], "the windows were closed by the drain"
 
 
+@pytest.mark.long
 def test_a_port_in_use_is_said_and_the_work_waits(one: Plant, whole: tuple[str, str]) -> None:
     one.start().bring(1000)
     one.end(signal.SIGKILL)
@@ -62,6 +67,7 @@ def test_a_port_in_use_is_said_and_the_work_waits(one: Plant, whole: tuple[str, 
     assert one.output() == whole
 
 
+@pytest.mark.long
 def test_a_secret_that_cannot_be_read_is_named_at_the_start_and_at_a_reload_and_never_shown(
     one: Plant, whole: tuple[str, str]
 ) -> None:
@@ -115,6 +121,7 @@ def test_a_token_file_that_changes_lets_in_who_has_the_new_one_and_keeps_the_las
     assert TOKEN not in one.said + str(one.events())
 
 
+@pytest.mark.long
 def test_a_signal_during_the_start_ends_it_and_leaves_nothing_half_done(one: Plant, whole: tuple[str, str]) -> None:
     for word in ("", "gated: started", "served at"):
         one.begin()

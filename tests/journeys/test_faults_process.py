@@ -13,6 +13,8 @@ from streamweave_lab.cli.outcome import Exit
 from tests.journeys.plant import Plant, plant, until
 from tests.ops.systemd.notify_manager import Message, managing
 
+pytestmark = pytest.mark.systems
+
 DAY = 86_400
 PAUSE = 0.8
 """Seconds; with what else is done meanwhile longer than the loop may be silent before that is told."""
@@ -25,6 +27,7 @@ def stalls(one: Plant, by: str) -> list[dict[str, Any]]:
     ]
 
 
+@pytest.mark.long
 def test_a_killed_process_leaves_its_port_and_its_work_to_the_next(one: Plant, whole: tuple[str, str]) -> None:
     one.start().bring(1234)
     assert one.end(signal.SIGKILL) == -signal.SIGKILL

@@ -17,6 +17,8 @@ import pytest
 from streamweave_lab.cli.outcome import Exit
 from tests.messages import mentions
 
+pytestmark = pytest.mark.systems
+
 ROOT = Path(__file__).parents[2]
 GRAPH = "tests.journeys.upgraded_graph:graph"
 PATIENCE = 120.0
@@ -110,6 +112,7 @@ def test_a_newer_version_goes_on_from_what_a_killed_older_one_kept_and_migrates_
     assert all(row["count"] == row["reading"] for row in counted)
 
 
+@pytest.mark.long
 def test_back_the_older_version_refuses_what_it_cannot_read_and_goes_on_from_its_own(place):
     place.run(1)
     before, own = place.newest(), len(place.check())
@@ -139,6 +142,7 @@ def test_back_the_older_version_refuses_what_it_cannot_read_and_goes_on_from_its
     place.check()
 
 
+@pytest.mark.long
 def test_a_version_with_another_node_goes_on_only_when_that_is_said(place):
     place.run(2)
     code, said = place.said(3, "run", GRAPH, "--checkpoint", "state")

@@ -7,10 +7,13 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).parents[2]
 SOURCES = [path for path in (ROOT / "frontend" / "src").rglob("*.*") if ".test." not in path.name]
 
 
+@pytest.mark.systems
 def test_a_new_build_gives_the_files_in_the_package(tmp_path: Path) -> None:
     subprocess.run(["node", "build.js", tmp_path], cwd=ROOT / "frontend", check=True)
     new, kept = (
@@ -20,6 +23,7 @@ def test_a_new_build_gives_the_files_in_the_package(tmp_path: Path) -> None:
     assert not {name for name, _ in new ^ kept}, "run `npm run build` in frontend/"
 
 
+@pytest.mark.systems
 def test_the_licence_of_each_bundled_library_is_in_the_package() -> None:
     shipped = (ROOT / "streamweave_lab" / "jupyter" / "static" / "LICENSES.txt").read_text()
     for library in json.loads((ROOT / "frontend" / "package.json").read_text())["dependencies"]:

@@ -12,6 +12,8 @@ from tests.http.helpers import Process
 from tests.jupyter.conftest import Kernel
 from tests.messages import mentions, wording
 
+pytestmark = pytest.mark.systems
+
 
 @pytest.fixture
 def process(kernel: Kernel, tmp_path: Path) -> Iterator[Process]:

@@ -18,6 +18,7 @@ def files(folder: Path) -> set[tuple[str, bytes]]:
     return {(path.relative_to(folder).as_posix(), path.read_bytes()) for path in folder.rglob("*") if path.is_file()}
 
 
+@pytest.mark.systems
 def test_a_build_in_another_folder_gives_the_files_in_the_package(tmp_path: Path) -> None:
     sources = shutil.copytree(ROOT / "frontend", tmp_path / "other name", ignore=shutil.ignore_patterns("node_modules"))
     (sources / "node_modules").symlink_to(ROOT / "frontend" / "node_modules")
@@ -37,17 +38,3 @@ def test_a_wheel_that_is_built_without_node_has_the_extension_where_jupyter_look
     (data,) = tmp_path.glob("*.data/data")
     assert files(data / "share" / "jupyter" / "labextensions") == files(LAB / "labextensions") != set()
     assert files(data / "etc" / "jupyter") == files(LAB / "config") != set()
-
-
-@pytest.mark.parametrize("version", [None, "v18.20.4", "v20.9.0"])
-def test_the_test_script_says_which_node_it_needs(version: str | None, tmp_path: Path) -> None:
-    for tool in ("bash", "dirname"):
-        (tmp_path / tool).symlink_to(str(shutil.which(tool)))
-    for tool in ("node", "npm") if version else ():
-        (tmp_path / tool).write_text(f"#!/bin/sh\necho {version}\n")
-        (tmp_path / tool).chmod(0o700)
-    check = (ROOT / "tests" / "run").read_text().partition("missing=()")[0]
-    ended = subprocess.run(["bash", "-c", check], env={"PATH": str(tmp_path)}, capture_output=True, text=True)
-    assert ended.returncode == 1
-    assert "20.19" in ended.stderr
-    assert (version or "none") in ended.stderr

@@ -17,6 +17,8 @@ from streamweave_lab.jupyter.lab.channel import Listener, address, ask
 from tests.browser.lab import Lab
 from tests.http.helpers import Process
 
+pytestmark = pytest.mark.systems
+
 IMPORTS = "import os, time, streamweave_lab as sw; from tests.jupyter.runs import *\n"
 
 

@@ -52,7 +52,7 @@ async def running(kind):
             server.close()
 
 
-@pytest.mark.parametrize("kind", ["local", "thread", "remote", "cluster"])
+@pytest.mark.parametrize("kind", ["local", "thread", "remote", pytest.param("cluster", marks=pytest.mark.systems)])
 def test_a_change_is_applied_undone_refused_rolled_back_and_reported(kind, tmp_path):
     async def main():
         async with running(kind) as run:

@@ -71,6 +71,7 @@ def test_a_shutdown_drains_a_run_too(kernel: Kernel, tmp_path: Path) -> None:
     assert everything_is_on_disk(tmp_path)
 
 
+@pytest.mark.long
 def test_a_restart_while_a_cell_awaits_the_run_drains_it(kernel: Kernel, tmp_path: Path) -> None:
     kernel.cell(GRAPH)
     kernel.begin("await run.done()")
@@ -78,6 +79,7 @@ def test_a_restart_while_a_cell_awaits_the_run_drains_it(kernel: Kernel, tmp_pat
     assert everything_is_on_disk(tmp_path)
 
 
+@pytest.mark.long
 def test_a_drain_that_takes_too_long_is_cut_off_in_time_and_counted(kernel: Kernel, tmp_path: Path) -> None:
     kernel.cell(
         f"{IMPORTS}\n"
@@ -118,6 +120,7 @@ def test_a_run_with_a_store_is_suspended_and_goes_on_in_the_next_kernel(kernel: 
     kernel.cell("await run.stop()")
 
 
+@pytest.mark.long
 def test_a_kernel_without_runs_restarts_as_fast_as_ever(kernel: Kernel) -> None:
     kernel.cell("%load_ext streamweave_lab")
     began = time.monotonic()

@@ -13,7 +13,7 @@ from nbclient import NotebookClient
 
 ROOT = Path(__file__).parents[2]
 RUNBOOKS = sorted((ROOT / "notebooks" / "runbooks").glob("[a-z]*.ipynb"))
-DAILY = ("not_ready", "the_process_was_killed")
+DAILY = ("the_process_was_killed",)
 
 
 def tags(cell):
@@ -46,6 +46,7 @@ def test_the_procedure_knows_nothing_of_the_drill_and_shows_each_change_a_cell_b
     assert "No order is lost" in printed(cells[-1:])
 
 
+@pytest.mark.systems
 @pytest.mark.parametrize(
     "path",
     [pytest.param(path, id=path.stem, marks=() if path.stem in DAILY else pytest.mark.long) for path in RUNBOOKS],

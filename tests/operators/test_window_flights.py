@@ -54,6 +54,7 @@ def rows(results):
     return sorted((r.key, r.start, r.value) for r in results)
 
 
+@pytest.mark.long
 def test_the_medians_of_each_carrier_and_day(table, run):
     days = table.time // DAY * DAY
     expected = table.groupby([table.carrier, days]).distance.median()

@@ -142,7 +142,11 @@ def test_a_forgotten_resume_is_named_if_the_earlier_run_has_only_its_first_check
     assert len(said(asyncio.run(main()), "run.began_anew")) == 1
 
 
-@pytest.mark.parametrize("where", [{"host": "thread"}, {"workers": 1, "shards": 1}], ids=["one loop", "workers"])
+@pytest.mark.parametrize(
+    "where",
+    [{"host": "thread"}, pytest.param({"workers": 1, "shards": 1}, marks=pytest.mark.long)],
+    ids=["one loop", "workers"],
+)
 def test_a_script_without_a_log_is_warned_of_a_forgotten_resume(tmp_path, store, where):
     rows = JSONLinesFile("rows", tmp_path / "rows.jsonl", mode="append")
     graph = sw.Graph("g", sw.Replay("n", range(3)) >> rows)
@@ -152,6 +156,7 @@ def test_a_script_without_a_log_is_warned_of_a_forgotten_resume(tmp_path, store,
     assert len(warned) == 1
 
 
+@pytest.mark.long
 def test_on_real_workers_a_refused_start_keeps_the_state_and_only_the_newest_state_is_resumed(tmp_path, store):
     (tmp_path / "in.txt").write_text("a\nb\nc\n")
     lines = Lines("lines", tmp_path / "in.txt", follow=True)
@@ -205,6 +210,7 @@ def test_a_file_is_not_replaced_by_a_run_whose_store_has_a_wrong_address(tmp_pat
     assert path.read_text() == "precious\n"
 
 
+@pytest.mark.systems
 @pytest.mark.parametrize("where", [{}, {"workers": 1, "shards": 1}], ids=["one loop", "workers"])
 def test_a_drain_that_cannot_save_its_end_says_so_and_counts_the_rows_that_waited_for_it(tmp_path, store, where):
     async def main():

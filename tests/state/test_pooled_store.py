@@ -108,6 +108,7 @@ def test_each_write_checks_who_owns_the_lease(postgres: str) -> None:
     assert epochs(store) == []
 
 
+@pytest.mark.long
 def test_workers_share_a_store_behind_a_pooler(pgbouncer: str) -> None:
     store = sw.PostgresStore(pgbouncer)
 

@@ -74,7 +74,10 @@ def signal_all(processes: list[int], how: signal.Signals) -> None:
             os.kill(pid, how)
 
 
-@pytest.fixture(params=["locked file", "locked tables", "stopped server", "silent server"])
+OF_POSTGRES = ("locked tables", "stopped server", "silent server")
+
+
+@pytest.fixture(params=["locked file", *(pytest.param(each, marks=pytest.mark.systems) for each in OF_POSTGRES)])
 def place(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Place]:
     monkeypatch.setattr(commits, "SAY_AFTER", 0.1)
     if request.param == "locked file":
@@ -149,6 +152,7 @@ async def test_a_run_that_waits_can_be_stopped_and_started_again(place: Place, m
     assert third["all"].items == [0, 1, 2, 3, 4]
 
 
+@pytest.mark.systems
 @on_a_loop
 async def test_a_resume_on_workers_waits_for_its_store_and_takes_the_number_of_shards_from_it(
     postgres: str, monkeypatch: pytest.MonkeyPatch

@@ -64,6 +64,14 @@ def graph_of(paths, capacity=None):
     return sw.Graph("g", *(path >> sw.Count(f"out{n}") for n, path in enumerate(paths)))
 
 
+@pytest.mark.represented_by(
+    "a window-100000",
+    "bursts-None",
+    "a filter-100000",
+    "many of one-100000",
+    "two sources and one step-None",
+    "calls of uneven length-None",
+)
 @pytest.mark.parametrize("capacity", [None, 100_000])
 @pytest.mark.parametrize("kind", GRAPHS)
 def test_the_share_done_and_the_time_left_are_right_all_along(kind, capacity):

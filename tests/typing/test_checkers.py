@@ -47,7 +47,9 @@ def _output(checker: str, *options: str) -> str:
     return run.stdout
 
 
-@pytest.fixture(scope="module", params=[mypy, pyright], ids=["mypy", "pyright"])
+@pytest.fixture(
+    scope="module", params=[mypy, pytest.param(pyright, marks=pytest.mark.systems)], ids=["mypy", "pyright"]
+)
 def found(request: pytest.FixtureRequest) -> Lines:
     lines: Lines = request.param()
     return lines

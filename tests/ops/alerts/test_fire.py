@@ -24,6 +24,8 @@ import streamweave_lab as sw
 from tests.cluster.orders import Shop
 from tests.cluster.stage import Stage
 
+pytestmark = pytest.mark.systems
+
 PROMETHEUS = os.environ.get("PROMETHEUS", "prometheus")
 RULES = (files("streamweave_lab.ops") / "alerts" / "streamweave.rules.yml").read_text()
 EVERY = "300ms"

@@ -19,10 +19,12 @@ def promtool(*arguments: str) -> str:
     return done.stdout
 
 
+@pytest.mark.systems
 def test_prometheus_takes_the_rules_that_the_package_brings() -> None:
     assert "19 rules found" in promtool("check", "rules", str(RULES))
 
 
+@pytest.mark.systems
 def test_each_alert_waits_as_long_as_it_says_and_spares_what_is_well() -> None:
     assert "SUCCESS" in promtool("test", "rules", str(DURATIONS))
 

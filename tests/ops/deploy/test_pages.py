@@ -1,8 +1,8 @@
 """The commands and the pod in docs/deployment.md, applied to the files that `deploy` writes."""
 
 import re
-import shutil
 import subprocess
+import sys
 import warnings
 from pathlib import Path
 
@@ -18,7 +18,6 @@ with warnings.catch_warnings():
     import kubernetes_validate
 
 PAGE = (Path(__file__).parents[3] / "docs" / "deployment.md").read_text()
-ANALYZE = shutil.which("systemd-analyze")
 
 
 def blocks(kind):
@@ -31,6 +30,7 @@ def own(tmp_path):
     return deployed(tmp_path, name="flights")
 
 
+@pytest.mark.systems
 def test_the_commands_for_one_start_with_another_option_add_it_to_the_unit(own, tmp_path):
     (block,) = [block for block in blocks("sh") if "once.conf" in block]
     text = unit(Systemd(own, "/usr/bin/true", 252))
@@ -43,8 +43,8 @@ def test_the_commands_for_one_start_with_another_option_add_it_to_the_unit(own, 
     subprocess.run(["/bin/sh", "-e", "-c", typed], check=True, timeout=120)
     addition = folder / "flights.service.d" / "once.conf"
     assert addition.read_text() == f"[Service]\nExecStart=\nExecStart={call} --allow-changed\n"
-    if ANALYZE:
-        command = [ANALYZE, "verify", str(folder / "flights.service")]
+    if sys.platform == "linux":
+        command = ["systemd-analyze", "verify", str(folder / "flights.service")]
         said = subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
         assert (said.returncode, said.stderr) == (0, "")
 

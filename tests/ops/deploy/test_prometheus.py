@@ -1,6 +1,6 @@
 """Files for Prometheus, checked with promtool."""
 
-import shutil
+import os
 import subprocess
 from dataclasses import replace
 
@@ -13,7 +13,7 @@ from streamweave_lab.ops.deploy.deployment import Deployment
 from streamweave_lab.ops.deploy.folder import write_files
 from tests.messages import wording
 
-PROMTOOL = shutil.which("promtool")
+PROMTOOL = os.environ.get("PROMTOOL", "promtool")
 OWN = Deployment("flights", "flights", "flights.app:graph")
 PAGE = "https://docs.example/failures.html"
 
@@ -23,7 +23,7 @@ def alerts(text):
     return {rule["alert"]: rule for group in found for rule in group["rules"] if "alert" in rule}
 
 
-@pytest.mark.skipif(PROMTOOL is None, reason="promtool is not installed")
+@pytest.mark.systems
 def test_promtool_accepts_the_configuration_and_the_rules(tmp_path):
     write_files(tmp_path, scrape_files(OWN, ["flights.example:9464", "[::1]:9465"], runbooks=PAGE))
     command = [PROMTOOL, "check", "config", str(tmp_path / "prometheus.yml")]

@@ -3,8 +3,8 @@
 import configparser
 import os
 import re
-import shutil
 import subprocess
+import sys
 from dataclasses import replace
 
 import pytest
@@ -16,8 +16,8 @@ from streamweave_lab.ops.deploy.unit import Systemd, unit, units
 from tests.messages import wording
 from tests.ops.deploy.deployed import deployed
 
-ANALYZE = shutil.which("systemd-analyze")
-needs_systemd = pytest.mark.skipif(ANALYZE is None, reason="systemd-analyze is not installed")
+ANALYZE = "systemd-analyze"
+needs_systemd = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has systemd")
 
 
 @pytest.fixture
@@ -44,6 +44,7 @@ def verified(path, **environ):
     return said.returncode, said.stdout, said.stderr
 
 
+@pytest.mark.systems
 @needs_systemd
 def test_systemd_accepts_the_unit(asked, tmp_path):
     path = tmp_path / "plant.service"
@@ -51,6 +52,7 @@ def test_systemd_accepts_the_unit(asked, tmp_path):
     assert verified(path) == (0, "", "")
 
 
+@pytest.mark.systems
 @needs_systemd
 def test_systemd_rates_the_unit_as_secure(asked, tmp_path):
     path = tmp_path / "plant.service"
@@ -143,6 +145,7 @@ def as_systemd_shows(text):
     return text
 
 
+@pytest.mark.systems
 @needs_systemd
 @pytest.mark.parametrize("odd", ODD)
 def test_systemd_reads_unusual_text_unchanged(asked, tmp_path, odd):
@@ -160,6 +163,7 @@ def test_systemd_reads_unusual_text_unchanged(asked, tmp_path, odd):
         assert f"\tEnvironment: PYTHONPATH={folder}\n" in said
 
 
+@pytest.mark.systems
 @needs_systemd
 def test_a_program_with_quotes_in_its_path_is_started_by_env(asked, tmp_path):
     path = tmp_path / "plant.service"

@@ -118,6 +118,7 @@ def test_every_family_has_the_agreed_name_and_one_label_set(document: Document) 
     assert dict(seen) == {name: {frozenset(labels)} for name, labels in LABELS.items()}
 
 
+@pytest.mark.systems
 def test_promtool_has_nothing_to_say(document: Document) -> None:
     checked = subprocess.run(
         [PROMTOOL, "check", "metrics"], input=text(everything(document)), capture_output=True, text=True, check=False

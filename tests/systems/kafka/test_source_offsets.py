@@ -54,6 +54,7 @@ def test_a_time_starts_each_partition_at_its_first_message_since_then(kafka):
     assert read(kafka, topic, start=99) == read(kafka, topic, start="latest") == []
 
 
+@pytest.mark.long
 def test_a_bounded_source_keeps_its_end_over_a_resume_on_another_number_of_shards(kafka, store):
     topic = spread(kafka, range(300), 3)
     assert len(suspended_early(slow_graph_of(kafka, topic), store=store)) < 300

@@ -147,6 +147,7 @@ def test_a_dead_broker_shows_holds_up_no_end_and_the_run_continues_when_it_is_ba
         asyncio.run(main(kafka))
 
 
+@pytest.mark.long
 def test_a_broker_that_dies_while_it_is_asked_for_offsets_is_away_and_no_partition_seems_empty():
     with KafkaBroker() as kafka, closing(Cluster(Clients(c.KafkaServer(address=kafka.address)))) as cluster:
         key = (spread(kafka, [1, 2, 3], 1), 0)

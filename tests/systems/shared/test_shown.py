@@ -14,6 +14,7 @@ async def slow(item):
     return await asyncio.sleep(0.05, item)
 
 
+@pytest.mark.systems
 @pytest.mark.parametrize("how", [{}, pytest.param({"workers": 2}, marks=pytest.mark.long)], ids=["loop", "workers"])
 def test_the_status_has_the_lag_and_says_which_servers_are_away(how, tmp_path):
     async def main(source, sink):

@@ -156,6 +156,7 @@ def test_another_thread_can_interrupt_an_answer(serve):
             next(pieces)
 
 
+@pytest.mark.systems
 def test_tls_checks_the_server_and_shows_our_certificate_only_to_it(serve, certificate):  # noqa: F811 - the fixture
     cert, key = certificate
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=cert)

@@ -174,6 +174,7 @@ def test_behind_a_slow_step_the_buffer_is_bounded_and_a_resume_continues_with_th
         asyncio.run(main(feed))
 
 
+@pytest.mark.systems
 def test_tls_trusts_only_the_given_certificate(serve, certificate):  # noqa: F811 - the fixture
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(*certificate)

@@ -215,6 +215,7 @@ def test_behind_a_slow_step_a_full_queue_is_reported_and_closes_with_a_proper_go
     assert int(re.search(r"(\d+) messages had arrived and not entered", left.replace(",", ""))[1]) >= 100
 
 
+@pytest.mark.systems
 def test_tls_trusts_only_the_given_certificate(sockets, certificate):  # noqa: F811 - the fixture
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(*certificate)
