@@ -84,8 +84,10 @@ class FunctionNode(Node):
             self.reject(batch.items[index], error, None if times is None else times[index])
         if times is None:
             return None
-        gone = {index for index, _ in failed}
-        return [time for index, time in enumerate(times) if index not in gone]
+        kept = list(times)
+        for index, _ in reversed(failed):
+            del kept[index]
+        return kept
 
 
 def _without_config(node: str, wanted: type[Config]) -> Callable[..., Any]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from datetime import UTC, date, datetime
-from functools import lru_cache, partial
+from functools import lru_cache
 from importlib.util import find_spec
 from operator import itemgetter
 from pathlib import Path
@@ -138,9 +138,8 @@ _MINUTES = _Converted(lambda text: 60.0 * int(text))
 """Minutes as text -> seconds."""
 _HOURS = _Converted(lambda text: datetime.fromisoformat(text).timestamp())
 
-# The same as `_make`, but without a Python call for each row.
-_row: Callable[[list[str]], FlightRow] = partial(tuple.__new__, FlightRow)
-_flight: Callable[[tuple[Any, ...]], Flight] = partial(tuple.__new__, Flight)
+_new = tuple.__new__
+"""The same as `_make` of a named tuple, but without a Python call for each row."""
 
 
 def parse_flight(row: FlightRow) -> Flight:
@@ -154,7 +153,8 @@ def parse_flight(row: FlightRow) -> Flight:
         raise ValueError(f"{_label(row)} was cancelled")
     try:
         scheduled, delay = _HOURS[hour] + _MINUTES[minute], _NUMBERS[late]
-        return _flight(
+        return _new(
+            Flight,
             (
                 carrier,
                 int(flight),
@@ -166,7 +166,7 @@ def parse_flight(row: FlightRow) -> Flight:
                 delay,
                 None if late_there == "NA" else _NUMBERS[late_there],
                 _NUMBERS[miles],
-            )
+            ),
         )
     except ValueError as error:
         raise ValueError(f"{_label(row)} cannot be read: {error}") from None
@@ -204,7 +204,7 @@ def read_in_order(path: Path, start: date | None = None) -> Iterator[list[tuple[
     waiting: list[tuple[float, FlightRow]] = []
     day = ""
     for rows in _calendar(path, start):
-        waiting += zip(map(actual_time, rows), rows, strict=True)
+        waiting += [(actual_time(row), row) for row in rows]
         if not rows or rows[-1].day == day:  # only at a new day is it known which rows come next
             yield []
             continue
@@ -249,7 +249,7 @@ def _rows(text: str, months: set[str], start: date | None) -> list[FlightRow]:
         return []
     if start is not None and last[1] in months and date(*map(int, last)) < start:
         return []
-    rows = [_row(line.split(",")) for line in text.split("\n")]
+    rows = [_new(FlightRow, line.split(",")) for line in text.split("\n")]
     if first[1] != last[1]:
         rows = [row for row in rows if row.month in months]
     if start is not None:

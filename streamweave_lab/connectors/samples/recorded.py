@@ -170,9 +170,8 @@ class Recorded(Source[O_co]):
         """Add rows to those that were read, and drop those that were sent."""
         del self._times[: self._next], self._rows[: self._next]
         self._next = 0
-        times, rows = zip(*more, strict=True)
-        self._times += times
-        self._rows += rows
+        self._times += [time for time, _ in more]
+        self._rows += [row for _, row in more]
 
     def _checked(self, speed: Speed) -> Speed:
         if speed is not None and not speed > 0:
