@@ -36,6 +36,7 @@ class Side:
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             bufsize=0,
+            start_new_session=True,  # Linux then gives each side the same share, however many threads it has
         )
 
     def begin(self, job: str) -> None:
