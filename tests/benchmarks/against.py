@@ -25,7 +25,7 @@ from tests.benchmarks.short_jobs import Setting, start_kafka, write_tables
 PACKAGE = "streamweave_lab"
 BEFORE, NOW = "a", "b"
 """The folders of the two packages. Paths of different lengths would give them different memory layouts."""
-SECONDS = 540
+SECONDS = 510
 """No row is begun after this time, so that a comparison ends within ten minutes."""
 
 
@@ -57,15 +57,16 @@ CASES = (
     Case("W4", "a Route and a merge"),
     Case("flights", "the quickstart's first flights"),
     Case("import", "import streamweave_lab", turns=1),
-    Case("flights_bar", "time / that of the loop", bar=Bar("flights_by_hand", 2.3), turns=1, most_pairs=6),
-    Case("W2_bar", "rate / that of the loop", bar=Bar("W2_by_hand", 0.78, at_least=True), turns=1, most_pairs=6),
-    Case("import_bar", "time / pydantic with one model", bar=Bar("pydantic", 1.4), turns=1),
     Case("csv", "the README's job from CSV", write_tables),
     Case("parquet", "the README's job from Parquet", write_tables),
     Case("kafka_read", "JSON messages from Kafka", start_kafka),
     Case("kafka_write", "JSON messages to Kafka", start_kafka),
     Case("cell", "a cell beside a busy graph", most_pairs=12),
     Case("click", "a click beside a busy graph", most_pairs=12),
+    # Bars come last: their sides do different jobs, and leave different heaps to whatever follows.
+    Case("flights_bar", "time / that of the loop", bar=Bar("flights_by_hand", 2.3), turns=1, most_pairs=6),
+    Case("W2_bar", "rate / that of the loop", bar=Bar("W2_by_hand", 0.78, at_least=True), turns=1, most_pairs=6),
+    Case("import_bar", "time / pydantic with one model", bar=Bar("pydantic", 1.4), turns=1),
 )
 
 
@@ -76,6 +77,7 @@ class Row:
     case: Case
     ratios: list[float] = field(default_factory=list)
     error: str | None = None
+    is_retried: bool = False
     has_failed: bool = False
     """Whether the error is not just one of the other commit."""
 
@@ -145,11 +147,9 @@ def compare(cases: Sequence[Case], folder: Path, seconds: float = SECONDS) -> li
         _make_inputs(rows, setting)
         while (undecided := [row for row in rows if row.needs_pair]) and monotonic() < deadline:
             with fresh_sides(roots, folder) as sides:
-                for row in undecided:
-                    if monotonic() < deadline:
-                        _add_pair(row, sides, folder)
+                _measure_round(undecided, sides, folder, deadline)
             roots.reverse()  # they take turns at going first
-    return sorted(rows, key=lambda row: row.case.bar is not None)
+    return rows
 
 
 def _make_inputs(rows: list[Row], setting: Setting) -> None:
@@ -163,16 +163,25 @@ def _make_inputs(rows: list[Row], setting: Setting) -> None:
                     row.error, row.has_failed = f"{type(error).__name__}: {error}", True
 
 
+def _measure_round(rows: list[Row], sides: list[Side], folder: Path, deadline: float) -> None:
+    for row in rows:
+        if monotonic() >= deadline:
+            return
+        try:
+            _add_pair(row, sides, folder)
+        except JobError as error:
+            if row.is_retried:
+                row.error, row.has_failed = str(error), error.root.name == NOW
+            row.is_retried = True
+            return  # these processes may be broken
+
+
 def _add_pair(row: Row, sides: list[Side], folder: Path) -> None:
     case, bar = row.case, row.case.bar
     told(f"pair {len(row.ratios) + 1}: {case.name}")
     names = {NOW: case.name, BEFORE: bar.job if bar else case.name}
     jobs = {side: names[side.root.name] for side in sides}
-    try:
-        together(jobs)  # prepares them
-        turns = [together(jobs) for _ in range(case.turns)]
-    except JobError as error:
-        row.error, row.has_failed = str(error), error.root.name == NOW
-        return
+    together(jobs)  # prepares them
+    turns = [together(jobs) for _ in range(case.turns)]
     ratio = median(seconds[folder / NOW] / seconds[folder / BEFORE] for seconds in turns)
     row.ratios.append(1 / ratio if bar and bar.at_least else ratio)

@@ -12,6 +12,10 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from threading import Timer
+
+PATIENCE = 60
+"""Seconds after which a turn counts as stuck. The client of a kernel that dies at its start can wait for ever."""
 
 
 class JobError(Exception):
@@ -41,17 +45,25 @@ class Side:
 
     def begin(self, job: str) -> None:
         """Start a turn of a job. Its first turn only prepares it."""
+        self._watch = Timer(PATIENCE, self._process.kill)
+        self._watch.daemon = True
+        self._watch.start()
         with suppress(BrokenPipeError):  # `answer` reports it
             self._process.stdin.write(f"{job}\n".encode())
 
     def answer(self) -> float | str:
         """Wait for the turn. Return its processor seconds, or why it failed."""
         line = self._process.stdout.readline()
+        self._watch.cancel()
         return json.loads(line) if line else f"its process ended with {self._process.wait()}"
 
     def close(self) -> None:
         """Let the process end."""
-        self._process.communicate()
+        with self._process:
+            self._process.stdin.close()
+            with suppress(subprocess.TimeoutExpired):
+                self._process.wait(10)
+            self._process.kill()
 
 
 @contextmanager
