@@ -68,8 +68,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_pycollect_makeitem() -> Any:
     cases = yield
-    if cases and isinstance(cases, list):
-        suites.check_representatives(cases)
+    if isinstance(cases, list):
+        suites.keep_representatives(cases)
     return cases
 
 

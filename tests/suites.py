@@ -16,18 +16,16 @@ def arrange(items: list[pytest.Item]) -> None:
     for item in items:
         if _needs_more_than_python(item):
             item.add_marker(pytest.mark.systems)
-        if _is_represented_by_another(item):
-            item.add_marker(pytest.mark.long)
         item.add_marker(pytest.mark.xdist_group(_group(item)))
     items.sort(key=lambda item: (_group(item) not in ("browser", "kafka"), item.path.suffix != ".ipynb"))
 
 
-def check_representatives(cases: list[pytest.Item]) -> None:
-    """Fail if `represented_by` names a case that one test does not have, since nothing would then stay behind."""
-    if mark := cases[0].get_closest_marker("represented_by"):
-        known = [case.callspec.id for case in cases]
-        if unknown := [name for name in mark.args if name not in known]:
-            pytest.fail(f"{cases[0].originalname} is represented by {unknown}, but its cases are {known}", False)
+def keep_representatives(cases: list[pytest.Item]) -> None:
+    """Of a test with `one_case_in(n)`, keep the first case and every n-th after it. Mark the others as `long`."""
+    for number, case in enumerate(cases):
+        mark = case.get_closest_marker("one_case_in")
+        if mark is not None and number % mark.args[0]:
+            case.add_marker(pytest.mark.long)
 
 
 def _needs_more_than_python(item: pytest.Item) -> bool:
@@ -39,11 +37,6 @@ def _needs_more_than_python(item: pytest.Item) -> bool:
     parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
     names = [*getattr(item, "fixturenames", ()), *parameters]
     return any(isinstance(name, str) and name in _POSTGRES for name in names)
-
-
-def _is_represented_by_another(item: pytest.Item) -> bool:
-    mark = item.get_closest_marker("represented_by")
-    return mark is not None and item.callspec.id not in mark.args
 
 
 def _group(item: pytest.Item) -> str:

@@ -46,7 +46,7 @@ def test_the_console_of_the_quickstart_has_no_findings(lab: Lab) -> None:
     book.shut_down()
 
 
-@pytest.mark.represented_by("dark-high-contrast-2200")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(("theme", "width"), [("light", 480), ("dark", 800), ("dark-high-contrast", 2200)])
 def test_a_cluster_in_trouble_with_an_open_dialog_has_no_findings(browser: Browser, theme: str, width: int) -> None:
     broken = on_cluster("running", "missing", "starting", versions=(3, 3, 2), heard_at=START + 160)

@@ -69,9 +69,7 @@ def seen(
     return Status(**{**given, **more}, nodes=nodes, edges=(edge,))
 
 
-@pytest.mark.represented_by(
-    "-5.5--5.5 s", "253402300799.0-9999-12-31 23:59", "1700000000.0-2023-11-14 22:13", "inf-the end"
-)
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(
     ("newest", "shown"),
     [
@@ -240,7 +238,7 @@ def test_a_run_that_cannot_be_read_is_not_shown_as_live(page: BarePage) -> None:
     assert page.text(".sw-pill") == "Ready"
 
 
-@pytest.mark.represented_by("-1700000000000.0", "1.7e+18")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("newest", [START, 1.7e12, 1.7e18, -1.7e12, 1e300, inf])
 def test_charts_are_drawn_whatever_the_event_times_are(page: BarePage, newest: float) -> None:
     page.open(seen(times=(newest, newest)))

@@ -31,7 +31,7 @@ def changed(status, name, **values):
     return status.model_copy(update={"nodes": tuple(nodes)})
 
 
-@pytest.mark.represented_by("380")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("width", [380, 650, 850])
 def test_the_answer_to_a_step_moves_no_button(bare, width):
     bare.page.set_viewport_size({"width": width, "height": 560})

@@ -70,7 +70,7 @@ def importing(start: Start, tmp_path: Path) -> Iterator[Begin]:
         process.communicate()
 
 
-@pytest.mark.represented_by("swallows-2", "waits-15")
+@pytest.mark.one_case_in(3)
 @pytest.mark.systems
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 @pytest.mark.parametrize("body", [WAITS, SWALLOWS, OUTSIDE_PYTHON], ids=["waits", "swallows", "outside Python"])
@@ -136,6 +136,7 @@ def test_a_program_that_imports_the_package_keeps_its_signals() -> None:
     subprocess.run([sys.executable, "-c", program], timeout=60, check=True)
 
 
+@pytest.mark.long
 def test_sighup_of_logrotate_is_no_refused_reload_where_there_is_no_configuration_file(
     start: Start, tmp_path: Path
 ) -> None:

@@ -87,6 +87,7 @@ def test_a_drain_that_takes_too_long_drops_items_and_the_exit_code_is_3(endless:
     assert mentions(out, "ended before everything was finished")
 
 
+@pytest.mark.long
 def test_a_second_signal_stops_at_once(endless: Start) -> None:
     command = endless("3600", "held")
     command.send_signal(signal.SIGTERM)
@@ -97,6 +98,7 @@ def test_a_second_signal_stops_at_once(endless: Start) -> None:
     assert command.returncode == 3
 
 
+@pytest.mark.long
 def test_sighup_reloads_the_configuration_or_says_why_not(endless: Start, tmp_path: Path) -> None:
     settings = tmp_path / "here" / "settings.toml"
     settings.write_text("schema_version = 1\nspeed = 2.0\n")
@@ -112,6 +114,7 @@ def test_sighup_reloads_the_configuration_or_says_why_not(endless: Start, tmp_pa
     assert command.returncode == 0
 
 
+@pytest.mark.long
 def test_sighup_without_a_configuration_says_so_and_the_run_goes_on(endless: Start) -> None:
     command = endless("30")
     command.send_signal(signal.SIGHUP)
@@ -141,6 +144,7 @@ def obeys(process: int, number: int) -> bool:
     return bool(int(status.partition("SigCgt:")[2].split()[0], 16) >> (number - 1) & 1)
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not Path("/proc/self/status").exists(), reason="there is no /proc here")
 def test_the_quickstart_goes_on_where_nobody_reads_its_standard_error(start: Start) -> None:
     reading, writing = os.pipe()
@@ -185,7 +189,7 @@ def test_settings_are_read_and_bad_ones_are_refused_with_78(start: Start, tmp_pa
     assert "Traceback" not in err
 
 
-@pytest.mark.represented_by("arguments2-environ2")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(
     ("arguments", "environ"),
     [(["--config", "missing.toml"], {}), ([], {"STREAMWEAVE_LOG": "loud"}), ([], {"STREAMWEAVE_SPEED": "fast"})],
@@ -200,6 +204,7 @@ def test_what_cannot_be_honoured_is_bad_configuration(
     assert "Traceback" not in err
 
 
+@pytest.mark.long
 def test_a_folder_that_cannot_be_made_is_told_with_78(start: Start, tmp_path: Path) -> None:
     (tmp_path / "here" / "taken").write_text("a file")
     command = start("quickstart", "--no-browser", "--folder", "taken/in")

@@ -211,6 +211,7 @@ def test_sighup_and_a_changed_file_reload_and_a_bad_one_is_refused(begin: Start,
     assert outcomes[:3] == ["started", "applied", "refused"]
 
 
+@pytest.mark.long
 def test_a_served_run_is_drained_from_elsewhere_with_the_token_that_was_made(
     begin: Start, start: Start, here: Path
 ) -> None:
@@ -237,6 +238,7 @@ def test_a_port_in_use_is_told_with_75_and_nothing_was_taken_in(start: Start, he
     assert [each.name for each in here.iterdir() if each.suffix == ".jsonl" and each.stat().st_size] == []
 
 
+@pytest.mark.long
 def test_bad_settings_an_unreadable_secret_and_a_damaged_store_are_told_with_78(start: Start, here: Path) -> None:
     (here / "bad.toml").write_text("schema_version = 1\npce = 1\npace = -1\n")
     (here / "secret.toml").write_text('schema_version = 1\nkey_file = "/run/nowhere/key"\n')

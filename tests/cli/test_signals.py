@@ -162,7 +162,7 @@ def test_a_drain_is_not_yet_stopping_and_a_second_signal_stops_it(service: Begin
     assert one.told()[1:3] == [("run.draining", "signal SIGTERM"), ("run.stopped", "signal SIGINT")]
 
 
-@pytest.mark.represented_by("2")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("late", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
 def test_a_signal_after_the_end_changes_nothing(service: Begin, late: signal.Signals) -> None:
     """As of somebody who presses Ctrl-C twice, where the drain took no time."""

@@ -63,7 +63,7 @@ def ask(start: Start, tmp_path: Path) -> Callable[..., Ended]:
     return asked
 
 
-@pytest.mark.represented_by("1-loud")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(("closed", "graph"), [("2", "quiet"), ("1", "loud"), ("0,1,2", "loud")])
 def test_a_run_works_where_standard_streams_are_closed(start: Start, tmp_path: Path, closed: str, graph: str) -> None:
     here = tmp_path / "here"
@@ -75,7 +75,7 @@ def test_a_run_works_where_standard_streams_are_closed(start: Start, tmp_path: P
     assert (here / "state.db").read_bytes()[:15] == b"SQLite format 3", "nothing is printed into files of the run"
 
 
-@pytest.mark.represented_by("arguments3", "arguments0")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("arguments", [("draw", "flow.py:quiet"), ("--help",), ("run", "--help"), ("--version",)])
 def test_output_for_which_the_disk_has_no_room_is_told_with_75(ask: Callable[..., Ended], arguments: Any) -> None:
     with Path("/dev/full").open("w") as full:
@@ -97,6 +97,7 @@ def test_lost_lines_of_a_pipe_are_reported_without_a_log(start: Start, tmp_path:
     assert "was drained; at least 1 item dropped (1 from the pipe of lines)" in said
 
 
+@pytest.mark.long
 def test_a_full_disk_behind_a_node_that_prints_fails_the_run(ask: Callable[..., Ended]) -> None:
     with Path("/dev/full").open("w") as full:
         code, said = ask("run", "flow.py:loud", stdout=full, environ={"PYTHONUNBUFFERED": "1"})
@@ -118,13 +119,14 @@ def test_a_reader_that_has_gone_away_ends_a_command_quietly(ask: Callable[..., E
     os.close(writing)
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("arguments", [("run", "--no-such-option"), ("draw",)])
 def test_a_usage_error_keeps_its_code_where_nobody_can_read_it(ask: Callable[..., Ended], arguments: Any) -> None:
     with Path("/dev/full").open("w") as full:
         assert ask(*arguments, stderr=full)[0] == 2
 
 
-@pytest.mark.represented_by("arguments0-70")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [(("flow.py:helps",), 70), (("flow.py:leaves",), 70), (("flow.py:configured", "--config", "two.toml"), 78)],

@@ -78,6 +78,7 @@ def test_sources_wait_while_the_store_is_down_and_go_on_afterwards(source: sw.So
     watch(sw.Graph("down", (source >> keyed).capacity(1000), keyed >> sw.Count("count")), look, log)
 
 
+@pytest.mark.long
 def test_a_drain_behind_a_slow_node_has_only_a_few_seconds_of_work_left() -> None:
     async def slowly(n: int) -> int:
         await asyncio.sleep(0.004)
@@ -103,7 +104,7 @@ def test_fast_receivers_soon_get_far_more_than_the_capacity_of_the_edge() -> Non
     watch(sw.Graph("fast", sw.Replay("n", range(400_000)) >> spread() >> sw.Count("count")), look)
 
 
-@pytest.mark.represented_by("5-2", "8192-7")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("shards", [2, 7])
 @pytest.mark.parametrize("capacity", [5, 8192])
 def test_the_same_items_are_late_behind_several_senders(shards: int, capacity: int) -> None:

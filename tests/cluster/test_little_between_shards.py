@@ -49,7 +49,7 @@ def drained_after(seconds: float, graph: sw.Graph) -> tuple[int, float]:
     return run_virtual(main())
 
 
-@pytest.mark.represented_by("with a hot key-1", "spread evenly-4")
+@pytest.mark.one_case_in(7)
 @pytest.mark.parametrize("seconds", [1, 4, 30])
 @pytest.mark.parametrize("way", WAYS)
 def test_a_drain_behind_a_step_of_five_items_a_second_takes_at_most_five_seconds(way: str, seconds: int) -> None:

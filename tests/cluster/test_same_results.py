@@ -39,7 +39,7 @@ def test_the_graphs_of_a_page_give_the_same(page: str, names: dict[str, Any], mo
     assert comparison.differences == []
 
 
-@pytest.mark.represented_by("11_live_feed", "03_keys_and_state")
+@pytest.mark.one_case_in(6)
 @pytest.mark.parametrize("notebook", sorted((ROOT / "notebooks/teach").glob("*.ipynb")), ids=lambda path: path.stem)
 def test_the_graphs_of_a_notebook_give_the_same(
     notebook: Path, names: dict[str, Any], monkeypatch: pytest.MonkeyPatch
@@ -142,6 +142,7 @@ NODES: list[sw.Node] = [
 ]
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("node", NODES, ids=lambda node: node.name)
 def test_an_operator_gives_the_same(node: sw.Node) -> None:
     disorder = 12 if len(node.inputs) == 1 else 2  # behind two sources, what is late depends on their speed

@@ -157,7 +157,7 @@ def totals(numbers: int) -> sw.Graph:
     return sw.Graph("totals", source >> Total("early") >> found, source >> same >> Total("late") >> found)
 
 
-@pytest.mark.represented_by("crash before", "stale")
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_a_node_finishes_once_whenever_its_shard_is_taken_over(fault: str) -> None:
     for at in range(1, 12):

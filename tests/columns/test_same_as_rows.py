@@ -44,6 +44,7 @@ def outcome(run: Any) -> dict[str, Any]:
     return {"counts": counts, "edges": [(edge.sent, edge.received) for edge in status.edges], **sinks}
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("seed", range(examples(40)))
 def test_a_run_to_the_end_has_the_same_results_refusals_late_items_and_counts(seed: int) -> None:
     run = random_graph(seed).run_to_end(deterministic=bool(seed % 2))
@@ -69,6 +70,7 @@ def stepped(seed: int, store: Any) -> dict[str, Any]:
     return run_virtual(main())
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("seed", range(1000, 1000 + examples(12)))
 def test_taps_and_checkpoints_are_the_same_and_each_way_resumes_the_other(seed: int, tmp_path: Any) -> None:
     one, other = sw.FolderStore(tmp_path / "columns"), sw.FolderStore(tmp_path / "rows")

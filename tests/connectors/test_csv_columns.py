@@ -215,12 +215,7 @@ def frame(rows=3000):
     )
 
 
-@pytest.mark.represented_by(
-    "{'date_format': '%Y-%m-%d %H:%M:%S-05:00', 'quoting': 1}",
-    "{'lineterminator': '\\\\r\\\\n', 'encoding': 'utf-8-sig'}",
-    "{'date_format': '%Y-%m-%dT%H:%M:%S.%fZ', 'na_rep': 'NA'}",
-    "{'sep': '\\\\t', 'encoding': 'utf-16'}",
-)
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(
     "written",
     [

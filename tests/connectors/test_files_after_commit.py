@@ -21,6 +21,7 @@ def numbers(path):
     return sorted(json.loads(line)["n"] for file in files for line in file.read_text().splitlines())
 
 
+@pytest.mark.one_case_in(7)
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("mode", ["append", "replace"])
 @pytest.mark.parametrize("limit", [{}, {"max_bytes": 50}, {"max_seconds": 1}])

@@ -107,7 +107,7 @@ async def started(graph, shards):
 CASES = {"seed": st.integers(0, 2**32), "division": st.sampled_from(list(DIVISIONS)), "is_tight": st.booleans()}
 
 
-@pytest.mark.represented_by("csv", "logfmt")
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize("form", FORMATS)
 @settings(max_examples=examples(8), deadline=None)
 @given(**CASES, shards=st.sampled_from([None, None, 2, 7]), follow=st.booleans())
@@ -146,6 +146,7 @@ def test_a_row_is_late_exactly_if_it_is_late_in_its_own_file(form, seed, divisio
     assert sorted(ids(run["late"].items)) == sorted(ids(late))
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("form", ["gzip", "csv", "json", "parquet"])
 @settings(max_examples=examples(8), deadline=None)
 @given(**CASES, follow=st.booleans(), limits=st.lists(st.integers(1, 40), min_size=1, max_size=5))
@@ -254,7 +255,7 @@ def test_a_quiet_log_holds_windows_open_for_a_minute_but_no_rows_back(tmp_path, 
     run_virtual(main())
 
 
-@pytest.mark.represented_by("1-jsonl-4", "None-parquet-None", "1-parquet-4")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("shards", [None, 4])
 @pytest.mark.parametrize("form", ["jsonl", "parquet"])
 @pytest.mark.parametrize("idle_after", [None, 1])
@@ -324,6 +325,7 @@ def test_a_log_that_ended_long_ago_holds_nothing_back(tmp_path):
     run_virtual(main())
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("shards", [None, 3])
 def test_a_log_with_a_long_backlog_waits_for_a_quiet_one_and_then_goes_on(tmp_path, monkeypatch, shards):
     monkeypatch.setattr(splits, "MOST_AHEAD_OF_SHARDS", splits.MOST_AHEAD)
@@ -343,6 +345,7 @@ def test_a_log_with_a_long_backlog_waits_for_a_quiet_one_and_then_goes_on(tmp_pa
     run_virtual(main())
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("shards", [None, 4])
 def test_an_idle_folder_lets_another_source_close_windows(tmp_path, shards):
     async def main():
@@ -372,6 +375,7 @@ for kind, folder in zip(sys.argv[1::2], sys.argv[2::2]):
 """
 
 
+@pytest.mark.long
 def test_more_files_of_one_period_are_read_than_the_process_may_open(tmp_path):
     arguments = []
     for form in ("gzip", "parquet"):

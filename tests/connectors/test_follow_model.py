@@ -89,7 +89,7 @@ def number_in(item):
     return int((item if isinstance(item, str) else item["text"]).split()[1])
 
 
-@pytest.mark.represented_by("-app.log*-number_in", "-app.log-None", "text\\n-app.log*-number_in")
+@pytest.mark.one_case_in(2)
 @settings(max_examples=examples(27), deadline=None)
 @given(
     actions=st.lists(WRITER, min_size=3, max_size=14),

@@ -83,6 +83,7 @@ def test_an_invalid_line_raises_an_error():
         parse_weather("EWR,2013,1,1,1,warm,26.06,59.37,270,10.3,NA,0,1012,10,2013-01-01T06:00:00Z")
 
 
+@pytest.mark.long
 def test_each_flight_is_joined_with_the_weather_of_its_hour():
     import pandas as pd
 

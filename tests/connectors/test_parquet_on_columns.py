@@ -152,6 +152,7 @@ def job(source, *, on_columns):
     return sw.Graph("job", *edges, valid >> stats >> sw.Collect("out"), stats.late >> sw.Collect("late"))
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("seed", range(examples(20)))
 def test_a_job_has_the_same_results_and_late_and_refused_items_on_columns(tmp_path, small, seed):
     small(dice := random.Random(seed))
@@ -165,6 +166,7 @@ def test_a_job_has_the_same_results_and_late_and_refused_items_on_columns(tmp_pa
         assert columns["late"].items == rows["late"].items
 
 
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize("seed", range(examples(20)))
 def test_items_keep_their_order_through_checkpoints_of_columns_and_of_rows(tmp_path, small, seed):
     small(dice := random.Random(seed + 1000))

@@ -108,6 +108,7 @@ def read_back(request, polled, tmp_path):
     return read_back
 
 
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize("family", CLASSES)
 def test_each_kind_of_field_is_read_back(read_back, family):
     for kind, values in VALUES:

@@ -101,7 +101,7 @@ def folder(tmp_path_factory):
     return tmp_path_factory.mktemp("crashes")
 
 
-@pytest.mark.represented_by("True-key-checkpoint", "False-None-batch", "True-key-batch")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("commit", ["checkpoint", "batch"])
 @pytest.mark.parametrize("key", [None, "key"])
 @pytest.mark.parametrize("slowly", [False, True])

@@ -168,6 +168,7 @@ def with_many_checkpoints(graph, store):
     return main()
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("run", [run_virtual, asyncio.run])
 @pytest.mark.parametrize("kept", [None, "state.db", "flights.db"])
 def test_two_sinks_with_long_transactions_and_a_store_can_share_a_database(path, kept, run):

@@ -151,6 +151,7 @@ def test_a_resume_that_is_checked_and_never_begins_changes_nothing(path):
 # --- A resume ---
 
 
+@pytest.mark.one_case_in(7)
 @pytest.mark.parametrize("limits", [{}, {"max_bytes": 30}])
 @pytest.mark.parametrize("keep", [False, True])
 @pytest.mark.parametrize("seed", range(3))

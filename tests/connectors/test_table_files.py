@@ -110,6 +110,7 @@ def test_a_second_writer_is_refused_and_so_is_a_new_run_that_would_lose_rows(fil
         Drive(files.sink(mode="append")).sleep(0)
 
 
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize("limits", [{}, {"max_rows": 7}, {"max_bytes": 40}])
 def test_a_run_resumes_from_any_earlier_checkpoint(files, limits):
     chance, drive, position, saved = random.Random(1), Drive(files.sink(**limits)), 0, []
@@ -141,6 +142,7 @@ def test_a_resumed_run_leaves_a_changed_file_alone_and_reports_a_missing_one(tmp
     assert (files.numbers(), drive.events[0][0]) == ([2], "sink.file_changed")
 
 
+@pytest.mark.one_case_in(5)
 @pytest.mark.parametrize("limits", [{}, {"max_rows": 17}, {"max_seconds": 0.5, "max_bytes": 90}])
 @pytest.mark.parametrize("seed", range(2))
 def test_workers_that_die_or_hang_write_each_row_once(files, limits, seed):

@@ -25,7 +25,7 @@ def table(request, tmp_path):
     return table_for(request, tmp_path)
 
 
-@pytest.mark.represented_by("sqlite-1-replace", "postgres-0-new", "pgbouncer-2-append")
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize(("seed", "mode"), list(enumerate(["new", "replace", "append"])))
 def test_each_item_is_one_row_or_one_failure_whenever_workers_die_or_wake_up(table, seed, mode):
     table.execute("CREATE TABLE t (n INTEGER CHECK (n % 7 <> 0))")

@@ -29,7 +29,7 @@ def take(drive, count):
     return items
 
 
-@pytest.mark.represented_by("utf-16-le-\\n", "utf-8-\\r", "utf-32-be-\\r\\n")
+@pytest.mark.one_case_in(5)
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
 def test_any_encoding_and_line_end_is_read_and_resumed(tmp_path, monkeypatch, encoding, end):

@@ -54,7 +54,7 @@ def ended(folder: Path, program: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([sys.executable, script], capture_output=True, text=True, check=False, timeout=300)
 
 
-@pytest.mark.represented_by("main returns and work is awaited", "the run has a thread")
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize("how", ENDS)
 def test_a_script_that_ends_before_its_run_says_so_and_exits_with_an_error(how: str, tmp_path: Path) -> None:
     script = ended(tmp_path, ENDS[how])

@@ -83,6 +83,7 @@ def some_cases(seed: int) -> list[tuple[str, str, str, int]]:
     return [(chance.choice(list(DELAYS)), *each, chance.randrange(1000)) for each in product(SIZES, WAYS)]
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(("delays", "size", "way", "seed"), some_cases(1))
 def test_a_run_with_the_advised_lag_keeps_the_promised_share(delays: str, size: str, way: str, seed: int) -> None:
     check_advice(delays, size, way, seed)

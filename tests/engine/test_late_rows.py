@@ -35,6 +35,7 @@ def by_hand(times: list[float], seconds: int) -> tuple[Counter[float], list[floa
     return counts, late
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("beside_sliding", [False, True])
 @pytest.mark.parametrize("capacity", [7, 100, 300, 1000, 4096])
 def test_results_and_late_rows_are_those_of_a_plain_loop(capacity: int, beside_sliding: bool) -> None:

@@ -18,9 +18,7 @@ from tests.examples import examples
 from tests.planted import SLOW, Planted, Settings, plant, spend
 
 
-@pytest.mark.represented_by(
-    "blocking step-configure", "process step-drain", "sink-suspend", "async step-checkpoint", "source-checkpoint"
-)
+@pytest.mark.one_case_in(5)
 @pytest.mark.parametrize("verb", ["configure", "checkpoint", "suspend", "drain"])
 @pytest.mark.parametrize("cause", SLOW)
 def test_a_barrier_passes_a_slow_node_within_two_seconds_from_the_first_second_on(
@@ -102,6 +100,7 @@ class Pages(sw.AsyncSource[int]):
             yield [0] * self.size
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("seconds", [1.0, 20.0])
 @pytest.mark.parametrize("slow", [calls, blocking])
 @pytest.mark.parametrize("before", BEFORE)
@@ -111,7 +110,7 @@ def test_a_slow_node_has_little_before_it_and_never_starves(before: str, slow: A
     assert seconds < 20 or taken(status) >= 9.3
 
 
-@pytest.mark.represented_by("float-True")
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize("ordered", [True, False])
 @pytest.mark.parametrize("time", [None, float])
 def test_calls_of_very_different_lengths_are_as_many_as_behind_a_full_edge(ordered: bool, time: Any) -> None:
@@ -197,7 +196,7 @@ def test_a_filter_that_opens_lets_no_more_in_than_before() -> None:
     run_virtual(main())
 
 
-@pytest.mark.represented_by("after-blocking", "right-calls")
+@pytest.mark.one_case_in(5)
 @pytest.mark.parametrize("slow", [calls, blocking])
 @pytest.mark.parametrize("place", ["left", "right", "after"])
 def test_a_zip_whose_one_side_comes_thousands_of_items_later_does_not_stall(place: str, slow: Any) -> None:
@@ -275,7 +274,7 @@ def suddenly_slow() -> sw.Graph:
     return sw.Graph("g", numbers() >> calls(lambda: next(lengths, 0.1)) >> sw.Count("end"))
 
 
-@pytest.mark.represented_by("suspend")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("verb", ["configure", "checkpoint", "suspend"])
 def test_a_barrier_behind_a_node_that_became_slow_says_where_it_is_and_how_long_it_takes(
     verb: str, tmp_path: Path
@@ -323,6 +322,7 @@ class Open(sw.Replay[Any]):
         return sw.Wait(1) if (items := super().poll(limit)) is sw.END else items
 
 
+@pytest.mark.long
 def test_a_drain_that_ends_in_time_does_not_warn() -> None:
     async def main() -> None:
         run = suddenly_slow().start()
@@ -350,7 +350,7 @@ def test_frequent_checkpoints_do_not_empty_the_slots(ordered: bool) -> None:
     assert run_virtual(rate(0.5)) >= 0.97 * run_virtual(rate(1000))
 
 
-@pytest.mark.represented_by("2-False", "1-True", "4-False", "0-False")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("ordered", [True, False])
 @pytest.mark.parametrize("seed", range(examples(5)))
 def test_calls_behind_the_barrier_of_a_checkpoint_are_not_in_it(seed: int, ordered: bool, tmp_path: Path) -> None:

@@ -37,6 +37,7 @@ NODES: dict[str, Callable[[], Any]] = {
 }
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("kind", NODES)
 def test_collected_failures_do_not_keep_the_batches_alive_in_which_they_came(kind: str) -> None:
     alive: list[weakref.ref[Item]] = []

@@ -52,6 +52,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return tmp_path
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(
     ("extra", "program", "said"),
     [
@@ -129,11 +130,7 @@ def test_ops_alone_serves_a_run_and_logs_it(folder: Path):
     assert done.stdout == "200\nTrue\nTrue\n", done.stderr
 
 
-@pytest.mark.represented_by(
-    "run doubles.py:graph --checkpoint new.db --log info",
-    "run set.py:graph --config set.toml --history set.journal",
-    "deploy kubernetes doubles.py:graph --to manifests --image flights:1",
-)
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize(
     "line",
     [
@@ -190,7 +187,7 @@ def test_without_the_extra_a_feature_names_it(folder: Path):
         assert f'needs the extra "{extra}": ' in said, program
 
 
-@pytest.mark.represented_by("--watch-config-ops")
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(
     ("option", "extra"), [("--serve 0", "ops"), ("--watch-config", "ops"), ("--checkpoint memory://state", "folders")]
 )

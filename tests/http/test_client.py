@@ -125,6 +125,7 @@ def test_a_certificate_of_its_own_is_trusted_when_it_is_named(tmp_path: Path) ->
     served.kill()
 
 
+@pytest.mark.long
 def test_a_token_file_that_is_given_a_new_token_is_read_again(process: Process, tmp_path: Path) -> None:
     run = attach(process.url, token_file=process.token_file)
     process.kill()

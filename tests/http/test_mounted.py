@@ -52,7 +52,7 @@ def shop(request, tmp_path):
         process.kill()
 
 
-@pytest.mark.represented_by("Starlette")
+@pytest.mark.one_case_in(2)
 def test_everything_works_under_a_prefix_and_sigterm_drains_although_events_are_read(shop):
     process, site, token = shop
     url = f"{site}/ops/run"

@@ -54,6 +54,7 @@ def test_what_cannot_be_sent_or_done_there_is_refused_with_the_remedy(run: Remot
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_a_drain_gives_its_account_and_the_end_is_known_though_the_process_is_gone(process: Process) -> None:
     run = process.attach()
     ends: list[str] = []

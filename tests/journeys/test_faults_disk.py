@@ -24,7 +24,7 @@ def disk(one: Plant) -> Iterator[SmallDisk]:
         one.kill()
 
 
-@pytest.mark.represented_by("small/state-No space left on device")
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize(
     ("store", "full"), [("small/state.db", "database or disk is full"), ("small/state", "No space left on device")]
 )

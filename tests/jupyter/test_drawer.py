@@ -51,6 +51,7 @@ def test_a_drawer_gets_matching_items_refusals_and_settings(where):
     async def main():
         run = drawn().start(**{"thread": {"host": "thread"}, "workers": {"workers": 1, "shards": 2}}.get(where, {}))
         try:
+            await run.started()
             with ExitStack() as stack:
                 seen = run
                 if where == "server":

@@ -65,6 +65,7 @@ def test_a_restart_drains_a_run_so_that_its_last_items_are_on_disk(kernel: Kerne
     assert kernel.cell("print('run' in globals())").printed == "False\n"
 
 
+@pytest.mark.long
 def test_a_shutdown_drains_a_run_too(kernel: Kernel, tmp_path: Path) -> None:
     kernel.cell(GRAPH)
     kernel.manager.shutdown_kernel(now=False)

@@ -38,8 +38,8 @@ def test_linked_terms_are_headings_of_the_glossary_in_the_same_case_as_jupyterla
     assert set() < linked <= {heading.replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.represented_by("11_live_feed", "10_changing_a_graph")
-@each_lesson
+@pytest.mark.one_case_in(6)
+@pytest.mark.parametrize("path", LESSONS[::-1], ids=lambda path: path.stem)  # the first lesson takes longest
 def test_the_hidden_answers_pass_the_checks(path, tmp_path):
     lesson = nbformat.read(path, 4)
     for starter, answer in zip(tagged(lesson, "exercise"), tagged(lesson, "answer"), strict=True):

@@ -153,6 +153,7 @@ def numbers(name="numbers"):
     return sw.Replay(name, range(8), time=float, every=1)
 
 
+@pytest.mark.one_case_in(3)
 @each_counter
 @each_value
 def test_each_item_is_counted_once_after_a_resume(counter, value, tmp_path):

@@ -89,6 +89,7 @@ def test_an_offset_moves_windows_by_an_exact_decimal(time: int, every: int, more
     assert tumbling.bounds(time / 10) == (starts[-1] / 10, (starts[-1] + every) / 10)
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("options", [{}, {"shards": 3}])
 @pytest.mark.parametrize("lateness", [0, HOUR])
 @pytest.mark.parametrize(

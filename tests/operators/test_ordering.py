@@ -63,6 +63,7 @@ def value(item):
     return item
 
 
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize("size", SIZES, ids=repr)
 @pytest.mark.parametrize(
     ("fold", "expected"),

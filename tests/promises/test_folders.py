@@ -20,11 +20,6 @@ BEYOND = 3
 """How many rows today's code reads before it is suspended too."""
 
 VERSIONS = versions_with("folders.tar.xz")
-ON_ONE_LOOP = [
-    example(version, folder, long=version == NEWEST and folder != "csv-packed")
-    for version in VERSIONS
-    for folder in FOLDERS
-]
 
 
 @pytest.fixture(autouse=True)
@@ -70,7 +65,9 @@ def check_each_row_came_once(where: str, run: Any) -> None:
         assert cuts[case.name] >= ROWS or any(turn == 1 for turn, _, _ in items), case
 
 
-@pytest.mark.parametrize(("version", "folder"), ON_ONE_LOOP)
+@pytest.mark.one_case_in(5)
+@pytest.mark.parametrize("folder", FOLDERS)
+@pytest.mark.parametrize("version", VERSIONS)
 def test_a_folder_on_one_loop_goes_on_with_the_rows_of_an_uninterrupted_run(folder: str) -> None:
     second = run_virtual(run_until(folder, graph(folder, 1, BEYOND), a_while))
     third = run_virtual(run_until(folder, graph(folder, 2, None), a_while, drains=True))

@@ -174,7 +174,7 @@ def results(own: Callable[[Any], Any], folder: Path, how: str) -> tuple[dict[str
             return found | {"table": db.execute("SELECT * FROM rows").fetchall()}, run
 
 
-@pytest.mark.represented_by("property-shards", "method with any arguments-SqliteStore", "method-FolderStore")
+@pytest.mark.one_case_in(5)
 @pytest.mark.parametrize(("form", "how"), [*product(FORMS, ("SqliteStore", "shards")), ("method", "FolderStore")])
 def test_subclasses_that_use_every_later_name_work_like_their_bases(tmp_path: Path, form: str, how: str):
     made: list[Any] = []

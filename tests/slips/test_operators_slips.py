@@ -19,14 +19,14 @@ def play(request, sink, shards, seeds):
     assert ended.returncode == 0, ended.stderr[-12_000:]
 
 
-@pytest.mark.represented_by("own", "csv")
+@pytest.mark.one_case_in(5)
 @pytest.mark.parametrize("sink", SINKS)
 def test_on_one_loop_with_each_source_and_mode(request, sink):
     turn = SINKS.index(sink)  # the sinks take turns in pairing them
     play(request, sink, 0, [3 * mode + (mode + turn) % 3 for mode in range(3)])
 
 
-@pytest.mark.represented_by("csv")
+@pytest.mark.one_case_in(6)
 @pytest.mark.parametrize("sink", SINKS)
 def test_on_shards_with_each_source(request, sink):
     first = 2 * SINKS.index(sink)  # the sinks take turns with the modes

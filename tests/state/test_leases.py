@@ -63,6 +63,7 @@ def holding() -> Iterator[Callable[[str], subprocess.Popen[str]]]:
         process.communicate()
 
 
+@pytest.mark.one_case_in(2)
 def test_a_second_process_is_refused_with_the_name_of_the_first_until_that_is_killed(
     where: str, holding: Callable[[str], subprocess.Popen[str]]
 ) -> None:
@@ -81,6 +82,7 @@ def test_a_second_process_is_refused_with_the_name_of_the_first_until_that_is_ki
     store.close()
 
 
+@pytest.mark.one_case_in(3)
 def test_a_stopped_process_keeps_its_lease(where: str, holding: Callable[[str], subprocess.Popen[str]]) -> None:
     process = holding(where)
     process.send_signal(signal.SIGSTOP)

@@ -64,14 +64,7 @@ def graph_of(paths, capacity=None):
     return sw.Graph("g", *(path >> sw.Count(f"out{n}") for n, path in enumerate(paths)))
 
 
-@pytest.mark.represented_by(
-    "a window-100000",
-    "bursts-None",
-    "a filter-100000",
-    "many of one-100000",
-    "two sources and one step-None",
-    "calls of uneven length-None",
-)
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("capacity", [None, 100_000])
 @pytest.mark.parametrize("kind", GRAPHS)
 def test_the_share_done_and_the_time_left_are_right_all_along(kind, capacity):
@@ -170,6 +163,7 @@ FILES = {
 }
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("kind", FILES)
 def test_a_file_has_a_total_and_a_resumed_run_continues_its_progress(kind, tmp_path):
     source, write = FILES[kind]
@@ -202,6 +196,7 @@ def test_a_followed_file_has_no_total(tmp_path):
     assert (status.progress.total, status.progress.seconds_left) == (None, None)
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(("from_files", "slow_first"), [(False, False), (True, False), (False, True)])
 def test_on_shards_the_slow_step_decides_what_is_done(from_files, slow_first, tmp_path):
     folder(table(3000), tmp_path / "input")

@@ -26,6 +26,7 @@ def highest(page: Page) -> float:
     return max(mark[2] for mark in page.marks.values())
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("asked", [{}, {"x": "n"}, {"x": "n", "kind": "line"}, {"kind": "hist"}])
 def test_the_old_drawing_stays_until_a_round_is_complete_while_keys_come_and_go(asked: dict[str, Any]) -> None:
     @on_a_loop

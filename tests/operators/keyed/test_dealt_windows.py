@@ -73,6 +73,7 @@ def give(drives, rows, times, port):
         drive.batch([rows[n] for n in own], [times[n] for n in own], port)
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("node", NODES, ids=lambda node: node.name)
 def test_each_key_has_the_results_of_one_node_also_if_some_shards_were_behind(node):
     for seed in range(examples(5)):

@@ -90,6 +90,7 @@ def check_with_usual_keys(node):
         check_random_steps(node, f"{seed} {node.name}", [*"abc", 1, None, (1, "a")])
 
 
+@pytest.mark.one_case_in(7)
 @pytest.mark.parametrize("resends", [False, True])
 @pytest.mark.parametrize("how", HOWS)
 @pytest.mark.parametrize("size", SIZES, ids=repr)

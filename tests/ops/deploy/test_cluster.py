@@ -62,6 +62,7 @@ def test_there_are_a_coordinator_a_scheduler_and_workers_and_no_volume(tmp_path)
     assert "volumeClaimTemplates" not in found["statefulset"]["spec"]
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("name", ["statefulset", "scheduler-deployment", "worker-deployment"])
 def test_dask_reads_the_certificates_and_settings_from_the_environment_of_each_pod(tmp_path, name):
     manifest = written(tmp_path)[name]

@@ -28,6 +28,7 @@ def run(folder: Path, stderr: int, *arguments: str) -> int:
     return subprocess.run(command, cwd=folder, env=environ, stderr=stderr, timeout=120).returncode
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("arguments", [(), ("--log", "info")])
 def test_a_command_finishes_without_a_reader_of_its_output(tmp_path: Path, arguments: tuple[str, ...]) -> None:
     reading, writing = os.pipe()

@@ -1,0 +1,43 @@
+"""The commands that run the tests: what they install, and which of them has a test."""
+
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+TESTS = Path(__file__).parent
+
+
+def bash(script, *arguments, **options):
+    return subprocess.run([shutil.which("bash"), TESTS / script, *arguments], capture_output=True, text=True, **options)
+
+
+def test_an_unknown_suite_is_refused_with_the_known_ones():
+    ended = bash("run", "system")
+    assert (ended.returncode, ended.stdout) == (2, "")
+    assert "no suite 'system'; give systems, long or nothing" in ended.stderr
+
+
+def test_without_apt_the_missing_programs_are_named_and_that_is_a_failure(tmp_path):
+    ended = bash("install-programs", env={"PATH": str(tmp_path)})
+    assert ended.returncode == 1
+    assert {"install", "chromium", "prometheus", "redis-server", "maven"} <= {*ended.stderr.split()}
+
+
+def test_the_missing_programs_are_named_before_apt_is_called(tmp_path):
+    (tmp_path / "env").symlink_to(shutil.which("env"))
+    for name, body in {"sudo": '"$@"', "apt-get": 'echo "apt-get $*"; exit 9', "prometheus": ""}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
+        (tmp_path / name).chmod(0o700)
+    ended = bash("install-programs", env={"PATH": str(tmp_path)})
+    announced, called = ended.stdout.splitlines()
+    assert "redis-server" in announced
+    assert "prometheus" not in announced
+    assert (called, ended.returncode) == ("apt-get -qq update", 9)
+
+
+@pytest.mark.one_case_in(3)
+@pytest.mark.parametrize("number", range(5))
+def test_the_first_case_and_every_third_stay_and_the_others_are_long(request, number):
+    assert bool(request.node.get_closest_marker("long")) == (number in (1, 2, 4))
