@@ -77,7 +77,6 @@ class Row:
     case: Case
     ratios: list[float] = field(default_factory=list)
     error: str | None = None
-    is_retried: bool = False
     has_failed: bool = False
     """Whether the error is not just one of the other commit."""
 
@@ -170,9 +169,7 @@ def _measure_round(rows: list[Row], sides: list[Side], folder: Path, deadline: f
         try:
             _add_pair(row, sides, folder)
         except JobError as error:
-            if row.is_retried:
-                row.error, row.has_failed = str(error), error.root.name == NOW
-            row.is_retried = True
+            row.error, row.has_failed = str(error), error.root.name == NOW
             return  # these processes may be broken
 
 

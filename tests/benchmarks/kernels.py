@@ -14,6 +14,8 @@ from subprocess import DEVNULL
 from time import perf_counter
 from typing import TYPE_CHECKING, Any
 
+from ephemeral_port_reserve import reserve
+from jupyter_client.connect import LocalPortCache
 from jupyter_client.manager import start_new_kernel
 
 from tests.benchmarks.report import REPOSITORY
@@ -38,6 +40,8 @@ class Kernel:
     """A kernel of its own, from `with` to its end."""
 
     def __enter__(self) -> Kernel:
+        # Two kernels that start at once could pick the same ports.
+        LocalPortCache.find_available_port = lambda _self, ip: reserve(ip)
         path = os.pathsep.join([str(REPOSITORY), os.environ.get("PYTHONPATH", "")])
         self._manager, self._client = start_new_kernel(
             kernel_name="python3", cwd=str(REPOSITORY), env={**os.environ, "PYTHONPATH": path}, stderr=DEVNULL

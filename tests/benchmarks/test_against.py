@@ -48,12 +48,14 @@ def test_each_side_has_its_own_package_and_a_slower_row_is_marked(repository, ca
 
 
 @pytest.mark.long
+@pytest.mark.systems
 @pytest.mark.parametrize(("name", "said", "code"), [("W3", "cannot run on the other commit", 0), ("W4", "FAILED", 1)])
 def test_only_an_error_of_the_working_tree_fails_the_comparison(repository, capsys, name, said, code):
     assert main(["--against=HEAD", f"--only={name}"], repository) == code
     assert f"{said}: KeyError: '{name}'" in capsys.readouterr().out
 
 
+@pytest.mark.systems
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [

@@ -27,6 +27,7 @@ TABS = {"Ports": "td", "Backpressure": "td", "Progress": "td", "Events": "td", "
 """The tabs, and what each has once it is drawn."""
 
 
+@pytest.mark.long
 def test_the_console_of_the_quickstart_has_no_findings(lab: Lab) -> None:
     book = lab.open([FLIGHTS], height=1400)
     book.run(0)

@@ -60,6 +60,7 @@ def test_two_cells_and_a_second_browser_show_the_same_run(lab: Lab) -> None:
     book.shut_down()
 
 
+@pytest.mark.long
 def test_a_reloaded_page_has_the_history_at_once(lab: Lab) -> None:
     book = lab.open([STEADY])
     book.run(0)

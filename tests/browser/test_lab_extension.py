@@ -200,6 +200,7 @@ def test_a_notebook_shows_its_last_picture_after_a_restart_whether_it_is_trusted
     book.shut_down()
 
 
+@pytest.mark.long
 def test_the_card_of_the_launcher_starts_a_new_quickstart_and_leaves_an_existing_one_alone(lab: Lab) -> None:
     book = lab.open(["'mine'"], height=900)
     mine = (lab.root / book.file).read_text()

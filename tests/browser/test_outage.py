@@ -31,6 +31,7 @@ print(counts == (run["orders"].position,) * 2)
 """
 
 
+@pytest.mark.long
 def test_a_locked_table_is_named_cells_still_run_and_a_drain_afterwards_has_each_row_once(lab: Lab, postgres) -> None:
     book = lab.open([LOAD.format(url=postgres), LOCK, "other.rollback()", COUNT])
     book.run(0)

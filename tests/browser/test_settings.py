@@ -49,6 +49,7 @@ def test_a_report_needs_no_network_and_shows_markup_as_text(browser: Browser, tm
     assert "Items of each node" in text
 
 
+@pytest.mark.long
 def test_a_setting_is_changed_verified_undone_and_rolled_back(lab: Lab, browser: Browser, tmp_path: Path) -> None:
     book = lab.open([PLANT, "run = plant().start(Plant())\nrun"], height=1500)
     book.run(0)

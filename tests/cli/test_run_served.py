@@ -60,6 +60,7 @@ def running(start: Start, *arguments: str, **options: Any) -> Iterator[Command]:
         command.communicate()
 
 
+@pytest.mark.long
 def test_a_reload_over_http_after_which_a_run_with_verify_does_worse_is_rolled_back(start: Start, here: Path) -> None:
     settings = here / "limits.toml"
     settings.write_text("schema_version = 1\nlimit = 1000000000\n")
@@ -119,6 +120,7 @@ graph = sw.Graph("logged", Numbers("numbers", 20) >> sw.Count("all"))
 """
 
 
+@pytest.mark.long
 @pytest.mark.skipif(sys.platform == "win32", reason="there are no such terminals")
 def test_a_terminal_shows_the_bar_and_the_address_where_the_configuration_has_a_log(start: Start, here: Path) -> None:
     import pty

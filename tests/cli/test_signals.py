@@ -279,6 +279,7 @@ graph = sw.Graph(
 """
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.systems
 @pytest.mark.parametrize(("on_term", "panes"), [("suspend", ["5"]), ("drain", ["3", "2"])])
 def test_a_restart_keeps_windows_open_where_sigterm_suspends(

@@ -154,7 +154,8 @@ def test_an_operator_gives_the_same(node: sw.Node) -> None:
 
 
 def test_every_operator_is_compared() -> None:
-    kinds = [kind for kind in vars(operators).values() if isinstance(kind, type) and issubclass(kind, sw.Node)]
+    exported = [getattr(operators, name) for name in operators.__all__]
+    kinds = [kind for kind in exported if isinstance(kind, type) and issubclass(kind, sw.Node)]
     assert [kind for kind in kinds if not any(isinstance(node, kind) for node in NODES)] == [sw.Replay]
 
 

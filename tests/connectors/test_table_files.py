@@ -187,8 +187,8 @@ def each_kind(tmp_path):
     return [Files(tmp_path / kind[1:] / f"rows{kind}") for kind in KINDS]
 
 
-@pytest.mark.systems
-@pytest.mark.parametrize("kills", [[25], pytest.param([1, 2, 17, 12, 3, 14, 7], marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("kills", [[25], [1, 2, 17, 12, 3, 14, 7]])
 def test_each_row_is_there_once_after_sigkill_and_resume(tmp_path, each_kind, kills):
     for step in (*kills, 0):
         ended = subprocess.run([sys.executable, "-c", KILLED, str(step)], cwd=tmp_path, timeout=300, check=False)

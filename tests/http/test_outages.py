@@ -57,7 +57,7 @@ def test_a_killed_process_leaves_its_last_status_which_grows_old_until_it_is_bac
         run.ask("drain").result(30)
     process.start()
     until(lambda: not stale(run.status()))
-    assert run.status().ready
+    until(lambda: run.status().ready)  # its server answers before its loop does
     assert run.status().started_at != last.started_at
     until(lambda: "run.started" in [event.event for event in told])
 

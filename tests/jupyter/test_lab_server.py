@@ -129,6 +129,7 @@ def test_only_an_ended_run_is_dismissed_and_it_stays_away_when_it_is_released(ke
     assert list(kernel.rows()) == ["waiting"]
 
 
+@pytest.mark.long
 def test_runs_in_other_processes_and_on_workers_are_listed_and_drained(kernel: Kernel, tmp_path: Path) -> None:
     process = Process(tmp_path)
     process.start()

@@ -57,7 +57,7 @@ def comparable(found: dict[str, list[Any]], where: str) -> dict[str, list[Any]]:
 @pytest.mark.parametrize(
     ("version", "where", "store", "end"),
     [
-        example(version, *case, long=case not in TYPICAL or case == ("workers", "sqlite", "suspended"))
+        example(version, *case, long=case not in TYPICAL or case[0] == "workers")
         for version in VERSIONS
         for case in (CASES if version == "769be4a" else TYPICAL)
     ],

@@ -33,6 +33,7 @@ def test_windows_close_on_workers_that_have_more_shards_than_there_are_partition
     async def main():
         run = windows_of(source_of(kafka, topic, time=float)).start(workers=2, shards=4)
         try:
+            await run.started()
             await until(run, lambda: sum(run.status().node("all").items_in.values()) == 3)
             assert (await run.drain()).complete
             assert sorted(counts(run)) == [500, 1000, 1000, 1000]
