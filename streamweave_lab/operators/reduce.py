@@ -196,6 +196,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
         failed: Failed = []
         scalar: type = int  # the type of the last value that needed no copy: quicker to check than a set of types
         flat: Any = tuple  # the same for tuples and named tuples, which need no copy if they hold only scalars
+        initial = self._initial
+        plain_keys = SCALARS if self._first_values.is_shared else ()  # new ones need neither a check nor a copy
         touch = self._key_table.toucher()
         for item in batch.items:
             try:
@@ -205,7 +207,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
                 try:
                     before = values[k]
                 except KeyError:
-                    before = self._first_values[k]
+                    before = initial if type(k) in plain_keys else self._first_values[k]
                 values[k] = value = f(before, item)
                 if type(value) is scalar:
                     out.append(value)
@@ -267,15 +269,15 @@ class Accumulators(dict[Any, Any]):
         super().__init__()
         self._initial = initial
         # deepcopy returns the same object if nothing in it can change. Then all keys may share it.
-        self._shared = deepcopy(initial) is initial if shared is None else shared
+        self.is_shared = deepcopy(initial) is initial if shared is None else shared
 
     def fresh(self) -> Self:
         """Return an empty dictionary with the same initial value."""
-        return type(self)(self._initial, shared=self._shared)
+        return type(self)(self._initial, shared=self.is_shared)
 
     def __missing__(self, key: object) -> Any:
         check_key(key)
-        return self._initial if self._shared else deepcopy(self._initial)
+        return self._initial if self.is_shared else deepcopy(self._initial)
 
 
 def no_key(_item: object) -> None:

@@ -24,7 +24,7 @@ from uuid import uuid4
 from tests.benchmarks import own_time
 from tests.benchmarks.report import REPOSITORY
 from tests.benchmarks.right import HOW_MANY
-from tests.benchmarks.workloads import given
+from tests.benchmarks.workloads import SIZES, given
 
 Turn = Callable[[], float]
 
@@ -192,8 +192,8 @@ JOBS: dict[str, Callable[[Setting], Turn]] = {
     "import": partial(_import, "import streamweave_lab"),
     "flights_bar": _all_flights,
     "flights_by_hand": _all_flights_by_hand,
-    "W2_bar": partial(_workload, "ours", "W2", 10_000_000),
-    "W2_by_hand": partial(_workload, "hand", "W2", 10_000_000),
+    "W2_bar": partial(_workload, "ours", "W2", SIZES["W2"]),
+    "W2_by_hand": partial(_workload, "hand", "W2", SIZES["W2"]),
     "import_bar": partial(_import, "import streamweave_lab"),
     "pydantic": partial(_import, PYDANTIC),
 }

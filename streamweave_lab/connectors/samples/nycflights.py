@@ -10,11 +10,11 @@ from bisect import bisect_right
 from datetime import UTC, date, datetime
 from functools import lru_cache
 from importlib.util import find_spec
-from operator import itemgetter
+from itertools import repeat
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
-from streamweave_lab.connectors.samples.recorded import Recorded, Speed
+from streamweave_lab.connectors.samples.recorded import Recorded, Speed, Timed
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, MissingExtraError
 
@@ -110,7 +110,7 @@ class NYCFlights(Recorded[FlightRow]):
     def _find(self) -> Path:
         return find_table()
 
-    def _in_order(self) -> Iterator[list[tuple[float, FlightRow]]]:
+    def _in_order(self) -> Iterator[Timed[FlightRow]]:
         return read_in_order(self._path, self.start)
 
 
@@ -133,10 +133,11 @@ class _Converted(dict[str, float]):
         return value
 
 
-_NUMBERS = _Converted(float)
-_MINUTES = _Converted(lambda text: 60.0 * int(text))
-"""Minutes as text -> seconds."""
-_HOURS = _Converted(lambda text: datetime.fromisoformat(text).timestamp())
+# With a subclass of dict, `texts[text]` would look up `__getitem__` each time.
+_number = _Converted(float).__getitem__
+_seconds = _Converted(lambda minutes: 60.0 * int(minutes)).__getitem__
+_delay = _Converted(lambda minutes: 0.0 if minutes == "NA" else _seconds(minutes)).__getitem__
+_timestamp = _Converted(lambda hour: datetime.fromisoformat(hour).timestamp()).__getitem__
 
 _new = tuple.__new__
 """The same as `_make` of a named tuple, but without a Python call for each row."""
@@ -152,7 +153,7 @@ def parse_flight(row: FlightRow) -> Flight:
     if departed == "NA":
         raise ValueError(f"{_label(row)} was cancelled")
     try:
-        scheduled, delay = _HOURS[hour] + _MINUTES[minute], _NUMBERS[late]
+        scheduled, delay = _timestamp(hour) + _seconds(minute), _number(late)
         return _new(
             Flight,
             (
@@ -164,8 +165,8 @@ def parse_flight(row: FlightRow) -> Flight:
                 scheduled,
                 scheduled + 60.0 * delay,
                 delay,
-                None if late_there == "NA" else _NUMBERS[late_there],
-                _NUMBERS[miles],
+                None if late_there == "NA" else _number(late_there),
+                _number(miles),
             ),
         )
     except ValueError as error:
@@ -174,17 +175,17 @@ def parse_flight(row: FlightRow) -> Flight:
 
 def scheduled_time(row: FlightRow) -> float:
     """Return the scheduled departure in seconds since 1970-01-01 UTC."""
-    return _HOURS[row[18]] + _MINUTES[row[17]]
+    return _timestamp(row[18]) + _seconds(row[17])
 
 
 def actual_time(row: FlightRow) -> float:
     """Return the actual departure in seconds since 1970-01-01 UTC, or the scheduled one of a cancelled flight."""
-    late = row[5]
-    return _HOURS[row[18]] + _MINUTES[row[17]] + (0.0 if late == "NA" else _MINUTES[late])
+    return _timestamp(row[18]) + _seconds(row[17]) + _delay(row[5])
 
 
 # --- Read the table in the order of departures ---
 
+_WIDTH = len(FlightRow._fields)
 _PIECE = 32_768
 """How many bytes to read at a time."""
 _SECTIONS = ({"1"}, set("23456789"), {"10", "11", "12"})
@@ -196,25 +197,37 @@ Midnight there is 04:00 or 05:00 UTC, and the earliest departure in the table is
 """
 
 
-def read_in_order(path: Path, start: date | None = None) -> Iterator[list[tuple[float, FlightRow]]]:
-    """Yield lists of rows with their actual departures, earliest first, without the days before `start`.
+def read_in_order(path: Path, start: date | None = None) -> Iterator[Timed[FlightRow]]:
+    """Yield actual departures and their rows, earliest first, without the days before `start`.
 
-    Each step does a limited piece of work, and yields an empty list if that was not enough to know the next row.
+    Each step does a limited piece of work, and yields empty lists if that was not enough to know the next row.
     """
-    waiting: list[tuple[float, FlightRow]] = []
+    times: list[float] = []
+    rows: list[FlightRow] = []
     day = ""
-    for rows in _calendar(path, start):
-        waiting += [(actual_time(row), row) for row in rows]
-        if not rows or rows[-1].day == day:  # only at a new day is it known which rows come next
-            yield []
+    for cells in _calendar(path, start):
+        times += _actual_times(cells)
+        rows += map(_new, repeat(FlightRow), zip(*[iter(cells)] * _WIDTH, strict=True))
+        if not cells or rows[-1].day == day:  # only at a new day is it known which rows come next
+            yield [], []
             continue
-        day = rows[-1].day
-        waiting.sort(key=itemgetter(0))
-        complete = bisect_right(waiting, _midnight(*rows[-1][:3]) + _FIRST_OF_DAY, key=itemgetter(0))
-        yield waiting[:complete]
-        del waiting[:complete]
-    waiting.sort(key=itemgetter(0))
-    yield waiting
+        year, month, day = rows[-1][:3]
+        times, rows = _by_time(times, rows)
+        complete = bisect_right(times, _midnight(year, month, day) + _FIRST_OF_DAY)
+        yield times[:complete], rows[:complete]
+        del times[:complete], rows[:complete]
+    yield _by_time(times, rows)
+
+
+def _actual_times(cells: list[str]) -> list[float]:
+    """Return the `actual_time` of each row in these cells, without a call for each."""
+    columns = zip(cells[18::_WIDTH], cells[17::_WIDTH], cells[5::_WIDTH], strict=True)
+    return [_timestamp(hour) + _seconds(minute) + _delay(late) for hour, minute, late in columns]
+
+
+def _by_time(times: list[float], rows: list[FlightRow]) -> Timed[FlightRow]:
+    order = sorted(range(len(times)), key=times.__getitem__)
+    return [times[index] for index in order], [rows[index] for index in order]
 
 
 def find_table() -> Path:
@@ -232,29 +245,27 @@ def find_data(feature: str, file: str) -> Path:
     return Path(spec.submodule_search_locations[0]) / "data" / file
 
 
-def _calendar(path: Path, start: date | None) -> Iterator[list[FlightRow]]:
+def _calendar(path: Path, start: date | None) -> Iterator[list[str]]:
+    """Yield the cells of some rows at a time, as one flat list."""
     for months in _SECTIONS:
         begun = False
         for text in _pieces(path):
-            rows = _rows(text, months, start)
-            if begun and not rows:
+            wanted = _wanted_lines(text, months, start)
+            if begun and not wanted:
                 break
-            begun = bool(rows)
-            yield rows
+            begun = bool(wanted)
+            yield wanted.replace("\n", ",").split(",") if wanted else []
 
 
-def _rows(text: str, months: set[str], start: date | None) -> list[FlightRow]:
-    first, last = _date(text), _date(text[text.rfind("\n") + 1 :])
-    if first[1] not in months and last[1] not in months:
-        return []
-    if start is not None and last[1] in months and date(*map(int, last)) < start:
-        return []
-    rows = [_new(FlightRow, line.split(",")) for line in text.split("\n")]
-    if first[1] != last[1]:
-        rows = [row for row in rows if row.month in months]
-    if start is not None:
-        rows = [row for row in rows if date(*map(int, row[:3])) >= start]
-    return rows
+def _wanted_lines(text: str, months: set[str], start: date | None) -> str:
+    def is_wanted(line: str) -> bool:
+        day = _date(line)
+        return day[1] in months and (start is None or date(*map(int, day)) >= start)
+
+    first, last = text[: text.find("\n")], text[text.rfind("\n") + 1 :]
+    if _date(first)[1] == _date(last)[1] and is_wanted(first) == is_wanted(last):  # the days of a month are in order
+        return text if is_wanted(first) else ""
+    return "\n".join(filter(is_wanted, text.split("\n")))
 
 
 def _pieces(path: Path) -> Iterator[str]:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from datetime import date, datetime, timedelta, timezone
 from heapq import merge
 from itertools import islice
-from operator import attrgetter, itemgetter
+from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
 
 from streamweave_lab.connectors.samples.nycflights import find_data
-from streamweave_lab.connectors.samples.recorded import Recorded
+from streamweave_lab.connectors.samples.recorded import Recorded, Timed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -74,7 +74,7 @@ class NYCWeather(Recorded[Weather]):
     def _find(self) -> Path:
         return find_data("NYCWeather", "weather.csv")
 
-    def _in_order(self) -> Iterator[list[tuple[float, Weather]]]:
+    def _in_order(self) -> Iterator[Timed[Weather]]:
         return read_in_order(self._path, self.start)
 
     def _beginning(self, first: float) -> float:
@@ -89,23 +89,23 @@ def parse_weather(line: str) -> Weather:
     return Weather(origin, time, *(None if text == "NA" else float(text) for text in measured))
 
 
-def read_in_order(path: Path, start: date | None = None) -> Iterator[list[tuple[float, Weather]]]:
-    """Yield lists of measurements with their times, earliest first, from the day `start` on.
+def read_in_order(path: Path, start: date | None = None) -> Iterator[Timed[Weather]]:
+    """Yield times and their measurements, earliest first, from the day `start` on.
 
     A day begins at midnight in New York, in winter time. The file is sorted by airport. It is small (2.3 MB), so this
     reads it whole, and parses each line when it is needed.
     """
     _, *lines = path.read_text(encoding="ascii").splitlines()
     airports = (_from_day(lines, origin, start) for origin in ("EWR", "JFK", "LGA"))
-    rows = merge(*airports, key=itemgetter(0))
+    rows = merge(*airports, key=attrgetter("time"))
     while some := list(islice(rows, _ROWS_AT_ONCE)):
-        yield some
+        yield [row.time for row in some], some
 
 
-def _from_day(lines: list[str], origin: str, start: date | None) -> Iterator[tuple[float, Weather]]:
+def _from_day(lines: list[str], origin: str, start: date | None) -> Iterator[Weather]:
     since = 0.0 if start is None else datetime(start.year, start.month, start.day, tzinfo=EASTERN).timestamp()
     for line in lines:
         if line.startswith(origin):
             row = parse_weather(line)
             if row.time >= since:
-                yield row.time, row
+                yield row

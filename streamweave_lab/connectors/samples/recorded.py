@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 Speed = float | None
+Timed = tuple[list[float], list[O_co]]
+"""The times at which rows are due, and those rows."""
 
 _MOST_PIECES = 16
 """How many pieces of the table a poll reads at most. Each empty answer costs a wait, but many pieces hold the loop."""
@@ -69,10 +71,10 @@ class Recorded(Source[O_co]):
         """Return where the table is. Raises: MissingExtraError."""
         raise NotImplementedError
 
-    def _in_order(self) -> Iterator[list[tuple[float, O_co]]]:
-        """Yield lists of rows from the day `start` on, each row with the time at which it is due, earliest first.
+    def _in_order(self) -> Iterator[Timed[O_co]]:
+        """Yield the rows from the day `start` on, earliest first.
 
-        Do a limited piece of work in each step, and yield an empty list if that was not enough for a row.
+        Do a limited piece of work in each step, and yield empty lists if that was not enough for a row.
         """
         raise NotImplementedError
 
@@ -105,7 +107,7 @@ class Recorded(Source[O_co]):
         self.position = position
         self._skip = position
         self._pace = Pace(self._pace.speed)
-        self._table: Iterator[list[tuple[float, O_co]]] | None = self._in_order()
+        self._table: Iterator[Timed[O_co]] | None = self._in_order()
         self._times: list[float] = []
         self._rows: list[O_co] = []
         self._next = 0
@@ -160,18 +162,18 @@ class Recorded(Source[O_co]):
             more = next(self._table, None)
             if more is None:
                 self._table = None
-            elif self._skip >= len(more):
-                self._skip -= len(more)
             else:
-                self._add(more[self._skip :])
-                self._skip = 0
+                self._add(*more)
 
-    def _add(self, more: list[tuple[float, O_co]]) -> None:
-        """Add rows to those that were read, and drop those that were sent."""
+    def _add(self, times: list[float], rows: list[O_co]) -> None:
+        """Add rows to those that were read, except those before the position. Drop those that were sent."""
+        if self._skip >= len(rows):
+            self._skip -= len(rows)
+            return
         del self._times[: self._next], self._rows[: self._next]
-        self._next = 0
-        self._times += [time for time, _ in more]
-        self._rows += [row for _, row in more]
+        self._times += times[self._skip :]
+        self._rows += rows[self._skip :]
+        self._next = self._skip = 0
 
     def _checked(self, speed: Speed) -> Speed:
         if speed is not None and not speed > 0:
