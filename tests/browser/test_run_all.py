@@ -13,6 +13,15 @@ pytestmark = [pytest.mark.browser, pytest.mark.long]
 WIDGET = "application/vnd.jupyter.widget-view+json"
 
 
+def selector_for(text: str) -> str:
+    """Return what the page shows for a widget with this plain text."""
+    if text.startswith("run of") or " recorded run" in text:
+        return ".sw-console"
+    if "<chart of" in text:
+        return ".sw-chart"
+    return ".sw-sink:not(.sw-chart)"
+
+
 @pytest.mark.parametrize("path", sorted(REPOSITORY.glob("notebooks/*/*.ipynb")), ids=lambda path: path.stem)
 def test_run_all_leaves_a_console_which_is_live_in_a_lesson(lab: Lab, path: Path) -> None:
     cells = json.loads(path.read_text(encoding="utf-8"))["cells"]
@@ -28,13 +37,7 @@ def test_run_all_leaves_a_console_which_is_live_in_a_lesson(lab: Lab, path: Path
     states = []
     for index, text in widgets:
         book.show(index)
-        kind = (
-            ".sw-console"
-            if text.startswith("run of")
-            else ".sw-chart"
-            if "<chart of" in text
-            else ".sw-sink:not(.sw-chart)"
-        )
+        kind = selector_for(text)
         shown = book.cell(index).locator(kind).first
         shown.scroll_into_view_if_needed(timeout=120_000)
         if kind == ".sw-chart":
