@@ -274,8 +274,7 @@ class NodeRunner:
             self.mark(channel, entry)
             self.marking = False
             return 0
-        # Single items are always joined: a limit grows only after a full turn, so they would keep it at two.
-        if len(channel.queue) > 1 and len(entry.items) <= max(1, limit // _SMALL):
+        if len(entry.items) * _SMALL <= limit and len(channel.queue) > 1:
             channel.gather(limit, over_watermarks=self._ignores_watermarks)
         if self.chain is not None and not self.discard and (n := self.chain.take(channel, limit)):
             return n
