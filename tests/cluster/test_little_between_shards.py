@@ -76,6 +76,7 @@ class OneSplit(sw.SplitSource[int]):
         return Counting()
 
 
+@pytest.mark.long
 def test_a_source_with_one_split_does_not_share_its_allowance_with_shards_that_have_none() -> None:
     async def assured(source: sw.Source[int]) -> int:
         steps = WAYS["spread evenly"](source >> sw.Map("same", int)) >> sw.MapAsync("slow", slowly, concurrency=1)

@@ -30,6 +30,7 @@ def names(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> dict[str, Any]:
     return vars(module)
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("page", ["docs/operators.md", "docs/connectors.md"])
 def test_the_graphs_of_a_page_give_the_same(page: str, names: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
     comparison = Comparison(monkeypatch)

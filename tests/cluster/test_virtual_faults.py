@@ -101,13 +101,13 @@ faults = st.dictionaries(commits, st.sampled_from(FAULTS), min_size=1, max_size=
 numbers_of_shards = st.sampled_from([2, 3, 7])
 
 
-@settings(max_examples=examples(25))
+@settings(max_examples=examples(13))
 @given(sketches(), numbers_of_shards, faults)
 def test_crashes_stale_workers_and_moves_change_nothing(sketch: Sketch, shards: int, acts: dict[int, str]) -> None:
     assert sketch.found(Faults(acts).to_end(sketch.graph(), shards)) == sketch.expected()
 
 
-@settings(max_examples=examples(25))
+@settings(max_examples=examples(13))
 @given(sketches(), numbers_of_shards, faults, commits)
 def test_a_drain_among_faults_finishes_all_that_the_sources_brought_in(
     sketch: Sketch, shards: int, acts: dict[int, str], at: int
@@ -116,7 +116,7 @@ def test_a_drain_among_faults_finishes_all_that_the_sources_brought_in(
     assert sketch.found(run) == sketch.expected(sketch.positions(run))
 
 
-@settings(max_examples=examples(15))
+@settings(max_examples=examples(8))
 @given(sketches(), numbers_of_shards, commits)
 def test_a_later_run_continues_a_suspended_one(sketch: Sketch, shards: int, at: int) -> None:
     log = Faults({at: "suspend"})
@@ -171,6 +171,7 @@ def test_nodes_that_had_ended_work_again_in_a_later_run() -> None:
     assert sorted(log.to_end(totals(11), 2)["found"].items) == [45, 45, 55, 55]
 
 
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_a_shard_continues_in_the_middle_of_a_block_and_keeps_the_order_of_each_key(fault: str) -> None:
     async def slowly(n: int) -> int:

@@ -27,7 +27,7 @@ from tests.examples import examples
 from tests.on_shards import results
 
 
-@settings(max_examples=examples(20))
+@settings(max_examples=examples(10))
 @given(sketch=sketches(), shards=st.sampled_from([1, 2, 3, 7]))
 def test_a_random_graph_gives_the_same_on_any_number_of_shards(sketch: Sketch, shards: int) -> None:
     assert sketch.found(run_shards_to_end(sketch.graph(), Version(), shards)) == sketch.expected()

@@ -234,6 +234,7 @@ def closed_until(run):
     return max((each.end for each in run["windows"].items), default=0)
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("shards", [None, 4])
 def test_a_quiet_log_holds_windows_open_for_a_minute_but_no_rows_back(tmp_path, shards):
     async def main():

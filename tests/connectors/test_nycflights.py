@@ -97,6 +97,7 @@ def test_days_before_the_start_are_left_out(polled, year):
     assert len(rows) == 776
 
 
+@pytest.mark.long
 def test_a_year_that_starts_in_summer_goes_on_through_autumn(polled, year):
     drive = polled(NYCFlights("departures", start="2013-09-30"))
     expected = [row for row in year if int(row.month) > 9 or (row.month, row.day) == ("9", "30")]

@@ -88,6 +88,7 @@ def run_of(source, **options):
     return sw.Graph("g", source >> sw.Collect("got")).run_to_end(**options)
 
 
+@pytest.mark.one_case_in(4)
 @each_format
 def test_a_folder_in_mixed_compressions_is_resumed_from_every_position(tmp_path, kind, write):
     (tmp_path / "a").write_bytes(write(ROWS[:7]))

@@ -81,6 +81,7 @@ def windowed(source, **options):
     return sw.Graph("topic", source >> window >> sw.Collect("windows"), *ends, **options)
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("shards", [{}, {"shards": 2}, {"shards": 9}])
 def test_a_backlog_in_partitions_of_different_speed_gives_no_late_item(shards):
     broker = Broker(ends=True, **{f"p{n}": range(n, 4000, 4) for n in range(4)}, empty=[])

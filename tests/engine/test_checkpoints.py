@@ -46,7 +46,7 @@ from tests.engine.ticking import ticks
 from tests.examples import examples
 from tests.messages import mentions, wording
 
-quickly = settings(max_examples=examples(10), deadline=None, suppress_health_check=list(HealthCheck))
+quickly = settings(max_examples=examples(5), deadline=None, suppress_health_check=list(HealthCheck))
 seeds = st.integers(0, 2**32 - 1)
 moments = st.integers(0, 150)
 

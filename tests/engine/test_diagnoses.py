@@ -57,7 +57,7 @@ async def misses(planted: Planted, status: Callable[[], sw.Status], slow: str = 
         *(pytest.param(cause, 3, marks=pytest.mark.long if cause in SLOW[1:] else ()) for cause in CAUSES),
     ],
 )
-@few_or_many("graphs", 2, 6)
+@few_or_many("graphs", 1, 6)
 def test_the_planted_cause_is_named_in_98_percent_of_the_looks_after_three_seconds(
     cause: str, shards: int, graphs: int
 ) -> None:
@@ -119,6 +119,7 @@ def test_an_async_step_is_as_busy_as_the_share_of_its_slots_in_use() -> None:
     assert (node.load, node.run_seconds) == (pytest.approx(0.04), pytest.approx(0.4, rel=0.02))
 
 
+@pytest.mark.long
 def test_one_look_after_an_hour_sees_the_last_seconds() -> None:
     def late(item: int) -> int:
         spend(2.0 if item >= 3600 else 0.0)

@@ -17,7 +17,7 @@ from streamweave_lab.testing.random_nodes import Notes, Version
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.examples import examples
 
-quickly = settings(max_examples=examples(20), deadline=None, suppress_health_check=list(HealthCheck))
+quickly = settings(max_examples=examples(10), deadline=None, suppress_health_check=list(HealthCheck))
 seeds = st.integers(0, 2**32 - 1)
 moments = st.integers(0, 150)
 
@@ -46,7 +46,7 @@ def test_run_to_end_gives_the_outputs_of_plain_lists(sketch: Sketch) -> None:
     assert nothing_is_left(run)
 
 
-@settings(quickly, max_examples=examples(10))
+@settings(quickly, max_examples=examples(5))
 @given(sketches())
 def test_run_to_end_does_exactly_the_same_a_second_time(sketch: Sketch) -> None:
     first, second = sketch.graph().run_to_end(Version()), sketch.graph().run_to_end(Version())

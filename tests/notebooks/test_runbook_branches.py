@@ -193,6 +193,7 @@ SLOW = {
 }
 
 
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize("kind", SLOW)
 def test_a_trend_names_the_slow_node_behind_default_edges(kind):
     async def main():

@@ -63,6 +63,7 @@ def test_the_medians_of_each_carrier_and_day(table, run):
     ]
 
 
+@pytest.mark.long
 def test_the_miles_flown_to_each_place_between_two_pauses_of_three_hours(table, run):
     ordered = table.sort_values(["dest", "time"], kind="stable")
     first = ordered.groupby("dest").time.diff().fillna(np.inf) >= 3 * HOUR

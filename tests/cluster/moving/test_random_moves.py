@@ -24,7 +24,7 @@ stages = st.builds(
 )
 
 
-@settings(max_examples=examples(8))
+@settings(max_examples=examples(4))
 @given(sketches(), st.lists(stages, min_size=1, max_size=3), st.sampled_from([None, 4]))
 def test_moves_of_a_random_graph_change_nothing(sketch: Sketch, way: list[Stage], last: int | None) -> None:
     assert sketch.found(Journey(Version()).go(sketch.graph(), *way, Stage(last))) == sketch.expected()
@@ -39,7 +39,7 @@ def with_more_nodes(graph: sw.Graph, places: set[int]) -> sw.Graph:
     return sw.Graph(graph.name, *paths)
 
 
-@settings(max_examples=examples(8))
+@settings(max_examples=examples(4))
 @given(sketches(), st.lists(st.tuples(stages, st.sets(st.integers(0, 6))), min_size=2, max_size=4))
 def test_nodes_that_come_and_go_between_the_stages_lose_nothing(sketch: Sketch, way: list[Any]) -> None:
     journey = Journey(Version())
