@@ -7,7 +7,7 @@ from threading import Event
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
@@ -113,6 +113,26 @@ def test_a_resume_ends_the_open_transaction_of_a_killed_process(kafka, topic, si
         process(rows(0, 3)).write(rows(0, 3))
         assert kafka.read(topic) == [0, 1, 2]
     assert len(kafka.messages(topic, isolation="read_uncommitted")) == 5
+
+
+@pytest.mark.parametrize("has_committed", [False, True])
+def test_a_commit_with_an_unknown_error_is_tried_again_and_its_rows_are_written_once(
+    kafka, topic, process, rows, monkeypatch, has_committed
+):
+    def fail_at_the_commit(transactions, call):
+        is_commit = call == transactions._producer.commit_transaction
+        if has_committed or not is_commit:
+            call(60)
+        if is_commit:
+            raise KafkaException(KafkaError(KafkaError.UNKNOWN))
+
+    writer = process()
+    with monkeypatch.context() as patch:
+        patch.setattr(Transactions, "_in_time", fail_at_the_commit)
+        with pytest.raises(AwayError, match="Unknown broker error"):
+            writer.write(rows(0, 3))
+    writer.write(rows(0, 3))
+    assert kafka.read(topic) == [0, 1, 2]
 
 
 def test_a_call_that_ignores_its_timeout_is_left_behind_and_its_rows_are_written_once(kafka, topic, process, rows):

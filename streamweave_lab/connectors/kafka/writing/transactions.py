@@ -125,4 +125,8 @@ class Transactions(TopicProducer):
             if error.args[0].code() == KafkaError._TIMED_OUT:
                 self._clients.check()
                 raise self._clients.away(f"{step} has taken more than {self.patience:g} s") from None
+            if step == "committing" and error.args[0].code() == KafkaError.UNKNOWN:
+                # Kafka 4.2 answers so while another producer is fencing this one. The count tells what was written.
+                said = f"Kafka at {self.server} has interrupted the commit: {error.args[0].str()}"
+                raise AwayError(said, backoff=True) from None
             raise self._error(error.args[0]) from None
