@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from os import PathLike
 from pathlib import Path
+from tempfile import gettempdir
 from threading import RLock
 from uuid import uuid4
 from weakref import finalize
@@ -40,6 +41,7 @@ class SqliteStore(TransactionalStore):
     def __init__(self, path: str | PathLike[str], keep: int = 10) -> None:
         super().__init__(keep)
         self.path = Path(path)
+        self._identity = uuid4().hex
         self._lock = RLock()
         self._open: sqlite3.Connection | None = None
         self._upgraded: sqlite3.Connection | None = None
@@ -107,6 +109,8 @@ class SqliteStore(TransactionalStore):
 
     def _lease(self, graph: str, alive: Callable[[], bool]) -> LocalLease:
         real = Path(os.path.realpath(self.path))
+        if str(self.path) == ":memory:":  # each such store is a database of its own
+            real = Path(gettempdir(), f"streamweave-{self._identity}")
         lock = real.with_name(f"{real.name}-{file_name_for(graph)}.held")
         return LocalLease(lock, graph, str(self.path), self.write, alive)
 

@@ -73,7 +73,9 @@ class Writes(list):
 
 def writes_of(monkeypatch, status_at, seconds):
     """Return what a recorder writes if it looks once a second."""
-    monkeypatch.setattr(recorder, "SYSTEM_CLOCK", clock := VirtualClock())
+    clock = VirtualClock()
+    clock.used_by_thread = recorder.SYSTEM_CLOCK.used_by_thread  # the thread of an earlier test's run may still wake up
+    monkeypatch.setattr(recorder, "SYSTEM_CLOCK", clock)
     monkeypatch.setattr(Recorder, "_live", lambda _: None)
     monkeypatch.setattr(vitals, "memory_bytes", lambda: 1000)
     looking = Recorder(lambda: status_at(int(clock.now())))

@@ -386,3 +386,12 @@ def test_the_loss_of_a_remote_lease_is_known_before_the_next_write() -> None:
     until(lambda: lease.is_lost)
     lease.leave()
     assert sign_of_life(where) is not None
+
+
+def test_stores_in_memory_share_no_lease_and_write_nothing_into_the_working_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    one, other = SqliteStore(":memory:"), SqliteStore(":memory:")
+    with one.hold("flights"), other.hold("flights"):
+        assert list(tmp_path.iterdir()) == []
+        with pytest.raises(StoreHeldError):
+            one.hold("flights")
