@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from datetime import UTC, date, datetime
-from functools import lru_cache
+from functools import lru_cache, partial
 from importlib.util import find_spec
 from itertools import repeat
 from pathlib import Path
@@ -117,27 +117,25 @@ class NYCFlights(Recorded[FlightRow]):
 # --- Parse a row. This happens up to 336,776 times a run, so it is written for speed. ---
 
 
+# The value of each text that was seen. A year has few different ones, and a plain dict is the quickest to ask.
+_HOURS: dict[str, float] = {}
+_SECONDS: dict[str, float] = {}
+_NUMBERS: dict[str, float] = {}
 _MOST_TEXTS = 20_000
 
 
-class _Converted(dict[str, float]):
-    """Remembers the value of each text in a column. A year has few different ones."""
-
-    def __init__(self, convert: Callable[[str], float]) -> None:
-        self._convert = convert
-
-    def __missing__(self, text: str) -> float:
-        value = self._convert(text)
-        if len(self) < _MOST_TEXTS:
-            self[text] = value
-        return value
+def _remembered(values: dict[str, float], convert: Callable[[str], float], text: str) -> float:
+    value = values.get(text)
+    if value is None:
+        value = convert(text)
+        if len(values) < _MOST_TEXTS:
+            values[text] = value
+    return value
 
 
-# With a subclass of dict, `texts[text]` would look up `__getitem__` each time.
-_number = _Converted(float).__getitem__
-_seconds = _Converted(lambda minutes: 60.0 * int(minutes)).__getitem__
-_delay = _Converted(lambda minutes: 0.0 if minutes == "NA" else _seconds(minutes)).__getitem__
-_timestamp = _Converted(lambda hour: datetime.fromisoformat(hour).timestamp()).__getitem__
+_timestamp = partial(_remembered, _HOURS, lambda hour: datetime.fromisoformat(hour).timestamp())
+_seconds = partial(_remembered, _SECONDS, lambda minutes: 60.0 * int(minutes))
+_number = partial(_remembered, _NUMBERS, float)
 
 _new = tuple.__new__
 """The same as `_make` of a named tuple, but without a Python call for each row."""
@@ -153,34 +151,31 @@ def parse_flight(row: FlightRow) -> Flight:
     if departed == "NA":
         raise ValueError(f"{_label(row)} was cancelled")
     try:
-        scheduled, delay = _timestamp(hour) + _seconds(minute), _number(late)
-        return _new(
-            Flight,
-            (
-                carrier,
-                int(flight),
-                None if tail == "NA" else tail,
-                origin,
-                dest,
-                scheduled,
-                scheduled + 60.0 * delay,
-                delay,
-                None if late_there == "NA" else _number(late_there),
-                _number(miles),
-            ),
-        )
+        try:
+            scheduled, delay, distance = _HOURS[hour] + _SECONDS[minute], _NUMBERS[late], _NUMBERS[miles]
+            delay_there = None if late_there == "NA" else _NUMBERS[late_there]
+        except KeyError:
+            scheduled, delay, distance = scheduled_time(row), _number(late), _number(miles)
+            delay_there = None if late_there == "NA" else _number(late_there)
+        number = int(flight)
     except ValueError as error:
         raise ValueError(f"{_label(row)} cannot be read: {error}") from None
+    plane = None if tail == "NA" else tail
+    left = scheduled + 60.0 * delay
+    return _new(Flight, (carrier, number, plane, origin, dest, scheduled, left, delay, delay_there, distance))
 
 
 def scheduled_time(row: FlightRow) -> float:
     """Return the scheduled departure in seconds since 1970-01-01 UTC."""
-    return _timestamp(row[18]) + _seconds(row[17])
+    try:
+        return _HOURS[row[18]] + _SECONDS[row[17]]
+    except KeyError:
+        return _timestamp(row[18]) + _seconds(row[17])
 
 
 def actual_time(row: FlightRow) -> float:
     """Return the actual departure in seconds since 1970-01-01 UTC, or the scheduled one of a cancelled flight."""
-    return _timestamp(row[18]) + _seconds(row[17]) + _delay(row[5])
+    return scheduled_time(row) + (0.0 if row[5] == "NA" else _seconds(row[5]))
 
 
 # --- Read the table in the order of departures ---
@@ -188,8 +183,8 @@ def actual_time(row: FlightRow) -> float:
 _WIDTH = len(FlightRow._fields)
 _PIECE = 32_768
 """How many bytes to read at a time."""
-_SECTIONS = ({"1"}, set("23456789"), {"10", "11", "12"})
-"""The file has its months in the order of their names: 1, 10, 11, 12, 2 … 9. These sections make a calendar of it."""
+_AUTUMN = date(2013, 10, 1)
+"""The file has its months in the order of their names: 1, 10, 11, 12, 2 … 9. So the days from here on come early."""
 _FIRST_OF_DAY = 3 * 3600.0
 """No flight of a New York day leaves before 03:00 UTC.
 
@@ -221,8 +216,13 @@ def read_in_order(path: Path, start: date | None = None) -> Iterator[Timed[Fligh
 
 def _actual_times(cells: list[str]) -> list[float]:
     """Return the `actual_time` of each row in these cells, without a call for each."""
-    columns = zip(cells[18::_WIDTH], cells[17::_WIDTH], cells[5::_WIDTH], strict=True)
-    return [_timestamp(hour) + _seconds(minute) + _delay(late) for hour, minute, late in columns]
+    times = []
+    for hour, minute, late in zip(cells[18::_WIDTH], cells[17::_WIDTH], cells[5::_WIDTH], strict=True):
+        try:
+            times.append(_HOURS[hour] + _SECONDS[minute] + _SECONDS[late])
+        except KeyError:
+            times.append(_timestamp(hour) + _seconds(minute) + (0.0 if late == "NA" else _seconds(late)))
+    return times
 
 
 def _by_time(times: list[float], rows: list[FlightRow]) -> Timed[FlightRow]:
@@ -247,24 +247,28 @@ def find_data(feature: str, file: str) -> Path:
 
 def _calendar(path: Path, start: date | None) -> Iterator[list[str]]:
     """Yield the cells of some rows at a time, as one flat list."""
-    for months in _SECTIONS:
-        begun = False
-        for text in _pieces(path):
-            wanted = _wanted_lines(text, months, start)
-            if begun and not wanted:
-                break
-            begun = bool(wanted)
-            yield wanted.replace("\n", ",").split(",") if wanted else []
+    first = start or date.min
+    autumn: list[str] = []  # 8 MB, which save unpacking a third of the file twice
+    for text in _pieces(path):
+        if early := _lines_between(text, max(first, _AUTUMN), date.max):
+            autumn.append(early)
+        yield _cells(_lines_between(text, first, _AUTUMN))
+    yield from map(_cells, autumn)
 
 
-def _wanted_lines(text: str, months: set[str], start: date | None) -> str:
+def _cells(lines: str) -> list[str]:
+    return lines.replace("\n", ",").split(",") if lines else []
+
+
+def _lines_between(text: str, start: date, end: date) -> str:
+    """Return the lines of the days from `start` to before `end`. `text` is too short to hold a whole day."""
+
     def is_wanted(line: str) -> bool:
-        day = _date(line)
-        return day[1] in months and (start is None or date(*map(int, day)) >= start)
+        return start <= date(*map(int, line.split(",", 3)[:3])) < end
 
-    first, last = text[: text.find("\n")], text[text.rfind("\n") + 1 :]
-    if _date(first)[1] == _date(last)[1] and is_wanted(first) == is_wanted(last):  # the days of a month are in order
-        return text if is_wanted(first) else ""
+    wants_first = is_wanted(text[: text.find("\n")])
+    if wants_first == is_wanted(text[text.rfind("\n") + 1 :]):
+        return text if wants_first else ""
     return "\n".join(filter(is_wanted, text.split("\n")))
 
 
@@ -280,10 +284,6 @@ def _pieces(path: Path) -> Iterator[str]:
             end = text.rfind("\n")
             tail = text[end + 1 :]
             yield text[:end]
-
-
-def _date(line: str) -> list[str]:
-    return line.split(",", 3)[:3]
 
 
 @lru_cache(maxsize=4096)
