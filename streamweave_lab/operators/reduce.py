@@ -211,14 +211,15 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
                 values[k] = value = f(before, item)
                 if type(value) is scalar:
                     out.append(value)
-                elif type(value) in SCALARS:
-                    scalar = type(value)
-                    out.append(value)
-                elif type(value) is flat and len(value) <= PIECE:
+                    continue
+                if type(value) is flat and len(value) <= PIECE:
                     for part in value:  # for a few parts, this takes half the time of `issuperset`
                         if type(part) not in SCALARS:
                             value = self._copy_to_send(value, before)
                             break
+                    out.append(value)
+                elif type(value) in SCALARS:
+                    scalar = type(value)
                     out.append(value)
                 else:
                     out.append(sent := self._copy_to_send(value, before))

@@ -35,20 +35,15 @@ _TRACEBACK = 4000
 
 def call_each(f: Callable[[Any], Any], items: list[Any]) -> Outcome:
     """Call `f` once for every item. Any exception makes the item fail, even SystemExit; only Ctrl-C is raised."""
-    rest = iter(items)
     out: list[Any] = []
     failed: list[tuple[int, BaseException]] = []
-    while len(out) + len(failed) < len(items):
+    for item in items:
         try:
-            # After a failure, `out` keeps the results before it, and `rest` continues with the next item.
-            out.extend(map(f, rest))
+            out.append(f(item))
         except KeyboardInterrupt:
             raise
         except BaseException as error:
             failed.append((len(out) + len(failed), error))
-        else:
-            if len(out) + len(failed) < len(items):  # `map` takes a StopIteration for the end of the items
-                failed.append((len(out) + len(failed), RuntimeError("the function raised StopIteration")))
     return out, failed
 
 

@@ -61,6 +61,42 @@ def test_a_node_takes_no_more_at_a_time_though_more_is_sent_to_it_at_once() -> N
     assert max(recorded.sizes) == 4096
 
 
+def test_a_flat_map_makes_only_as_many_items_in_a_turn_as_stay_in_the_cache() -> None:
+    recorded = Recorded("recorded")
+    dozens = Replay("n", range(5_000)) >> FlatMap("dozens", lambda n: range(12 * n, 12 * n + 12))
+    run_adapting(Graph("dozens", dozens >> recorded >> Count("c")))
+    assert max(recorded.sizes) == 1536
+    assert [item for batch in recorded.batches for item in batch.items] == list(range(60_000))
+
+
+def test_a_turn_of_a_slow_flat_map_takes_a_millisecond() -> None:
+    def slowly(n: int) -> list[int]:
+        spend(49e-6)
+        return [n]
+
+    recorded = Recorded("recorded")
+    run_adapting(Graph("slow", Replay("n", range(2_000)) >> FlatMap("slowly", slowly) >> recorded >> Count("c")))
+    assert max(recorded.sizes) == 20
+
+
+def test_nodes_that_take_the_same_batch_in_parts_each_get_all_items_with_their_times() -> None:
+    numbers = Replay("numbers", range(3_000), time=float)
+    nodes = Recorded("slow", lambda item: 50e-6), Recorded("slower", lambda item: 140e-6), Recorded("quick")
+    run_adapting(Graph("parts", *(numbers >> node >> Count(f"after_{node.name}") for node in nodes)))
+    for node in nodes:
+        pairs = [pair for batch in node.batches for pair in zip(batch.items, batch.times, strict=True)]
+        assert pairs == [(n, n) for n in range(3_000)]
+
+
+def test_a_sink_gets_the_failures_of_a_batch_together() -> None:
+    batches: list[list[Any]] = []
+    tenth = Map("tenth", lambda n: 1 / (n % 10))
+    good = Replay("numbers", range(10_000)) >> tenth >> Count("good")
+    run_adapting(Graph("failures", good, tenth.error >> Committing("bad", batches.append)))
+    assert [failure.item for batch in batches for failure in batch] == list(range(0, 10_000, 10))
+    assert len(batches) < 30
+
+
 def test_a_turn_of_a_slow_node_takes_a_millisecond() -> None:
     recorded = Recorded("recorded", seconds=lambda item: 50e-6)
     run_adapting(Graph("slow", Replay("numbers", range(2_000)) >> recorded >> Count("n")))
@@ -111,7 +147,7 @@ def test_a_sink_with_a_slow_call_gets_at_once_what_came_in_small_batches_with_wa
     assert len(sizes) < 60
 
 
-class Committing(Sink[int]):
+class Committing(Sink[Any]):
     """Gives each batch whole to a function."""
 
     def __init__(self, name: str, commit: Callable[[list[int]], None]) -> None:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from math import sqrt
 
 LARGEST_BATCH = 4096
 LARGEST_OF_COLUMNS = 8192
 TURN_SECONDS = 0.001
 """How long the items of one turn may take, in addition to the fixed cost of a turn."""
+MADE_IN_A_TURN = 1536
+"""About so many new small items are still in the processor's cache when the next node takes them."""
 
 _MEMORY = 0.9
 """The weight of an earlier turn, compared with the next one."""
@@ -90,3 +93,22 @@ class TurnCost:
         if self._each is not None:
             self.fixed = max(0.0, time - self._each * size)
         return told_apart
+
+
+class FlatMapCost(TurnCost):
+    """Also limits a turn by how many items it makes. `items_in` and `items_out` are the node's counters."""
+
+    __slots__ = ("_items_in", "_items_out")
+
+    def __init__(self, items_in: Mapping[str, int], items_out: Mapping[str, int]) -> None:
+        super().__init__()
+        self._items_in, self._items_out = items_in, items_out
+
+    def next_limit(self, limit: int, taken: int, seconds: float) -> int:
+        """Return how many items to take next. A FlatMap calls its function for each item, so it has no fixed cost."""
+        fits = min(self.largest, limit * 2)
+        if seconds > 0:
+            fits = min(fits, int(TURN_SECONDS * taken / seconds))
+        if made := self._items_out["out"]:
+            fits = min(fits, MADE_IN_A_TURN * self._items_in["in"] // made)
+        return max(1, fits)

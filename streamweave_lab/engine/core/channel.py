@@ -19,6 +19,7 @@ class Channel:
     """
 
     __slots__ = (
+        "_owns_head",
         "blocked_seconds",
         "blocked_since",
         "capacity",
@@ -64,6 +65,8 @@ class Channel:
         """Whether the edge was drawn with a capacity of its own."""
         self.holds_up = 0
         """How many sources wait because the receiver has enough work on its way."""
+        self._owns_head = False
+        """Whether the batch at the head has lists that `take` has made, so that no other edge shares them."""
 
     @property
     def name(self) -> str:
@@ -129,16 +132,31 @@ class Channel:
         return True
 
     def take(self, limit: int) -> Batch:
-        """Take at most `limit` items of the batch at the head. Call this only if the head is a batch."""
-        batch: Batch = self.queue.popleft()  # type: ignore[assignment]
+        """Take at most `limit` items of the batch at the head, which may shrink. The head must be a batch."""
+        batch: Batch = self.queue[0]  # type: ignore[assignment]
         n = len(batch.items)
         if n > limit:
-            batch, rest = batch.split(limit)
-            self.queue.appendleft(rest)
-            n = limit
+            batch, n = self._take_part(batch, limit), limit
+        else:
+            self.queue.popleft()
+            self._owns_head = False
         self.queued -= n
         self.received += n
         return batch
+
+    def _take_part(self, head: Batch, n: int) -> Batch:
+        """Take the first items. The rest is copied only once, because a slow node takes a batch in many parts."""
+        items, times = head.items, head.times
+        if not self._owns_head:
+            part, self.queue[0] = head.split(n)
+            self._owns_head = type(items) is list and (times is None or type(times) is list)
+            return part
+        part = Batch(items[:n])
+        del items[:n]
+        if times is not None:
+            part.times = times[:n]
+            del times[:n]
+        return part
 
     def gather(self, limit: int, *, over_watermarks: bool) -> None:
         """Join the small batches at the head into one of at most `limit` items.
@@ -173,6 +191,7 @@ class Channel:
         left = self.queued + waiting
         self.dropped += left
         self.queued = 0
+        self._owns_head = False
         self.queue.clear()
         self.waiting.clear()
         return left

@@ -234,8 +234,9 @@ class Chain:
                 self._head.taken = n
                 raise
             done = n - length_hint(rest) - 1
-            self._pass(channel, done, outs, out_times, batch.times)
-            self._refuse(channel, *failed, None if batch.times is None else batch.times[done])
+            times = None if batch.times is None else batch.times[: done + 1]  # taking a part shrinks the batch
+            self._pass(channel, done, outs, out_times, times)
+            self._refuse(channel, *failed, None if times is None else times[done])
             return done + 1
         self._pass(channel, n, outs, out_times, batch.times)
         return n

@@ -8,7 +8,7 @@ from heapq import heappop, heappush
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
 
-from streamweave_lab.engine.core.batch_size import TurnCost
+from streamweave_lab.engine.core.batch_size import FlatMapCost, TurnCost
 from streamweave_lab.engine.core.channel import Alignment, Channel
 from streamweave_lab.engine.core.error_kinds import ErrorKind, kind_of_error
 from streamweave_lab.engine.core.interfaces import (
@@ -28,6 +28,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Failure, Watermark
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.operators.copies import copying_snapshot
+from streamweave_lab.operators.map import FlatMap
 from streamweave_lab.status.losses import (
     Loss,
 )
@@ -125,7 +126,7 @@ class NodeRunner:
         self.frontier = self.promised = self.newest = -inf
         self.idle = False
         self.limit = core.batch_size or _FIRST_BATCH
-        self.cost = TurnCost()
+        self.cost = FlatMapCost(self.items_in, self.items_out) if type(node) is FlatMap else TurnCost()
         self.open = self.finished = self.ended = False
         self.marking = self.needs_no_more = self.discard = False
         """Drop all items that come, because supervision stopped the node."""
@@ -274,7 +275,7 @@ class NodeRunner:
             self.mark(channel, entry)
             self.marking = False
             return 0
-        if len(entry.items) * _SMALL <= limit and len(channel.queue) > 1:
+        if len(channel.queue) > 1 and _should_join(channel, len(entry.items), limit):
             channel.gather(limit, over_watermarks=self._ignores_watermarks)
         if self.chain is not None and not self.discard and (n := self.chain.take(channel, limit)):
             return n
@@ -616,3 +617,11 @@ class NodeRunner:
                 self.chain.share_out(0, 0.0)
             self.close()
             self.core.node_ended(self.index)
+
+
+def _should_join(channel: Channel, items: int, limit: int) -> bool:
+    """Return whether to join a batch of so many items with those behind it."""
+    if items * _SMALL <= limit:
+        return True
+    # Failures are sent one by one, so their receiver would never outgrow a limit of 2.
+    return items < limit and channel.source.endswith(".error")
