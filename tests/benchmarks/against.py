@@ -179,6 +179,6 @@ def _add_pair(row: Row, sides: list[Side], folder: Path) -> None:
     names = {NOW: case.name, BEFORE: bar.job if bar else case.name}
     jobs = {side: names[side.root.name] for side in sides}
     together(jobs)  # prepares them
-    turns = [together(jobs) for _ in range(case.turns)]
+    turns = [together(jobs, long_slices=bar is not None) for _ in range(case.turns)]
     ratio = median(seconds[folder / NOW] / seconds[folder / BEFORE] for seconds in turns)
     row.ratios.append(1 / ratio if bar and bar.at_least else ratio)

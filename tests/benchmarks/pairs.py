@@ -7,15 +7,19 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from select import select
 from threading import Timer
 
 PATIENCE = 60
 """Seconds after which a turn counts as stuck. The client of a kernel that dies at its start can wait for ever."""
+LONG_SLICE = 0.05
+"""Seconds. That is long enough to fill the processor's caches, and shorter than the swings of a shared machine."""
 
 
 class JobError(Exception):
@@ -51,6 +55,23 @@ class Side:
         with suppress(BrokenPipeError):  # `answer` reports it
             self._process.stdin.write(f"{job}\n".encode())
 
+    def hold(self) -> None:
+        """Stop the process and its children."""
+        self._signal(signal.SIGSTOP)
+
+    def release(self) -> None:
+        """Let them go on."""
+        self._signal(signal.SIGCONT)
+
+    def _signal(self, number: int) -> None:
+        with suppress(ProcessLookupError):  # `answer` reports it
+            os.killpg(self._process.pid, number)
+
+    def answers_within(self, seconds: float) -> bool:
+        """Return whether the turn ends in this time."""
+        readable, _, _ = select([self._process.stdout], [], [], seconds)
+        return bool(readable)
+
     def answer(self) -> float | str:
         """Wait for the turn. Return its processor seconds, or why it failed."""
         line = self._process.stdout.readline()
@@ -77,10 +98,15 @@ def fresh_sides(roots: Sequence[Path], inputs: Path) -> Iterator[list[Side]]:
         yield sides
 
 
-def together(jobs: dict[Side, str]) -> dict[Path, float]:
-    """Return the processor seconds of one turn by root. Raises: JobError, for the last root by name if both fail."""
+def together(jobs: dict[Side, str], *, long_slices: bool = False) -> dict[Path, float]:
+    """Return the processor seconds of one turn by root. Raises: JobError, for the last root by name if both fail.
+
+    Two different programs need `long_slices`, because each switch costs more for the one that has more in the caches.
+    """
     for side, job in jobs.items():
         side.begin(job)
+    if long_slices and hasattr(signal, "SIGSTOP"):
+        _alternate(*jobs)
     answers = {side.root: side.answer() for side in jobs}
     seconds = {}
     for root, answer in sorted(answers.items(), reverse=True):
@@ -88,6 +114,18 @@ def together(jobs: dict[Side, str]) -> dict[Path, float]:
             raise JobError(root, answer)
         seconds[root] = answer
     return seconds
+
+
+def _alternate(working: Side, waiting: Side) -> None:
+    """Let one side work at a time, until one has its answer."""
+    while True:
+        waiting.hold()
+        try:
+            if working.answers_within(LONG_SLICE):
+                return
+        finally:
+            waiting.release()
+        working, waiting = waiting, working
 
 
 @contextmanager
