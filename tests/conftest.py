@@ -48,7 +48,7 @@ def _also_on_shards(request: pytest.FixtureRequest) -> Iterator[None]:
 
     with pytest.MonkeyPatch.context() as monkeypatch:
         comparison = Comparison(monkeypatch, most)
-        if request.node.originalname in NOT_COMPARED:
+        if NOT_COMPARED & {request.node.originalname, request.node.name}:
             monkeypatch.undo()
         yield
     assert not comparison.differences, comparison.differences[0]

@@ -32,6 +32,15 @@ NOT_COMPARED = {
     "test_a_full_delay_makes_its_sender_wait_and_the_end_waits_too",  # its items are times of the clock
     "test_the_results_of_count_windows_depend_only_on_the_items",  # late items behind a node that holds items back
     "test_a_graph_on_shards_reads_what_it_reads_on_one_loop",  # a Latest behind a node with another key
+    "test_names_give_the_results_of_functions_for_dicts_and_objects[CombineLatest by input]",  # without in_order=
+    # Shards keep what a Collect has in their store, which refuses objects of ordinary classes.
+    "test_a_node_that_somebody_still_has_keeps_its_items",
+    "test_a_port_may_carry_a_class_that_is_defined_later",
+    "test_collected_failures_do_not_keep_the_batches_alive_in_which_they_came",
+    "test_refused_items_can_be_looked_at",
+    "test_such_items_leave_by_the_error_port",
+    "test_such_items_pass_a_graph_in_which_nothing_fails",
+    "test_the_traceback_of_a_failure_still_shows_where_it_was_raised_and_with_what",
     # Its Zip is stuck only in a run without checkpoints.
     "test_in_a_run_uneven_branches_do_not_fill_the_memory_and_the_edges_that_wait_are_named",
     # No two runs give the same: the items have the id of the process, or the load of the machine.
@@ -48,6 +57,7 @@ NOT_COMPARED = {
     "test_a_closed_queue_runs_to_its_end_and_an_open_one_is_refused",
     # The test would notice the repetition, in a traceback or in a file.
     "test_an_error_of_a_start_has_the_frames_of_its_reader_and_the_method_he_called",
+    "test_run_to_end_warns_once_with_the_remedies",
     "test_the_example_of_a_sink_writes_lines",
 }
 
