@@ -8,11 +8,10 @@ from contextlib import contextmanager
 from typing import Any
 
 import pytest
-from ephemeral_port_reserve import reserve
 from hypothesis import HealthCheck, settings
-from jupyter_client.connect import LocalPortCache
 
 from tests import messages, suites
+from tests.benchmarks.kernels import reserve_ports_of_kernels
 from tests.examples import ARE_ALWAYS_THE_SAME, examples
 from tests.postgres import pgbouncer, pgbouncer_in_session_mode, postgres, postgres_server
 from tests.recording.patience import patient_record
@@ -87,8 +86,7 @@ def pytest_collection() -> Any:
 
 def pytest_configure(config: pytest.Config) -> None:
     _stop_ignoring_signals()
-    # Jupyter picks a kernel's ports without reserving them. The kernel dies if another test takes one while it starts.
-    LocalPortCache.find_available_port = lambda _self, ip: reserve(ip)
+    reserve_ports_of_kernels()
     if config.getoption("reword", default=False):
         messages.reworded = {}
         pytest.raises, pytest.warns = _any_message(pytest.raises), _any_message(pytest.warns)

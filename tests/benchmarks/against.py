@@ -72,7 +72,7 @@ CASES = (
 
 @dataclass
 class Row:
-    """What is known about a case: a ratio from each pair, or why it cannot be measured."""
+    """A case with a ratio from each pair, or with the reason why it cannot be measured."""
 
     case: Case
     ratios: list[float] = field(default_factory=list)
@@ -88,7 +88,7 @@ class Row:
 
     @property
     def verdict(self) -> Verdict:
-        """What the pairs so far show."""
+        """The verdict of the pairs so far."""
         if not self.ratios:
             return Verdict.UNDECIDED
         if bar := self.case.bar:

@@ -36,12 +36,16 @@ run = sw.Graph("flat-out", numbers >> sw.Count("end")).start()
 """The graph of these measurements, that never ends."""
 
 
+def reserve_ports_of_kernels() -> None:
+    """Make Jupyter reserve the ports that it picks. A kernel dies if another process takes one while it starts."""
+    LocalPortCache.find_available_port = lambda _self, ip: reserve(ip)
+
+
 class Kernel:
     """A kernel of its own, from `with` to its end."""
 
     def __enter__(self) -> Kernel:
-        # Two kernels that start at once could pick the same ports.
-        LocalPortCache.find_available_port = lambda _self, ip: reserve(ip)
+        reserve_ports_of_kernels()
         path = os.pathsep.join([str(REPOSITORY), os.environ.get("PYTHONPATH", "")])
         self._manager, self._client = start_new_kernel(
             kernel_name="python3", cwd=str(REPOSITORY), env={**os.environ, "PYTHONPATH": path}, stderr=DEVNULL

@@ -14,7 +14,7 @@ from typing import Any
 
 
 def install() -> None:
-    """Let `time.monotonic` count only this thread's processor time and the waits of its event loop.
+    """Make `time.monotonic` count only this thread's processor time and the waits of its event loop.
 
     Call this before the package is imported, and only in a process that exists to be measured.
     """

@@ -60,7 +60,7 @@ class Side:
         self._signal(signal.SIGSTOP)
 
     def release(self) -> None:
-        """Let them go on."""
+        """Continue the process and its children."""
         self._signal(signal.SIGCONT)
 
     def _signal(self, number: int) -> None:
@@ -79,7 +79,7 @@ class Side:
         return json.loads(line) if line else f"its process ended with {self._process.wait()}"
 
     def close(self) -> None:
-        """Let the process end."""
+        """End the process."""
         with self._process:
             self._process.stdin.close()
             with suppress(subprocess.TimeoutExpired):
@@ -117,7 +117,7 @@ def together(jobs: dict[Side, str], *, long_slices: bool = False) -> dict[Path, 
 
 
 def _alternate(working: Side, waiting: Side) -> None:
-    """Let one side work at a time, until one has its answer."""
+    """Run one side at a time, until one has its answer."""
     while True:
         waiting.hold()
         try:

@@ -19,7 +19,7 @@ _STUDENT = (63.66, 9.92, 5.84, 4.60, 4.03, 3.71, 3.50, 3.36, 3.25, 3.17, 3.11, 3
 
 
 class Verdict(StrEnum):
-    """What an interval shows."""
+    """The meaning of an interval."""
 
     SLOWER = "SLOWER"
     FASTER = "faster"

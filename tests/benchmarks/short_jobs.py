@@ -36,7 +36,7 @@ PYDANTIC = "import pydantic\nclass Model(pydantic.BaseModel):\n    number: int =
 
 
 class Setting(ExitStack):
-    """What the jobs of one process share."""
+    """The inputs, the broker and the kernel that the jobs of one process share."""
 
     def __init__(self, inputs: Path) -> None:
         super().__init__()
