@@ -4,11 +4,12 @@ import asyncio
 import json
 import sqlite3
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.connectors import JSONLinesFile, Lines
+from streamweave_lab.connectors import CSVFile, JSONLinesFile, Lines, ParquetFile
 from streamweave_lab.errors import RunFailedError, StateError
 from tests.ledger import Ledger, To, numbered
 from tests.slips.operating import Site
@@ -55,6 +56,44 @@ def test_a_file_is_not_replaced_by_a_run_that_cannot_start(tmp_path, store, opti
         with pytest.raises(RunFailedError):
             sw.Graph("g", *paths).run_to_end(**options | ({"store": store} if "store" in options else {}))
     assert (path.read_text(), store.list("g")) == ("precious\n", ())
+
+
+@pytest.mark.parametrize(
+    ("sink", "file", "limit"),
+    [
+        (ParquetFile, "rows.parquet", {"max_rows": 3}),
+        (CSVFile, "rows.csv", {"max_rows": 3}),
+        (JSONLinesFile, "rows.jsonl", {"max_bytes": 30}),
+    ],
+)
+def test_a_resume_notices_that_another_run_has_died_while_it_replaced_the_files(tmp_path, store, sink, file, limit):
+    def run(**options):
+        rows = sink("rows", tmp_path / file, mode="replace", **limit)
+        return sw.Graph("g", sw.Replay("n", numbered(20)) >> rows).run_to_end(**options)
+
+    def until_third_file(remove):
+        def call(path, *arguments, **options):
+            if path.stem == "rows-000003":
+                raise RuntimeError("died")
+            return remove(path, *arguments, **options)
+
+        return call
+
+    run(store=store)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Path, "rename", until_third_file(Path.rename))
+        patch.setattr(Path, "unlink", until_third_file(Path.unlink))
+        with pytest.raises(RunFailedError, match="died"):
+            run()
+    assert not list(tmp_path.glob("rows-000001.*"))
+    if sink is JSONLinesFile:
+        (warning,) = said(run(store=store, resume=True), "sink.file_changed")
+        assert "was replaced by a later run" in warning
+    else:
+        with pytest.raises(StateError, match="another run"):
+            run(store=store, resume=True)
+    run()
+    assert list(tmp_path.glob("rows-000001.*"))
 
 
 def test_a_resume_counts_the_rows_that_it_removes_and_one_that_fails_removes_none(tmp_path, store):

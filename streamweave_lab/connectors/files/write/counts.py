@@ -27,6 +27,12 @@ class Counts:
         """Return the count of each writer."""
         return {writer: count for count, writer, _ in self._files()}
 
+    def is_taken_from(self, writer: str) -> bool:
+        """Return whether another writer has begun here, even if it died while it moved the old files away."""
+        if counts := self.read():
+            return writer not in counts
+        return any(self.folder.glob(f"bin-*/{writer}.*.lines"))
+
     def begin(self, writer: str, mode: str, old_files: Callable[[], list[Path]], *, create: bool = False) -> None:
         """Do with the files of earlier runs what `mode` says, unless another worker has done so.
 

@@ -26,7 +26,7 @@ class PieceWriter:
     def has(self, number: int) -> bool:
         """Return whether a piece is counted as written. Raises: StateError if the files belong to a later run."""
         counts = self._counts.read()
-        if counts and self._writer not in counts:
+        if self._writer not in counts and self._counts.is_taken_from(self._writer):
             raise begun_anew(self._sink, self._path)
         return counts.get(self._writer, 0) >= number
 

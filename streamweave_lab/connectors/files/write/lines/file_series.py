@@ -74,15 +74,18 @@ class FileSeries:
         With `on_record` the run enters its start even in an empty record, so that runs can tell their lines apart.
         """
         on_record = on_record or bool(self._record.entries)
+        full_files = []
         if mode == "replace":
-            for entry in self._record.entries:
-                if entry["own"] and (place := find_file(self._path, entry["before"], set(), SYSTEM_CLOCK.wall())):
-                    place.unlink()
+            full_files = [entry["before"] for entry in self._record.entries if entry["own"]]
             self.file.cut(0)
         if on_record:
             self._take_over(mode)
         else:
             self.file.end_line()
+        # These go last. After a crash in between, the earlier run must not resume as if it still had all its lines.
+        for mark in full_files:
+            if place := find_file(self._path, mark, set(), SYSTEM_CLOCK.wall()):
+                place.unlink()
 
     def _take_over(self, how: str) -> None:
         before = self.file.mark()

@@ -35,10 +35,9 @@ class Recovery:
         self.part = Part(**mark["part"])
         """The file with which the run continues."""
         spools.restore_schema(mark["schema"])
-        counts = spools.counts.read()
-        if counts and self._writer not in counts:
+        if spools.counts.is_taken_from(self._writer):
             raise begun_anew(sink, spools.path)
-        self._last_file = counts.get(self._writer, -1)
+        self._last_file = spools.counts.read().get(self._writer, -1)
         self._last_schema = spools.saved_schema(self._writer) or spools.format.schema
 
     def check(self) -> None:
