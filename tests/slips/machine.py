@@ -28,6 +28,8 @@ class Machine:
         self.may_double = self.may_lose = self.may_be_refused = False
         self.seen: set[int] = set()
         """Rows that readers have seen, and that cannot come again."""
+        self.may_still_replace = False
+        """Whether a start that replaces the rows was killed. A resume may continue that run, and replace them then."""
 
     def act(self, act: Act) -> None:
         site, before = self.site, self._everything()
@@ -44,6 +46,8 @@ class Machine:
         is_cut_short = "killed" in events and "ready" not in events
         if not act.resume:
             self._began_anew(events, had_rows=bool(before[0]), is_cut_short=is_cut_short)
+        if self.may_still_replace:
+            self.seen, self.may_still_replace = set(), is_cut_short
         for ended in (each for each in said if each["event"] == "ended"):
             assert ended["state"] == ("failed" if act.end == "fail" else "stopped")
             self.may_lose |= site.source != "file" and ended["dropped"] > 0
@@ -59,7 +63,7 @@ class Machine:
         elif site.mode == "new":
             assert not had_rows, "a start without resume= was not refused"
         if site.mode == "replace":
-            self.seen = set()
+            self.may_still_replace = True
             self.may_lose |= site.source != "file"  # that was asked for
         elif site.mode == "append" and site.source == "file":
             self.may_double |= "run.began_anew" in events

@@ -48,9 +48,11 @@ async def flows(run):
 def test_a_process_is_killed_twenty_times(request, sink):
     site, dice = site_for(request, sink, 0), random.Random(sink)
     command = [sys.executable, "-m", "tests.slips.under_load", sink, site.folder, site.url]
-    for _ in range(KILLS):
+    for number in range(KILLS):
         with subprocess.Popen(command, cwd=Path(__file__).parents[2], stdout=subprocess.PIPE, text=True) as process:
             assert process.stdout.readline() == "begun\n"
+            if number % 2:  # on a slow machine, the other kills come before the first checkpoint
+                assert process.stdout.readline() == "saved 1000 rows\n"
             with pytest.raises(subprocess.TimeoutExpired):
                 process.wait(dice.uniform(0.01, 0.8))
             process.kill()
