@@ -19,6 +19,8 @@ from streamweave_lab.cli.top.view import frame
 from tests.cli.conftest import Start
 from tests.jupyter.slow import shop, silent, slow
 
+pytestmark = pytest.mark.systems
+
 STOCKED = """
 import asyncio, os, signal
 import streamweave_lab as sw

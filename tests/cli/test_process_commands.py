@@ -116,6 +116,7 @@ def test_what_the_state_does_not_allow_is_told_with_70(ask: Ask) -> None:
     )
 
 
+@pytest.mark.systems
 def test_who_waits_for_a_run_that_does_not_answer_is_told_why(ask: Ask, run: sw.LocalRun) -> None:
     run.loop.call_soon_threadsafe(time.sleep, 4)
     answer = ask("checkpoint")

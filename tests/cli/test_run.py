@@ -145,6 +145,7 @@ def test_a_finite_graph_runs_to_its_end(start: Start, here: Path) -> None:
     assert json.loads((here / "rows.jsonl").read_text().splitlines()[-1]) == 11_325
 
 
+@pytest.mark.systems
 def test_sigterm_drains_and_a_second_signal_stops(begin: Start, here: Path) -> None:
     command = begin("plant:endless", "--drain-timeout", "9")
     command.send_signal(signal.SIGTERM)
@@ -195,6 +196,7 @@ def test_what_a_killed_run_had_not_finished_is_finished_by_the_next_and_nothing_
     assert rows == [n * (n + 1) // 2 for n in range(1, 151)]
 
 
+@pytest.mark.systems
 def test_sighup_and_a_changed_file_reload_and_a_bad_one_is_refused(begin: Start, here: Path) -> None:
     settings = here / "plant.toml"
     settings.write_text("schema_version = 1\npace = 0.002\n")

@@ -25,6 +25,8 @@ from streamweave_lab.cli.signals import handle_signals
 from streamweave_lab.clock import SYSTEM_CLOCK
 from tests.cli.conftest import Start
 
+pytestmark = pytest.mark.systems
+
 SCRIPT = """
 import asyncio, sys, time
 import streamweave_lab as sw
@@ -176,7 +178,6 @@ def test_a_signal_after_the_end_changes_nothing(service: Begin, late: signal.Sig
     assert "run service was drained" in said
 
 
-@pytest.mark.systems
 def test_a_blocked_loop_says_no_more_so_that_the_watchdog_bites(service: Begin) -> None:
     one = service("blocked")
     one.hear_next("READY")
@@ -280,7 +281,6 @@ graph = sw.Graph(
 
 
 @pytest.mark.one_case_in(2)
-@pytest.mark.systems
 @pytest.mark.parametrize(("on_term", "panes"), [("suspend", ["5"]), ("drain", ["3", "2"])])
 def test_a_restart_keeps_windows_open_where_sigterm_suspends(
     start: Start, tmp_path: Path, on_term: str, panes: list[str]

@@ -15,6 +15,8 @@ import pytest
 from tests.cli.conftest import Start
 from tests.messages import wording
 
+pytestmark = pytest.mark.systems
+
 GRAPHS = """
 import argparse, sys
 import streamweave_lab as sw

@@ -23,6 +23,8 @@ from streamweave_lab.cli.main import main
 from streamweave_lab.cli.outcome import Exit
 from tests.messages import mentions
 
+pytestmark = pytest.mark.systems
+
 ROOT = Path(__file__).parents[2]
 TOKEN = "of-the-test-of-top-1234567890"
 

@@ -125,6 +125,7 @@ def test_a_table_with_two_columns_of_one_name_is_refused() -> None:
         sw.Replay("rows", pa.table([[1], [2]], names=["a", "a"]))
 
 
+@pytest.mark.systems
 def test_without_pyarrow_the_same_graph_runs_on_rows() -> None:
     program = """
 import sys

@@ -105,6 +105,7 @@ def folder(tmp_path_factory):
 @pytest.mark.parametrize("commit", ["checkpoint", "batch"])
 @pytest.mark.parametrize("key", [None, "key"])
 @pytest.mark.parametrize("slowly", [False, True])
+@pytest.mark.systems
 def test_a_process_may_die_before_any_statement(folder, commit, key, slowly):
     disk = Disk(folder)
     whole = run(disk, 4, 2, traced=True, slowly=slowly, commit=commit, key=key)

@@ -15,6 +15,8 @@ from streamweave_lab import Collect, Graph, LocalRun, MapAsync, Source, Wait
 from streamweave_lab.errors import AbandonedError
 from tests.messages import mentions
 
+pytestmark = pytest.mark.systems
+
 PROGRAM = """
 import asyncio
 import streamweave_lab as sw

@@ -18,6 +18,8 @@ from streamweave_lab.errors import RunFailedError, WorkerLostError
 from tests.messages import mentions, wording
 from tests.processes import children
 
+pytestmark = pytest.mark.systems
+
 
 def left() -> list[Any]:
     """Those that do not go, though a machine with much to do is given its time."""

@@ -301,6 +301,7 @@ def test_a_node_that_blocks_the_loop_is_named_while_it_does_and_afterwards() -> 
 
 
 @pytest.mark.parametrize(("row", "named"), [(False, "node greedy"), (True, "(node|one of plain,) greedy")])
+@pytest.mark.systems
 def test_a_node_that_lets_no_other_thread_run_is_named_too(row: bool, named: str) -> None:
     """As a regular expression does that goes through all possibilities: nobody can look while it blocks the loop."""
     began = time.perf_counter()

@@ -6,6 +6,8 @@ import pytest
 
 from tests.extras.alone import run
 
+pytestmark = pytest.mark.systems
+
 GRAPH = """
 import streamweave_lab as sw
 

@@ -34,6 +34,7 @@ def test_the_hint_of_a_package_that_is_not_installed_names_its_folder(monkeypatc
     assert shlex.split(installation.extra_command("otel"))[-1] == f"{ROOT}[otel]"
 
 
+@pytest.mark.systems
 def test_a_hint_works_in_a_shell_that_does_not_know_the_environment(tmp_path: Path):
     with ZipFile(tmp_path / "tiny-2-py3-none-any.whl", "w") as wheel:
         wheel.writestr("tiny.py", "")
@@ -65,6 +66,7 @@ def test_the_environment_of_the_readme_gets_pip():
 
 
 @pytest.mark.skipif(sys.version_info >= (3, 14), reason="datasketches has no wheel there")
+@pytest.mark.systems
 def test_quantiles_work_with_the_extra_lab(tmp_path: Path):
     done = run(("lab",), "import streamweave_lab as sw; sw.quantiles(float, 0.5)", cwd=tmp_path)
     assert done.returncode == 0, done.stderr

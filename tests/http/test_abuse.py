@@ -22,6 +22,8 @@ from streamweave_lab.http.server import Server
 from tests.http.helpers import NO_TLS, TOKEN, until
 from tests.messages import mentions, wording
 
+pytestmark = pytest.mark.systems
+
 Dial = Callable[[], socket.socket]
 
 

@@ -172,6 +172,7 @@ def _shown(error: BaseException) -> tuple[Any, Any, Any]:
     return type(error), error, error.__traceback__ and error.__traceback__.tb_next
 
 
+@pytest.mark.systems
 def test_without_httpx_it_says_what_to_install(shared: Process) -> None:
     script = (
         "import sys; sys.modules['httpx'] = None\n"

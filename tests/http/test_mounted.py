@@ -11,6 +11,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.errors import ConfigError, StreamweaveError
 
+pytestmark = pytest.mark.systems
+
 TOKEN = "abcdefghijklmnopqrstuvwxyz"
 BEARER = {"Authorization": f"Bearer {TOKEN}"}
 SHOP = """

@@ -6,10 +6,13 @@ import re
 from pathlib import Path
 
 import httpx
+import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
 from tests.messages import wording
+
+pytestmark = pytest.mark.systems
 
 SECRET = "open-sesame-1919"
 

@@ -17,6 +17,8 @@ from tests.journeys.plant import ROOT, Plant, until
 from tests.journeys.saturated_graph import ROOM
 from tests.jupyter.conftest import Kernel
 
+pytestmark = pytest.mark.systems
+
 GRAPH = f"{ROOT / 'tests/journeys/saturated_graph.py'}:saturated"
 SHORT, LONG = 1.0, 25.0
 """Seconds that a drain may take: of one whose time will be up, and of one that will finish."""
@@ -144,7 +146,6 @@ def test_a_drain_that_finishes_gives_one_account_whoever_asked(kernel: Shown, tm
         }, by  # fmt: skip
 
 
-@pytest.mark.systems
 def test_a_drain_whose_time_is_up_gives_one_account_to_the_item_whoever_asked(kernel: Shown, tmp_path: Path) -> None:
     for by, account in accounts(kernel, tmp_path, SHORT, finishes=False).items():
         assert {loss["place"]: loss["items"] for loss in account.pop("losses")} == account["dropped"], by

@@ -153,6 +153,7 @@ def test_names_are_escaped_where_they_meet_html(kernel: Kernel) -> None:
     assert not [tag for tag in ("<i>", "<u>", "<s>", "<b><b>") if tag in shown.printed]
 
 
+@pytest.mark.systems
 def test_tab_completes_verbs_names_of_runs_and_options(flights: Kernel) -> None:
     assert flights.completions("%weave ") == [f"%weave {verb}" for verb in sorted(VERBS)]
     assert flights.completions("x = 1\n%weave drain fl") == ["x = 1\n%weave drain flights"]

@@ -8,9 +8,12 @@ from pathlib import Path
 from statistics import median
 
 import httpx
+import pytest
 
 from tests.http.helpers import until
 from tests.jupyter.conftest import Kernel
+
+pytestmark = pytest.mark.systems
 
 BLOCKED = re.compile(r'"the event loop has not answered for \d+ s: a cell blocks it"')
 

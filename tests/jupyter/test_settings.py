@@ -16,6 +16,8 @@ from streamweave_lab.jupyter.settings import Settings
 from tests.jupyter.plant import SECRET, Plant, plant
 from tests.jupyter.runs import finished
 
+pytestmark = pytest.mark.systems
+
 
 class Page:
     def __init__(self, run):
@@ -52,7 +54,7 @@ async def running(kind):
             server.close()
 
 
-@pytest.mark.parametrize("kind", ["local", "thread", "remote", pytest.param("cluster", marks=pytest.mark.systems)])
+@pytest.mark.parametrize("kind", ["local", "thread", "remote", "cluster"])
 def test_a_change_is_applied_undone_refused_rolled_back_and_reported(kind, tmp_path):
     async def main():
         async with running(kind) as run:

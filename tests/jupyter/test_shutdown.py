@@ -13,6 +13,8 @@ from streamweave_lab.jupyter import extension
 from tests.jupyter.conftest import Kernel
 from tests.messages import mentions
 
+pytestmark = pytest.mark.systems
+
 IMPORTS = """
 %load_ext streamweave_lab
 import asyncio

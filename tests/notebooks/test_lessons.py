@@ -40,6 +40,7 @@ def test_linked_terms_are_headings_of_the_glossary_in_the_same_case_as_jupyterla
 
 @pytest.mark.one_case_in(6)
 @pytest.mark.parametrize("path", LESSONS[::-1], ids=lambda path: path.stem)  # the first lesson takes longest
+@pytest.mark.systems
 def test_the_hidden_answers_pass_the_checks(path, tmp_path):
     lesson = nbformat.read(path, 4)
     for starter, answer in zip(tagged(lesson, "exercise"), tagged(lesson, "answer"), strict=True):

@@ -19,6 +19,8 @@ from streamweave_lab.runbooks.questions import folded_nodes, obstacle
 from streamweave_lab.runbooks.trend import Over, Trend
 from tests.status.in_splits import Topic
 
+pytestmark = pytest.mark.systems
+
 RUNBOOKS = Path(__file__).parents[2] / "notebooks" / "runbooks"
 
 

@@ -67,6 +67,7 @@ os.kill(os.getpid(), 9)
 """
 
 
+@pytest.mark.systems
 def test_a_drill_ends_with_a_killed_kernel():
     done = subprocess.run([sys.executable, "-c", KILLED], stdout=subprocess.PIPE, text=True, check=False)
     pid, folder = done.stdout.strip().split(" ", 1)

@@ -23,13 +23,18 @@ def missing(now: Described, promised: Described = PROMISED) -> list[str]:
     return broken(promised, now, {"LocalRun": a_run()})
 
 
+@pytest.fixture(scope="module")
+def today() -> Described:
+    return describe()
+
+
 @pytest.mark.parametrize("version", versions_with("names.json"))
-def test_every_name_that_was_promised_is_there_and_is_called_as_before(version: str):
+def test_every_name_that_was_promised_is_there_and_is_called_as_before(today: Described, version: str):
     promised = PROMISED if version == "e9cfeba" else completed(read("names", version))
     if version == "769be4a":  # the **options of its ClusterRun were only ever the keywords of a LocalRun
         classes = promised["classes"]
         classes["ClusterRun"]["has"] |= {name: classes["LocalRun"]["has"][name] for name in ("serve", "export")}
-    assert "\n".join(missing(describe(), promised)) == ""
+    assert "\n".join(missing(today, promised)) == ""
 
 
 def test_the_description_is_of_what_programs_reach():

@@ -106,6 +106,7 @@ def counted(store):
 
 
 @pytest.mark.parametrize("when", ["first item", "later"])
+@pytest.mark.systems
 def test_a_process_that_gets_sigkill_leaves_its_figures_and_the_next_run_says_that_it_was_killed(store, when):
     command = [sys.executable, "-c", KILLED, str(store.path), when]
     with subprocess.Popen(command, env=os.environ | {"PYTHONPATH": str(ROOT)}) as process:

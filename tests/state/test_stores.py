@@ -145,6 +145,7 @@ resource.setrlimit(resource.RLIMIT_FSIZE, (400_000, 400_000))
 
 
 @LOCAL
+@pytest.mark.systems
 def test_a_full_disk_leaves_earlier_checkpoints(make: Make, tmp_path: Path) -> None:
     process = writer(make, tmp_path, before=FULL_DISK, size=1_000_000, times=1)
     _, told = process.communicate(timeout=120)

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.systems
+
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
 FILES = sorted(path.relative_to(ROOT) for path in HERE.glob("*/*.py"))
@@ -47,9 +49,7 @@ def _output(checker: str, *options: str) -> str:
     return run.stdout
 
 
-@pytest.fixture(
-    scope="module", params=[mypy, pytest.param(pyright, marks=pytest.mark.systems)], ids=["mypy", "pyright"]
-)
+@pytest.fixture(scope="module", params=[mypy, pyright], ids=["mypy", "pyright"])
 def found(request: pytest.FixtureRequest) -> Lines:
     lines: Lines = request.param()
     return lines

@@ -49,7 +49,10 @@ def scheduler() -> Iterator[Callable[[], str]]:
         workers().close()
 
 
-@pytest.fixture(scope="module", params=KINDS)
+@pytest.fixture(
+    scope="module",
+    params=[pytest.param(each, marks=pytest.mark.systems) if each == "cluster" else each for each in KINDS],
+)
 def kind(request: pytest.FixtureRequest) -> str:
     return request.param
 

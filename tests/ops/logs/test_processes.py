@@ -13,6 +13,8 @@ import pytest
 
 from tests.messages import mentions, wording
 
+pytestmark = pytest.mark.systems
+
 ROOT = Path(__file__).parents[3]
 
 SCRIPT = """

@@ -28,6 +28,8 @@ from streamweave_lab.errors import ConfigError, MissingExtraError
 from streamweave_lab.ops.otel import target
 from tests.messages import mentions, wording
 
+pytestmark = pytest.mark.systems
+
 Series = dict[tuple[str, frozenset[tuple[str, str]]], float]
 TRIED_ONCE = "0.3"
 """Seconds for an attempt: the library waits one before the second."""

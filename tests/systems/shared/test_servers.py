@@ -109,6 +109,7 @@ def test_pauses_grow_to_half_a_minute_for_servers_of_others_and_begin_anew_after
     assert outage.failed(error, 100, is_virtual=False) == 0.25
 
 
+@pytest.mark.systems
 def test_a_paused_run_knows_its_backlog_and_notices_that_its_server_goes_and_comes():
     async def main():
         board = Board(numbers(10), ends=False)

@@ -18,7 +18,10 @@ from tests.systems.servers.web import Reply, in_turn
 from tests.systems.shared.board import until
 from tests.systems.web.pushed import KEY, all_that_shows, graph_of, running, said, slow
 
-pytestmark = pytest.mark.filterwarnings("ignore:.*(missing|may have lost input|had arrived):RuntimeWarning")
+pytestmark = [
+    pytest.mark.systems,
+    pytest.mark.filterwarnings("ignore:.*(missing|may have lost input|had arrived):RuntimeWarning"),
+]
 
 END = Reply(status=204)
 
@@ -174,7 +177,6 @@ def test_behind_a_slow_step_the_buffer_is_bounded_and_a_resume_continues_with_th
         asyncio.run(main(feed))
 
 
-@pytest.mark.systems
 def test_tls_trusts_only_the_given_certificate(serve, certificate):  # noqa: F811 - the fixture
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(*certificate)

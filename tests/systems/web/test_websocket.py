@@ -25,7 +25,10 @@ from tests.systems.servers.web import Reply, in_turn
 from tests.systems.shared.board import until
 from tests.systems.web.pushed import KEY, all_that_shows, graph_of, running, said, slow
 
-pytestmark = pytest.mark.filterwarnings("ignore:.*(missing|may have lost input|had arrived):RuntimeWarning")
+pytestmark = [
+    pytest.mark.systems,
+    pytest.mark.filterwarnings("ignore:.*(missing|may have lost input|had arrived):RuntimeWarning"),
+]
 
 
 class Sockets:
@@ -215,7 +218,6 @@ def test_behind_a_slow_step_a_full_queue_is_reported_and_closes_with_a_proper_go
     assert int(re.search(r"(\d+) messages had arrived and not entered", left.replace(",", ""))[1]) >= 100
 
 
-@pytest.mark.systems
 def test_tls_trusts_only_the_given_certificate(sockets, certificate):  # noqa: F811 - the fixture
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(*certificate)
