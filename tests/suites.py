@@ -36,7 +36,8 @@ def _needs_more_than_python(item: pytest.Item) -> bool:
     # Tests of several stores have the name of the fixture as a parameter.
     parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
     names = [*getattr(item, "fixturenames", ()), *parameters]
-    return any(isinstance(name, str) and name in _POSTGRES for name in names)
+    # A Wording is a str too, but under --reword it takes on whatever it is compared with.
+    return any(type(name) is str and name in _POSTGRES for name in names)
 
 
 def _group(item: pytest.Item) -> str:

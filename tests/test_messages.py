@@ -10,6 +10,15 @@ import pytest
 from tests import messages
 from tests.messages import FILE
 
+IMPORTED = (
+    "benchmarks/kernels",
+    "benchmarks/report",
+    "examples",
+    "messages",
+    "postgres",
+    "recording/patience",
+    "suites",
+)
 TESTS = """
 import pytest
 from tests.messages import mentions, wording
@@ -41,9 +50,10 @@ OLD = (
 def copy(tmp_path: Path) -> Path:
     """Return a folder with tests and messages of its own."""
     tests = tmp_path / "tests"
-    (tests / "recording").mkdir(parents=True)
-    for name in ("conftest.py", "examples.py", "messages.py", "postgres.py", "recording/patience.py", "suites.py"):
-        shutil.copy(FILE.parent / name, tests / name)
+    for folder in (".", "benchmarks", "recording"):
+        (tests / folder).mkdir()
+    for name in ("conftest", *IMPORTED):
+        shutil.copy(FILE.parent / f"{name}.py", tests / f"{name}.py")
     (tests / "test_wordings.py").write_text(TESTS)
     (tests / "messages.txt").write_text(OLD)
     return tests
