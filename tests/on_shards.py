@@ -33,7 +33,14 @@ NOT_COMPARED = {
     "test_the_results_of_count_windows_depend_only_on_the_items",  # late items behind a node that holds items back
     "test_a_graph_on_shards_reads_what_it_reads_on_one_loop",  # a Latest behind a node with another key
     "test_names_give_the_results_of_functions_for_dicts_and_objects[CombineLatest by input]",  # without in_order=
-    # Shards keep what a Collect has in their store, which refuses objects of ordinary classes.
+    # Shards divide the files, whose rows are further out of order than the lag. See docs/runs.md.
+    "test_a_row_is_late_exactly_if_it_is_late_in_its_own_file",
+    "test_a_job_has_the_same_results_and_late_and_refused_items_on_columns",
+    # Its reader expects to have the split "a".
+    "test_a_source_that_is_restarted_continues_where_it_was",
+    # Its table numbers the rows from a sequence, which all repetitions share.
+    "test_missing_rights_are_named_at_the_start_as_the_grants_that_help",
+    # Shards keep what a Collect has in their store, which refuses objects of ordinary and of local classes.
     "test_a_node_that_somebody_still_has_keeps_its_items",
     "test_a_port_may_carry_a_class_that_is_defined_later",
     "test_collected_failures_do_not_keep_the_batches_alive_in_which_they_came",
@@ -41,6 +48,7 @@ NOT_COMPARED = {
     "test_such_items_leave_by_the_error_port",
     "test_such_items_pass_a_graph_in_which_nothing_fails",
     "test_the_traceback_of_a_failure_still_shows_where_it_was_raised_and_with_what",
+    "test_types_are_a_reason_for_rows",
     # Its Zip is stuck only in a run without checkpoints.
     "test_in_a_run_uneven_branches_do_not_fill_the_memory_and_the_edges_that_wait_are_named",
     # No two runs give the same: the items have the id of the process, or the load of the machine.
@@ -49,6 +57,7 @@ NOT_COMPARED = {
     "test_in_a_graph_the_event_time_is_the_time_of_the_reading",
     # The errors say how far a time is from the real clock.
     "test_a_wrong_time_leaves_by_error_and_does_not_move_the_frontier",
+    "test_rows_without_a_time_and_bad_lines_leave_by_error_and_move_nothing",
     "test_a_time_within_the_limit_is_taken",
     "test_the_comparison_notices_other_rows_in_a_file",  # its rows differ on purpose
     # Outside the package, the private names of its sinks have other meanings, so their files cannot be copied.
