@@ -247,18 +247,17 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
             return
         f, unchecked = self._checked_logic, self._logic
         out: list[Any] = []
-        before = 0
         for item in batch.items:
             try:
                 made = f(item)
-                if type(made) in _NOT_LISTS:
-                    raise _not_a_list(made)
-                out.extend(made)
+                if type(made) is not list:
+                    if type(made) in _NOT_LISTS:
+                        raise _not_a_list(made)
+                    made = list(made)  # first, because it may raise halfway
+                out += made
                 f = unchecked
             except user_failure() as error:
-                del out[before:]
                 self.reject(item, error)
-            before = len(out)
         self.send("out", out, None)
 
     def _with_times(self, items: list[Any], times: list[float]) -> None:
