@@ -303,9 +303,12 @@ def _enum_builder(cls: Any, _names: tuple[str, ...]) -> Builder:
 def _flag_builder(cls: Any, _names: tuple[str, ...]) -> Builder:
     def build(values: list[Any]) -> Any:
         try:
-            return cls(values[0])
+            flag = cls(values[0])
         except ValueError as error:
             raise _changed(cls, f"has changed ({error})") from error
+        if sys.version_info < (3, 11, 4) and getattr(flag, "value", flag) != values[0]:  # these drop unknown members
+            raise _changed(cls, f"has changed (it has no value {values[0]})")
+        return flag
 
     return build
 

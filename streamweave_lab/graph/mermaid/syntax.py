@@ -13,12 +13,13 @@ from streamweave_lab.errors import GraphError
 _FENCED = re.compile(r"^ *(?:```+|~~~+) *\{?mermaid\b.*\n(?P<inside>(?s:.*?))(?:^ *(?:```|~~~)|\Z)", re.MULTILINE)
 _FRONT_MATTER = re.compile(r"\s*+---[ \t]*\n(?:.*\n)*?[ \t]*---[ \t]*(?=\n)")
 _TITLE = re.compile(r"""^[ \t]*title:[ \t]*["']?([A-Za-z0-9_.-]+)["']?[ \t]*$""", re.MULTILINE)
+# Before Python 3.11.5, a possessive repeat loses its place if a lookahead in it fails. An atomic group does not.
 _STATEMENT = re.compile(
     r"""
-    (?P<ignored> %%\{ (?:[^%]|%(?!%))*+ (?<=\})%% | accDescr\s*\{[^{}]*+\} | acc(?:Title|Descr)[ \t]*:.* )
+    (?P<ignored> %%\{ (?>(?:[^%]|%(?!%))*) (?<=\})%% | accDescr\s*\{[^{}]*+\} | acc(?:Title|Descr)[ \t]*:.* )
     | %%.*
     | (?:style|classDef|linkStyle)[ ][^;\n]*
-    | (?=\S) (?:
+    | (?=\S) (?>(?:
         "[^"]*+"                                    # a label may have line ends, semicolons and percent signs
         | \[ (?:"[^"]*+"|[^"\[\]])*+ \]
         | \( (?:"[^"]*+"|[^"()])*+ \)
@@ -28,7 +29,7 @@ _STATEMENT = re.compile(
         | (?:-->|==>|\.->)\s*+ | \s++(?=--|==|-\.)    # a line may end before or after an arrow
         | [ \t]++
         | (?!%%)[^;\n]
-    )++
+    )+)
     """,
     re.VERBOSE,
 )
