@@ -12,6 +12,8 @@ from click.testing import CliRunner, Result
 from streamweave_lab.cli.main import main
 from tests.messages import mentions, wording
 
+ERROR_OF_ZEROS = "SyntaxError" if sys.version_info >= (3, 11, 4) else "ValueError"
+
 CODE = """
 import streamweave_lab as sw
 
@@ -119,7 +121,7 @@ def test_validate_notes_that_the_option_hides_the_log_section_of_the_file(ask: A
         (["draw", "few:graph:x"], 78, "'few:graph:x' does not name a graph; write module:graph, file.py:graph"),
         (["draw", "folder:graph"], 78, "folder has no 'graph'"),
         (["draw", "folder/:graph"], 78, "folder/ is a folder, not a file"),
-        (["draw", "zeros.py:graph"], 78, "zeros.py:graph: SyntaxError: source code "),
+        (["draw", "zeros.py:graph"], 78, f"zeros.py:graph: {ERROR_OF_ZEROS}: source code "),
         (["draw", "few.py:graph", "-o", "folder"], 78, "folder: Is a directory"),
         (
             ["draw", "few.py:graph", "-o", "few.png"],

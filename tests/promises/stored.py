@@ -41,6 +41,12 @@ def unpack(version: str, name: str, folder: str = "run") -> None:
                 os.utime(file, (member.mtime, member.mtime))
 
 
+def extract_all(packed: tarfile.TarFile, folder: Path = Path()) -> None:
+    """Put all files of an archive into a folder."""
+    packed.extraction_filter = getattr(tarfile, "data_filter", None)  # Python has it since 3.11.4
+    packed.extractall(folder)
+
+
 def as_text(value: Any, indent: str = "") -> str:
     """Write plain data as JSON. A dict within which there is no other stands on one line."""
     if not isinstance(value, dict) or not any(isinstance(each, dict) for each in value.values()):

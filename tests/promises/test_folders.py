@@ -13,7 +13,7 @@ import pytest
 
 from streamweave_lab.testing.loop import run_virtual
 from tests.promises.folders import FILES, FOLDERS, LEFTOVER, ROWS_IN_A_FILE, cases, graph, positions, run_until
-from tests.promises.stored import NEWEST, STORED, example, versions_with
+from tests.promises.stored import NEWEST, STORED, example, extract_all, versions_with
 
 ROWS = FILES * ROWS_IN_A_FILE
 BEYOND = 3
@@ -26,7 +26,7 @@ VERSIONS = versions_with("folders.tar.xz")
 def unpacked(version: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     with tarfile.open(STORED / version / "folders.tar.xz") as packed:
-        packed.extractall(filter="data")
+        extract_all(packed)
 
 
 async def a_while(_: Any) -> None:

@@ -5,7 +5,7 @@ import tarfile
 import pytest
 
 import streamweave_lab as sw
-from tests.promises.stored import STORED, versions_with
+from tests.promises.stored import STORED, extract_all, versions_with
 from tests.recording.shop import ended, shop
 
 
@@ -13,7 +13,7 @@ from tests.recording.shop import ended, shop
 @pytest.mark.parametrize("version", versions_with("record.tar.xz"))
 def test_a_stored_record_has_its_ends_figures_and_events_and_the_next_run_adds_to_it(version, tmp_path):
     with tarfile.open(STORED / version / "record.tar.xz") as packed:
-        packed.extractall(tmp_path, filter="data")
+        extract_all(packed, tmp_path)
     assert ended(shop(), sw.FolderStore(tmp_path)).status().previous_run.number == 3
     runs = sw.read_record(tmp_path).runs
     assert [run.end.how for run in runs] == ["failed", "killed", "finished", "finished"]

@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from streamweave_lab.connectors.kafka.cluster import Cluster, Topic
-from tests.promises.stored import NEWEST, STORED, example, versions_with
+from tests.promises.stored import NEWEST, STORED, example, extract_all, versions_with
 from tests.promises.write_streams import BEFORE, IN, OUT, copy, rows
 from tests.systems.servers.kafka import KafkaBroker
 from tests.systems.servers.redis import RedisProcess
@@ -21,7 +21,7 @@ AFTER = range(10, 15)
 @pytest.mark.parametrize("version", [example(each, long=each != NEWEST) for each in versions_with("streams.tar.xz")])
 def test_a_suspended_run_on_kafka_and_redis_goes_on_with_each_message_once(version, tmp_path, monkeypatch):
     with tarfile.open(STORED / version / "streams.tar.xz") as packed:
-        packed.extractall(tmp_path, filter="data")
+        extract_all(packed, tmp_path)
     kept = json.loads((tmp_path / "servers.json").read_text())
     count = kept["kafka"]
     monkeypatch.setattr(Cluster, "topics", lambda *_: {IN: Topic(count["topic_id"], 1)})  # Kafka chooses a new id

@@ -1,5 +1,6 @@
 """What validation finds before anything runs."""
 
+import os
 import socket
 import sqlite3
 from contextlib import closing
@@ -207,7 +208,10 @@ def test_what_another_run_has_now_may_be_had_later_and_exits_with_75(tmp_path, k
 @pytest.mark.skipif(not Path("/proc/self").exists(), reason="a folder in which nobody can make a file")
 def test_a_store_where_no_file_can_be_made_is_a_problem_also_for_the_administrator():
     said = validate(graph(), store=FolderStore("/proc/checkpoints")).environment
-    assert [each.partition(": No such")[0] for each in said] == [wording("no store in /proc")]
+    expected = (
+        wording("no store in /proc") if os.geteuid() == 0 else "store: this user may not write in the folder /proc"
+    )
+    assert [each.partition(": No such")[0] for each in said] == [expected]
 
 
 def test_a_node_of_ones_own_says_what_it_would_miss():
