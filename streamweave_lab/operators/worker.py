@@ -42,7 +42,7 @@ def call_each(f: Callable[[Any], Any], items: list[Any]) -> Outcome:
             out.append(f(item))
         except KeyboardInterrupt:
             raise
-        except StopIteration:  # whoever raised it again would end a loop instead
+        except StopIteration:  # an iterator would take this error for the end of its items
             failed.append((len(out) + len(failed), RuntimeError("the function raised StopIteration")))
         except BaseException as error:
             failed.append((len(out) + len(failed), error))

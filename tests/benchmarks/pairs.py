@@ -99,9 +99,11 @@ def fresh_sides(roots: Sequence[Path], inputs: Path) -> Iterator[list[Side]]:
 
 
 def together(jobs: dict[Side, str], *, long_slices: bool = False) -> dict[Path, float]:
-    """Return the processor seconds of one turn by root. Raises: JobError, for the last root by name if both fail.
+    """Run one turn on each side, and return the processor seconds for each side's folder.
 
     Two different programs need `long_slices`, because each switch costs more for the one that has more in the caches.
+
+    Raises: JobError if a side fails. If both fail, it names the folder that sorts last, which is the working tree.
     """
     for side, job in jobs.items():
         side.begin(job)

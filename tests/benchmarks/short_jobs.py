@@ -158,7 +158,7 @@ def _requests(kernel: Any, request: Callable[[], object]) -> Turn:
         kernel.cell("await run.resume()")
         seconds = []
         for _ in range(REQUESTS):
-            time.sleep(0.003)  # so that the request meets the graph in one of its slices
+            time.sleep(0.003)  # the graph must be at work again when the next request arrives
             began = used()
             request()
             seconds.append(used() - began)

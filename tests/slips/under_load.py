@@ -40,7 +40,8 @@ async def main(sink, folder, url):
     site = Site(sink, "new", "file", 0, Path(folder), url)
     run = start(site, site.store(), checkpoint_every=0.1)
     os.write(1, b"begun\n")
-    while not run.settled and run.status().node("rows").items_in.get("in", 0) <= 1000:  # noqa: ASYNC110 - no event
+    # This polls, because no event says how many rows the sink has taken.
+    while not run.settled and run.status().node("rows").items_in.get("in", 0) <= 1000:  # noqa: ASYNC110
         await asyncio.sleep(0.01)
     if not run.settled:
         await run.checkpoint()

@@ -133,7 +133,7 @@ class Channel:
 
     def take(self, limit: int) -> Batch:
         """Take at most `limit` items of the batch at the head, which may shrink. The head must be a batch."""
-        batch: Batch = self.queue[0]  # type: ignore[assignment]
+        batch: Batch = self.queue[0]  # type: ignore[assignment]  # the caller has checked that it is a batch
         n = len(batch.items)
         if n > limit:
             batch, n = self._take_part(batch, limit), limit

@@ -248,7 +248,7 @@ KEEP_ITEMS: Fold[Any, Any] = Fold([], _append, save=list, load=list)
 
 def _pane_result(how: Callable[[Pane[Any, Any]], Any], resends: bool) -> MakeResult:
     if not resends:
-        new = tuple.__new__  # calling Pane takes twice as long, and many panes have only a few items
+        new = tuple.__new__  # calling Pane costs a Python call, and many panes have only a few items
         return lambda *fields: how(new(Pane, fields))
     # A copy, because more items may come and the pane be sent again.
     return lambda key, start, end, items: how(Pane(key, start, end, items[:]))
