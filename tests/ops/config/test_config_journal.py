@@ -1,6 +1,7 @@
 """The journal of configuration versions: continued by later processes, repaired when damaged."""
 
 import asyncio
+import fcntl
 import json
 import resource
 from concurrent.futures import ThreadPoolExecutor
@@ -8,6 +9,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from io import FileIO
 from pathlib import Path
+from threading import Event
 from typing import ClassVar
 
 import pytest
@@ -173,13 +175,21 @@ def test_a_file_that_is_not_a_journal_is_refused_and_unchanged(tmp_path, content
     assert [(file.name, file.read_text()) for file in tmp_path.iterdir()] == [("settings.toml", content)]
 
 
-def test_a_line_that_waits_while_the_journal_is_renamed_is_written_to_the_new_one(tmp_path):
+def test_a_line_that_waits_while_the_journal_is_renamed_is_written_to_the_new_one(tmp_path, monkeypatch):
     path = tmp_path / "history.jsonl"
     process(path, Settings())
     journal = Journal(path, "ticking")
     (version,) = journal.versions()
+    has_opened, lock = Event(), fcntl.flock
+
+    def tell_and_lock(file, kind):
+        has_opened.set()
+        lock(file, kind)
+
     with ThreadPoolExecutor(1) as other, journal._locked():
+        monkeypatch.setattr(fcntl, "flock", tell_and_lock)
         writing = other.submit(journal.write, version)
+        assert has_opened.wait(30)
         path.rename(tmp_path / "aside")
         assert not writing.done()
     writing.result()
