@@ -120,6 +120,20 @@ class Ends(Sink[Any]):
         self.items += zip(batch.items, batch.times or [None] * len(batch), strict=True)  # type: ignore[arg-type]
 
 
+def test_items_keep_their_times_when_a_chain_fails_on_a_batch_that_it_takes_in_parts() -> None:
+    def checked(n: int) -> int:
+        if n % 300 == 299:
+            raise ValueError(n)
+        return n
+
+    thousand = FlatMap("thousand", lambda n: range(n * 1000, n * 1000 + 1000))
+    check = Map("check", checked)
+    path = Replay("n", range(6), time=float) >> thousand >> Map("same", abs) >> check >> Ends("ends")
+    run = Graph("parts", path, check.error >> Collect("errors")).run_to_end()
+    assert run["ends"].items == [(n, n // 1000) for n in range(6000) if n % 300 != 299]
+    assert [(each.item, each.time) for each in run["errors"].items] == [(n, n // 1000) for n in range(299, 6000, 300)]
+
+
 STAGES = st.lists(st.sampled_from(["map", "filter", "route"]), min_size=2, max_size=6)
 
 
