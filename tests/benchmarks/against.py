@@ -64,8 +64,8 @@ CASES = (
     Case("cell", "a cell beside a busy graph", most_pairs=12),
     Case("click", "a click beside a busy graph", most_pairs=12),
     # Bars come last: their sides do different jobs, and leave different heaps to whatever follows.
-    Case("flights_bar", "time / that of the loop", bar=Bar("flights_by_hand", 2.3), turns=1, most_pairs=6),
-    Case("W2_bar", "rate / that of the loop", bar=Bar("W2_by_hand", 0.78, at_least=True), turns=1, most_pairs=6),
+    Case("flights_bar", "time / that of the loop", bar=Bar("flights_by_hand", 2.3), turns=1, most_pairs=12),
+    Case("W2_bar", "rate / that of the loop", bar=Bar("W2_by_hand", 0.78, at_least=True), turns=1, most_pairs=12),
     Case("import_bar", "time / pydantic with one model", bar=Bar("pydantic", 1.4), turns=1),
 )
 
