@@ -8,6 +8,7 @@ import pytest
 
 _FOLDERS_WITH_SERVERS = ("notebooks/runbooks/", "tests/systems/kafka/", "tests/systems/mqtt/", "tests/systems/redis/")
 _RUNBOOK_WITHOUT_SERVER = "notebooks/runbooks/01_operate_a_process.ipynb"
+_LONG_GROUPS = ("browser", "kafka", "notebooks/", "tests/test_reference.py", "tests/typing/", "tests/verbs/")
 _POSTGRES = ("postgres", "postgres_server", "pgbouncer", "pgbouncer_in_session_mode")
 
 
@@ -17,7 +18,7 @@ def arrange(items: list[pytest.Item]) -> None:
         if _needs_more_than_python(item):
             item.add_marker(pytest.mark.systems)
         item.add_marker(pytest.mark.xdist_group(_group(item)))
-    items.sort(key=lambda item: (_group(item) not in ("browser", "kafka"), item.path.suffix != ".ipynb"))
+    items.sort(key=lambda item: not _group(item).startswith(_LONG_GROUPS))
 
 
 def keep_representatives(cases: list[pytest.Item]) -> None:
