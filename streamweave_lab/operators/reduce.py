@@ -191,7 +191,46 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
         if self._row_maker:
             self._send_rows(self._row_maker, batch)
             return
-        f, key, values = self._logic, self._touching_keys(self._key or no_key), self._values
+        key = self._touching_keys(self._key or no_key)
+        if type(self._initial) in (int, float) and self._key_table.toucher() is None:
+            out, failed = self._next_numbers(key, batch.items)
+        else:
+            out, failed = self._next_values(key, batch.items)
+        if out and type(out[-1]) in NOT_VALUES:  # a function that returns coroutines does so for every item
+            check_value(self, "f", out[-1])
+        self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
+
+    def _next_numbers(self, key: Callable[[Any], Any], items: list[Any]) -> tuple[list[Any], Failed]:
+        """Do what `_next_values` does, for counts and sums. The word count needs this loop to be short."""
+        f, values = self._logic, self._values
+        out: list[Any] = []
+        failed: Failed = []
+        scalar = type(self._initial)
+        rest = iter(items)
+        while True:
+            try:
+                for item in rest:
+                    k = key(item)
+                    try:
+                        before = values[k]
+                    except KeyError:
+                        before = self._initial if type(k) in SCALARS else self._first_values[k]
+                    value = f(before, item)
+                    values[k] = value
+                    if type(value) is not scalar:
+                        if type(value) in SCALARS:
+                            scalar = type(value)
+                        else:
+                            value = self._copy_to_send(value, before)
+                    out.append(value)
+            except user_failure() as error:
+                failed.append((len(out) + len(failed), error))
+            else:
+                return out, failed
+
+    def _next_values(self, key: Callable[[Any], Any], items: list[Any]) -> tuple[list[Any], Failed]:
+        """Update the value of each item's key. Return the values to send, and the places of the items that failed."""
+        f, values = self._logic, self._values
         out: list[Any] = []
         failed: Failed = []
         scalar: type = int  # the type of the last value that needed no copy: quicker to check than a set of types
@@ -199,7 +238,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
         initial = self._initial
         plain_keys = SCALARS if self._first_values.is_shared else ()  # new ones need neither a check nor a copy
         touch = self._key_table.toucher()
-        for item in batch.items:
+        for item in items:
             try:
                 k = key(item)
                 if touch is not None:  # first, because a function that fails may have changed the value
@@ -227,9 +266,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
                         flat = type(value)
             except user_failure() as error:
                 failed.append((len(out) + len(failed), error))
-        if out and type(out[-1]) in NOT_VALUES:  # a function that returns coroutines does so for every item
-            check_value(self, "f", out[-1])
-        self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
+        return out, failed
 
     def _send_rows(self, maker: RowMaker, batch: Batch) -> None:
         maker.learn(batch.items)

@@ -147,7 +147,8 @@ def parse_flight(row: FlightRow) -> Flight:
     Raises: ValueError, naming the flight, if it was cancelled or a field is not a number.
     """
     # Unpacking and building by place takes half the time of using the names of the fields.
-    _, _, _, departed, _, late, _, _, late_there, carrier, flight, tail, origin, dest, _, miles, _, minute, hour = row
+    cells = row[:]  # Python unpacks a plain tuple faster than a named one
+    _, _, _, departed, _, late, _, _, late_there, carrier, flight, tail, origin, dest, _, miles, _, minute, hour = cells
     if departed == "NA":
         raise ValueError(f"{_label(row)} was cancelled")
     try:

@@ -8,7 +8,7 @@ from heapq import heappop, heappush
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
 
-from streamweave_lab.engine.core.batch_size import FlatMapCost, TurnCost
+from streamweave_lab.engine.core.batch_size import TurnCost
 from streamweave_lab.engine.core.channel import Alignment, Channel
 from streamweave_lab.engine.core.error_kinds import ErrorKind, kind_of_error
 from streamweave_lab.engine.core.interfaces import (
@@ -28,7 +28,6 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Failure, Watermark
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.operators.copies import copying_snapshot
-from streamweave_lab.operators.map import FlatMap
 from streamweave_lab.status.losses import (
     Loss,
 )
@@ -126,7 +125,7 @@ class NodeRunner:
         self.frontier = self.promised = self.newest = -inf
         self.idle = False
         self.limit = core.batch_size or _FIRST_BATCH
-        self.cost = FlatMapCost(self.items_in, self.items_out) if type(node) is FlatMap else TurnCost()
+        self.cost = TurnCost()
         self.open = self.finished = self.ended = False
         self.marking = self.needs_no_more = self.discard = False
         """Drop all items that come, because supervision stopped the node."""

@@ -10,6 +10,7 @@ from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.connectors.base.splits.in_splits import InSplits
 from streamweave_lab.engine.core.async_node import AsyncRunner, SelectiveRunner
 from streamweave_lab.engine.core.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.batch_size import FlatMapCost
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.columns.plan import ColumnPlan
 from streamweave_lab.engine.core.destination_node import DestinationRunner
@@ -24,7 +25,7 @@ from streamweave_lab.engine.core.waiting_node import AsyncRetryRunner, WaitingRu
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import DEFAULT_CAPACITY
 from streamweave_lab.graph.source import AsyncSource, Source
-from streamweave_lab.operators.map import Map
+from streamweave_lab.operators.map import FlatMap, Map
 from streamweave_lab.operators.replay import PacedAsyncReplay
 from streamweave_lab.operators.waiting import WaitingStep
 
@@ -68,7 +69,12 @@ def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
         return AsyncRetryRunner(core, index, node) if node.awaits else WaitingRunner(core, index, node)
     if node.choosy:
         return SelectiveRunner(core, index, node)
-    return AsyncRunner(core, index, node) if node.awaits else NodeRunner(core, index, node)
+    if node.awaits:
+        return AsyncRunner(core, index, node)
+    runner = NodeRunner(core, index, node)
+    if type(node) is FlatMap:
+        runner.cost = FlatMapCost(runner.items_in, runner.items_out)
+    return runner
 
 
 def create_channel(states: Mapping[str, NodeRunner], edge: Edge, kind: type[Channel]) -> Channel:
