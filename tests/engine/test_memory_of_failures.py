@@ -52,7 +52,7 @@ def test_collected_failures_do_not_keep_the_batches_alive_in_which_they_came(kin
     run = sw.Graph("g", items >> sw.Count("good"), work.error >> sw.Collect("refused")).run_to_end()
     gc.collect()
     assert len(run["refused"].items) == 200
-    assert sum(ref() is not None for ref in alive) < 200 + 4096
+    assert sum(ref() is not None for ref in alive) <= 2 * 200  # a Reduce's function also has the item before
 
 
 def test_the_traceback_of_a_failure_still_shows_where_it_was_raised_and_with_what() -> None:

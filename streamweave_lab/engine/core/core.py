@@ -378,6 +378,8 @@ class Core:
 
     def take_facts(self) -> Sequence[Fact]:
         """Return what happened since the last call."""
+        if self._refused:
+            self.failed_frames.free()
         facts, self.facts, self._refused = self.facts, [], {}
         return facts
 

@@ -21,7 +21,7 @@ class FailedFrames:
 
     def __init__(self) -> None:
         self._last: FrameType | None = None
-        """The frame that caught the last error. Its batch stays until an error comes from another call."""
+        """The frame that caught the last error. It may still be running."""
 
     def free_with_next(self, error: BaseException) -> None:
         """Free the frames of the error before this one, and remember those of `error` for the next call."""
@@ -29,6 +29,10 @@ class FailedFrames:
         if frame is not None and frame is not self._last:
             last, self._last = self._last, frame
             _clear(last)
+
+    def free(self) -> None:
+        """Free the frames of the last error too. That is quickest while their batch is in the processor's cache."""
+        _clear(self._last)
 
 
 def _clear(frame: FrameType | None) -> None:
