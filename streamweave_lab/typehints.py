@@ -10,6 +10,8 @@ import inspect
 import sys
 import typing
 from collections.abc import Callable, Mapping
+from functools import lru_cache
+from types import CodeType
 from typing import Any, ForwardRef, Literal, get_args, get_origin
 
 if sys.version_info >= (3, 14):
@@ -49,7 +51,7 @@ def evaluated(annotation: Any, names: Mapping[str, Any]) -> Any:
         return Any
     try:
         if isinstance(annotation, str | ForwardRef):
-            annotation = eval(as_written(annotation), dict(names))  # noqa: S307 - part of the user's own program
+            annotation = eval(_compiled(as_written(annotation)), dict(names))  # noqa: S307 - the user's own program
         return (
             _evaluate_parts(annotation, names)
             if _has_text(annotation)
@@ -59,6 +61,11 @@ def evaluated(annotation: Any, names: Mapping[str, Any]) -> Any:
         )
     except Exception:  # an annotation may raise anything
         return Any
+
+
+@lru_cache(maxsize=1024)
+def _compiled(text: str) -> CodeType:
+    return compile(text.strip(), "<annotation>", "eval")
 
 
 def _evaluate_parts(annotation: Any, names: Mapping[str, Any]) -> Any:

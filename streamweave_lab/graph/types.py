@@ -29,7 +29,10 @@ def type_problem(edge: Edge) -> str | None:
     subclass; type checkers see more. Every member of a union must fit, such as the None of `int | None`, unless the
     node sends on what it takes: a Filter may have left that member out.
     """
-    sent, taken = item_type(edge.source), item_type(edge.target)
+    taken = item_type(edge.target)
+    if taken is Any or taken is object:  # as for most edges; finding out what they send takes time
+        return None
+    sent = item_type(edge.source)
     misfits = [member for member in _alternatives(sent) if not can_fit(member, taken)]
     if not misfits:
         return None

@@ -65,6 +65,8 @@ class HttpClient:
     def __init__(self, url: str, bearer: Bearer, trusted: Trusted) -> None:
         self.url = url
         self._bearer, self._trusted = bearer, trusted
+        if url.startswith("http://"):
+            trusted = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # it trusts nobody, and so loads no certificates
         # trust_env=False: no proxy and no .netrc of the environment may come between a user and the token of a run.
         self._client = httpx.AsyncClient(
             base_url=url, auth=bearer, verify=trusted, trust_env=False, headers={"Accept": "application/json"}
