@@ -8,17 +8,17 @@ import pytest
 
 _FOLDERS_WITH_SERVERS = ("notebooks/runbooks/", "tests/systems/kafka/", "tests/systems/mqtt/", "tests/systems/redis/")
 _RUNBOOK_WITHOUT_SERVER = "notebooks/runbooks/01_operate_a_process.ipynb"
-_LONG_GROUPS = ("browser", "kafka", "notebooks/", "tests/test_reference.py", "tests/typing/", "tests/verbs/")
+_SLOWEST_GROUPS = ("browser", "kafka", "notebooks/", "tests/test_reference.py", "tests/typing/", "tests/verbs/")
 _POSTGRES = ("postgres", "postgres_server", "pgbouncer", "pgbouncer_in_session_mode")
 
 
 def arrange(items: list[pytest.Item]) -> None:
-    """Mark each test with its suite and its group. The longest come first, so that all processes end together."""
+    """Mark each test with its suite and its group. The slowest come first, so that all processes end together."""
     for item in items:
         if _needs_more_than_python(item):
             item.add_marker(pytest.mark.systems)
         item.add_marker(pytest.mark.xdist_group(_group(item)))
-    items.sort(key=lambda item: not _group(item).startswith(_LONG_GROUPS))
+    items.sort(key=lambda item: not _group(item).startswith(_SLOWEST_GROUPS))
 
 
 def keep_representatives(cases: list[pytest.Item]) -> None:
