@@ -42,6 +42,19 @@ def test_an_item_on_which_the_function_raises_does_not_change_the_value():
     assert [(f.item, f.time) for f in drive.failures] == [(0, 2.0)]
 
 
+def test_a_number_may_become_another_number_and_then_a_list_that_is_changed_in_place():
+    def grow(value, item):
+        if item < 3:
+            return value + item
+        value = value if isinstance(value, list) else [value]
+        value.append(item)
+        return value
+
+    drive = Drive(Reduce("r", grow, initial=0)).batch([1, 0.5, None, 3, 4])
+    assert drive.out["out"] == [1, 1.5, [1.5, 3], [1.5, 3, 4]]
+    assert [failure.item for failure in drive.failures] == [None]
+
+
 def test_an_item_without_a_hashable_key_leaves_by_error():
     drive = Drive(Reduce("r", lambda n, _: n + 1, initial=0, key=lambda item: item["key"])).batch(
         [{}, {"key": []}, {"key": 1}]
