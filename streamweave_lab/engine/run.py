@@ -296,6 +296,11 @@ class LocalRun(OwnRun):
 
     # Inside
 
+    async def _until_started(self) -> None:
+        # Only the earlier run is waited for. Its end has a time limit, and a store may stay away for ever.
+        if self.replacing is not None and self._waits_for is not None and not self.settled:
+            await asyncio.wait([self.replacing])
+
     async def _until_over(self) -> None:
         await self.execution.over()
 

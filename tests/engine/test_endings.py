@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from streamweave_lab import Count, ForEach, Graph, LocalRun, Map, MapAsync, Replay, Step, Wait, runs
+from streamweave_lab import Config, Count, ForEach, Graph, LocalRun, Map, MapAsync, Replay, Step, Wait, live, runs
 from streamweave_lab.engine.reports import Stopped
 from streamweave_lab.errors import IllegalMoveError, RunFailedError
 from streamweave_lab.graph.source import Poll
@@ -186,6 +186,23 @@ def test_of_three_starts_in_a_row_only_one_lives_at_a_time() -> None:
         assert states[-1] == ("stopped", "stopped", "running")
         assert await second.drain() is not None
         await third.stop()
+
+    run_virtual(main())
+
+
+def test_a_change_of_configuration_waits_for_the_run_that_replaces_another() -> None:
+    class Limit(Config):
+        limit: int = live(1)
+
+    async def main() -> None:
+        graph = Graph("same", Ticking() >> ForEach("write", a_second, concurrency=2))
+        graph.start(Limit())
+        await asyncio.sleep(3.5)
+        second = graph.start(Limit())
+        assert second.status().state == "starting"
+        report = await second.configure(limit=2)
+        assert (report.applied, second.config.limit) == (True, 2)
+        await second.stop()
 
     run_virtual(main())
 
