@@ -30,7 +30,7 @@ def type_problem(edge: Edge) -> str | None:
     node sends on what it takes: a Filter may have left that member out.
     """
     taken = item_type(edge.target)
-    if taken is Any or taken is object:  # as for most edges; finding out what they send takes time
+    if taken in _SAYS_NOTHING:  # as for most edges; finding out what they send takes time
         return None
     sent = item_type(edge.source)
     misfits = [member for member in _alternatives(sent) if not can_fit(member, taken)]
