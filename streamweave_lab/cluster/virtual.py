@@ -27,8 +27,9 @@ from streamweave_lab.engine.loop import Scheduler, scheduler_of
 from streamweave_lab.engine.losses import warn_if_unwatched
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.run import LocalRun
-from streamweave_lab.engine.start import VirtualLoop, open_shard
+from streamweave_lab.engine.start import open_shard
 from streamweave_lab.engine.step import Gate
+from streamweave_lab.engine.virtual_time import VirtualLoop
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.tabular import from_run
 from streamweave_lab.status.combined import combine, sum_counts

@@ -17,7 +17,7 @@ from streamweave_lab.engine.core.node_snapshot import migrated
 from streamweave_lab.engine.core.opening import open_nodes
 from streamweave_lab.engine.going_back import way_back
 from streamweave_lab.engine.resuming import as_savepoint, changed_nodes, involves_shards, kept_in
-from streamweave_lab.engine.start import VirtualHost
+from streamweave_lab.engine.virtual_time import VirtualHost
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.own_names import users_hook

@@ -1,10 +1,9 @@
-"""Start runs: on the caller's event loop, in a thread with a loop of its own, or in virtual time."""
+"""Start runs: on the caller's event loop, or in a thread with a loop of its own."""
 
 from __future__ import annotations
 
 import asyncio
 import errno
-import selectors
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future
@@ -12,19 +11,16 @@ from contextlib import suppress
 from contextvars import copy_context
 from dataclasses import dataclass
 from functools import partial
-from heapq import heappop, heappush
-from itertools import count
-from math import inf
 from typing import Any
 from weakref import ref
 
 from streamweave_lab.actor import clear_actor
-from streamweave_lab.clock import SYSTEM_CLOCK, Clock, VirtualClock
+from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.config.model import Config
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.checkpoint_writer import CheckpointWriter, StoreWriter
-from streamweave_lab.engine.commits import STORE, needs_commits
+from streamweave_lab.engine.commits import STORE
 from streamweave_lab.engine.core.interfaces import NO_ITEM, Host
 from streamweave_lab.engine.core.opening import close_early, open_early
 from streamweave_lab.engine.early_results import EarlyResults
@@ -40,10 +36,9 @@ from streamweave_lab.engine.recorded_virtually import VirtualRecording
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.snapshot import build_status
+from streamweave_lab.engine.virtual_time import VirtualLoop
 from streamweave_lab.errors import StateError, StoreHeldError, StreamweaveError, user_failure
-from streamweave_lab.graph.collector import collect_as_before, collect_less_often
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.source import AsyncSource
 from streamweave_lab.showing import show_text
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.outages import impatiently, is_locked_or_away, without_waiting
@@ -51,37 +46,7 @@ from streamweave_lab.state.outcome import outcome_of
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.losses import Loss, losses_text
 
-
-class VirtualLoop(asyncio.SelectorEventLoop):
-    """An asyncio loop whose `time()` is a VirtualClock. Instead of waiting it moves the clock."""
-
-    def __init__(self, clock: VirtualClock | None = None) -> None:
-        self.clock = clock or VirtualClock()
-        super().__init__(_JumpingSelector(self.clock))
-
-    def time(self) -> float:
-        """Return the virtual time in seconds."""
-        return self.clock.now()
-
-
-class _JumpingSelector(selectors.SelectSelector):
-    """Moves the clock when the loop would sleep. Input from other threads is still noticed."""
-
-    def __init__(self, clock: VirtualClock) -> None:
-        super().__init__()
-        self._clock = clock
-
-    def select(self, timeout: float | None = None) -> Any:
-        if timeout is None:
-            return super().select(None)
-        ready = super().select(0)
-        if not ready and timeout > 0:
-            self._clock.move_to(self._clock.now() + timeout)
-        return ready
-
-
 _FAREWELL_SECONDS = 5.0
-_FIXED_BATCH = 256
 
 
 def start(
@@ -92,7 +57,7 @@ def start(
         raise ValueError(f'host must be "loop" or "thread", not {host!r}')
     if replace not in (None, "suspend", "drain", "stop"):
         raise ValueError(f'replace must be "suspend", "drain" or "stop", not {replace!r}')
-    asked = _Asked(graph, config, replace, host, CheckpointOptions(**keeping), replaces=True)
+    asked = Asked(graph, config, replace, host, CheckpointOptions(**keeping), replaces=True)
     if in_kernel():
         from streamweave_lab.jupyter.extension import hook_this_kernel
 
@@ -132,22 +97,8 @@ def open_shard(
     return run
 
 
-def run_to_end(graph: Graph, config: Config | None, *, deterministic: bool, keeping: Mapping[str, Any]) -> LocalRun:
-    """See `Graph.run_to_end`."""
-    asked = _Asked(graph, config, None, "virtual" if deterministic else "thread", CheckpointOptions(**keeping))
-    has_store = asked.keeping.store is not None
-    if deterministic and not any(
-        node.awaits or isinstance(node, AsyncSource) or needs_commits(node, has_store=has_store) for node in graph
-    ):
-        run = _run_virtually(asked)
-    else:
-        run = _run_on_a_loop_of_its_own(asked, deterministic)
-    run.raise_failure()
-    return run
-
-
 @dataclass(frozen=True)
-class _Asked:
+class Asked:
     """The options with which a run was started."""
 
     graph: Graph
@@ -193,8 +144,8 @@ def _goes_on(run: ref[LocalRun]) -> bool:
     return there is not None and not there.lifecycle.over and (there.loop is None or not there.loop.is_closed())
 
 
-def _start_here(asked: _Asked) -> LocalRun:
-    run = _made_for(asyncio.get_running_loop(), asked)
+def _start_here(asked: Asked) -> LocalRun:
+    run = made_for(asyncio.get_running_loop(), asked)
     earlier = registry.enter(run)
     run.lifecycle.move(State.STARTING, "start")
     while earlier is not None and (earlier.lifecycle.over or earlier.loop is None or earlier.loop.is_closed()):
@@ -210,7 +161,7 @@ def _start_here(asked: _Asked) -> LocalRun:
     return run
 
 
-def _can_open(run: LocalRun, earlier: OwnRun, asked: _Asked, results: EarlyResults) -> bool:
+def _can_open(run: LocalRun, earlier: OwnRun, asked: Asked, results: EarlyResults) -> bool:
     """Open as much of `run` as possible while `earlier` still works. If that fails, `earlier` continues."""
     try:
         with without_waiting():
@@ -245,7 +196,7 @@ def _may_be_in_use(error: BaseException) -> bool:
     return is_busy or getattr(error, "errno", None) in in_use or "locked" in show_text(error)
 
 
-async def _begin_after(run: LocalRun, earlier: OwnRun, asked: _Asked, results: EarlyResults) -> None:
+async def _begin_after(run: LocalRun, earlier: OwnRun, asked: Asked, results: EarlyResults) -> None:
     if await _is_refused(run, earlier, asked):
         return
     losses: list[Loss] = []
@@ -268,7 +219,7 @@ async def _begin_after(run: LocalRun, earlier: OwnRun, asked: _Asked, results: E
             raise
 
 
-async def _is_refused(run: LocalRun, earlier: OwnRun, asked: _Asked) -> bool:
+async def _is_refused(run: LocalRun, earlier: OwnRun, asked: Asked) -> bool:
     """Give up a run whose sinks would refuse the rows of the `earlier` one, while that still works."""
     sinks = [node for node in asked.graph if isinstance(node, DestinationSink)]
     for sink in sinks if asked.keeping.resume is False else ():
@@ -282,13 +233,14 @@ async def _is_refused(run: LocalRun, earlier: OwnRun, asked: _Asked) -> bool:
     return False
 
 
-def _made_for(loop: asyncio.AbstractEventLoop, asked: _Asked, batch_size: int | None = None) -> LocalRun:
+def made_for(loop: asyncio.AbstractEventLoop, asked: Asked, batch_size: int | None = None) -> LocalRun:
+    """Return a run for this loop, not started yet."""
     clock: Clock = loop.clock if isinstance(loop, VirtualLoop) else SYSTEM_CLOCK
     scheduler = scheduler_of(loop, clock)
     return asked.made(clock, scheduler, loop, batch_size)
 
 
-def _enter(run: LocalRun, asked: _Asked) -> None:
+def _enter(run: LocalRun, asked: Asked) -> None:
     """Begin a run on its loop, and monitor the loop unless its time is virtual."""
     assert run.loop is not None  # noqa: S101 - made for a loop
     # What the run starts here inherits this context, and must not count as done by the author of the start.
@@ -301,10 +253,11 @@ def _begin_unasked(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: Call
         monitor = run.execution.monitor = monitor_of(loop)
         monitor.enter(run.execution)
         run.on_end(partial(monitor.leave, run.execution))
-    _begin(run, loop, resumed)
+    begin_on(run, loop, resumed)
 
 
-def _begin(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: Callable[[], Resume | None]) -> None:
+def begin_on(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: Callable[[], Resume | None]) -> None:
+    """Begin a run on its loop. If its store is locked or away, it begins when that is over."""
     scheduler = scheduler_of(loop)
     scheduler.add(run.execution)
     run.on_end(partial(scheduler.remove, run.execution))
@@ -338,7 +291,7 @@ async def _begin_when_free(run: LocalRun, resumed: Callable[[], Resume | None]) 
         run.execution.begin(found.result)
 
 
-def _start_in_thread(asked: _Asked) -> LocalRun:
+def _start_in_thread(asked: Asked) -> LocalRun:
     started: list[LocalRun] = []
     trouble: list[BaseException] = []
     ready = threading.Event()
@@ -374,103 +327,3 @@ async def _farewell() -> None:
     others = asyncio.all_tasks() - {asyncio.current_task()}
     if others:
         await asyncio.wait(others, timeout=_FAREWELL_SECONDS)
-
-
-class _Timer:
-    def __init__(self, callback: Callable[[], None]) -> None:
-        self.callback: Callable[[], None] | None = callback
-
-    def cancel(self) -> None:
-        self.callback = None
-
-
-class VirtualHost:
-    """A host without an event loop: timers are in a heap, and time jumps to the next one when nothing can run."""
-
-    occupied = 1
-
-    def __init__(self, clock: VirtualClock) -> None:
-        self._clock = clock
-        self._timers: list[tuple[float, int, _Timer]] = []
-        self._order = count()
-
-    def wake(self) -> None:
-        """Do nothing: `run_to_end` looks for work itself."""
-
-    def run_now(self) -> None:
-        """Do nothing, as `wake`."""
-
-    def call_at(self, when: float, callback: Callable[[], None]) -> _Timer:
-        """Call `callback` when the time has jumped to `when`."""
-        timer = _Timer(callback)
-        heappush(self._timers, (when, next(self._order), timer))
-        return timer
-
-    def jump(self) -> bool:
-        """Move the clock to the next timer and call it. Return False if there is none."""
-        while self._timers:
-            when, _, timer = heappop(self._timers)
-            if timer.callback is not None:
-                self._clock.move_to(when)
-                timer.callback()
-                return True
-        return False
-
-
-def _run_virtually(asked: _Asked) -> LocalRun:
-    clock = VirtualClock()
-    host = VirtualHost(clock)
-    run = asked.made(clock, host, None, _FIXED_BATCH)
-    run.lifecycle.move(State.STARTING, "start")
-    run.execution.begin(partial(asked.resumed, run))
-    before = collect_less_often()
-    try:
-        while not run.lifecycle.over:
-            run.execution.take_turns(clock.now(), inf)
-            idle = not run.core.runnable and not run.core.facts
-            if idle and not run.lifecycle.over and not host.jump():
-                raise StreamweaveError(
-                    f"run {run.name!r} cannot continue: {'; '.join(run.status().reasons) or 'nothing moves'}"
-                )
-    finally:
-        collect_as_before(before)
-        if run.execution.recording is not None and not run.lifecycle.over:
-            run.execution.recording.end()
-        if run.checkpoints is not None:  # after an interrupt it never ends
-            run.checkpoints.leave()
-    return run
-
-
-def _run_on_a_loop_of_its_own(asked: _Asked, deterministic: bool) -> LocalRun:
-    """Run the graph in a thread, because the caller's own thread may already have a loop running."""
-    result: list[LocalRun] = []
-    trouble: list[BaseException] = []
-
-    async def live() -> None:
-        loop = asyncio.get_running_loop()
-        run = _made_for(loop, asked, _FIXED_BATCH if deterministic else None)
-        result.append(run)
-        run.lifecycle.move(State.STARTING, "start")
-        _begin(run, loop, partial(asked.resumed, run))
-        await run.execution.over()
-
-    def in_thread() -> None:
-        factory: Any = VirtualLoop if deterministic else asyncio.new_event_loop
-        try:
-            with asyncio.Runner(loop_factory=factory) as runner:
-                runner.run(live())
-        except BaseException as error:
-            trouble.append(error)
-
-    thread = threading.Thread(target=in_thread, name=f"run {asked.graph.name} to its end")
-    thread.start()
-    try:
-        thread.join()
-    except KeyboardInterrupt:
-        if result:
-            result[0].ask("stop")
-        thread.join()
-        raise
-    if trouble:
-        raise trouble[0]
-    return result[0]

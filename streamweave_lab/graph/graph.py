@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
-from pathlib import Path
-from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, overload
 
 from streamweave_lab.durations import Duration, seconds_if_duration
@@ -19,6 +17,7 @@ from streamweave_lab.graph.port import ClosedPath
 from streamweave_lab.graph.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.shape import plain_text, shape_of, size_text
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
+from streamweave_lab.tracebacks import without_own_frames
 
 if TYPE_CHECKING:
     from streamweave_lab.cluster.run import ClusterRun
@@ -223,7 +222,7 @@ class Graph(OwnNames):
         try:
             return start(self, config, host=host, replace=replace, keeping=keeping)
         except StreamweaveError as error:
-            raise _without_own_frames(error) from error.__cause__
+            raise without_own_frames(error) from error.__cause__
 
     @overload
     def run_to_end(
@@ -267,7 +266,7 @@ class Graph(OwnNames):
         `start` raises.
         """
         from streamweave_lab.engine.losses import warn_of_losses
-        from streamweave_lab.engine.start import run_to_end
+        from streamweave_lab.engine.to_end import run_to_end
 
         check_start(self.name, self, config)
         if shards is not None:
@@ -278,7 +277,7 @@ class Graph(OwnNames):
             try:
                 sharded = run_shards_to_end(self, config, shards)
             except StreamweaveError as error:
-                raise _without_own_frames(error) from error.__cause__
+                raise without_own_frames(error) from error.__cause__
             warn_of_losses(self.name, sharded.status().losses)
             sharded._has_warned = True
             return sharded
@@ -286,7 +285,7 @@ class Graph(OwnNames):
         try:
             run = run_to_end(self, config, deterministic=deterministic, keeping=keeping)
         except StreamweaveError as error:
-            raise _without_own_frames(error) from error.__cause__
+            raise without_own_frames(error) from error.__cause__
         warn_of_losses(self.name, run.execution.losses)
         run._has_warned = True
         return run
@@ -366,28 +365,3 @@ class Graph(OwnNames):
     def error_shown(self, error: BaseException) -> str:
         """Return what may be seen of an error outside this process. Its text may quote an item."""
         return redact_error(self.redact, error)
-
-
-# --- Errors of a start: the user sees the frames of his own program, not those of this package ---
-
-_PACKAGE = str(Path(__file__).parents[1])
-
-
-def _without_own_frames(error: StreamweaveError) -> StreamweaveError:
-    """Remove this package's frames from an error and its cause. A cause that has no other frames keeps them."""
-    error.__traceback__ = _frames_of_others(error.__traceback__)
-    cause = error.__cause__
-    if cause is not None:
-        theirs = _frames_of_others(cause.__traceback__)
-        if theirs is not None or isinstance(cause, StreamweaveError):
-            cause.__traceback__ = theirs
-    return error
-
-
-def _frames_of_others(trace: TracebackType | None) -> TracebackType | None:
-    if trace is None:
-        return None
-    rest = _frames_of_others(trace.tb_next)
-    if trace.tb_frame.f_code.co_filename.startswith(_PACKAGE):
-        return rest
-    return TracebackType(rest, trace.tb_frame, trace.tb_lasti, trace.tb_lineno)

@@ -11,7 +11,7 @@ from streamweave_lab.clock import VirtualClock
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.loop import HURRIED, RUNNING, Guest, Scheduler, use
 from streamweave_lab.engine.run import LocalRun
-from streamweave_lab.engine.start import VirtualLoop
+from streamweave_lab.engine.virtual_time import VirtualLoop
 from streamweave_lab.graph.graph import Graph
 
 if TYPE_CHECKING:

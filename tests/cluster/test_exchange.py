@@ -18,7 +18,7 @@ from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.cluster.virtual import MemoryLog, VirtualShards
 from streamweave_lab.engine.checkpoint_writer import Cut
 from streamweave_lab.engine.snapshot import stuck_edges
-from streamweave_lab.engine.start import VirtualLoop
+from streamweave_lab.engine.virtual_time import VirtualLoop
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, BehindTime, Watermark
 

@@ -9,7 +9,7 @@ from weakref import ref
 
 from streamweave_lab import AsyncSource, Batch, Collect, Count, Graph, Map, MapAsync, Replay, Step
 from streamweave_lab.engine.loop import SLICE_SECONDS, scheduler_of
-from streamweave_lab.engine.start import VirtualLoop
+from streamweave_lab.engine.virtual_time import VirtualLoop
 from streamweave_lab.testing.loop import run_virtual
 
 

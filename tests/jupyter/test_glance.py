@@ -10,7 +10,7 @@ import streamweave_lab as sw
 from streamweave_lab import LocalRun, Replay, Wait
 from streamweave_lab.engine.numbers import NumberReader
 from streamweave_lab.engine.snapshot import read_counters
-from streamweave_lab.engine.start import VirtualLoop
+from streamweave_lab.engine.virtual_time import VirtualLoop
 from streamweave_lab.graph.source import Poll
 from streamweave_lab.jupyter import frames
 from streamweave_lab.testing.loop import run_virtual

@@ -15,7 +15,8 @@ from streamweave_lab.engine.checkpoint_writer import CheckpointWriter, Cut
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.parts import Resume
-from streamweave_lab.engine.start import VirtualLoop, open_shard
+from streamweave_lab.engine.start import open_shard
+from streamweave_lab.engine.virtual_time import VirtualLoop
 from streamweave_lab.state.codec import decode, encode
 from streamweave_lab.state.store import Info
 

@@ -1,0 +1,98 @@
+"""Run a graph to its end, in virtual or real time, and wait for that."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Mapping
+from functools import partial
+from math import inf
+from typing import Any
+
+from streamweave_lab.clock import VirtualClock
+from streamweave_lab.config.model import Config
+from streamweave_lab.engine.commits import needs_commits
+from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.resuming import CheckpointOptions
+from streamweave_lab.engine.run import LocalRun
+from streamweave_lab.engine.start import Asked, begin_on, made_for
+from streamweave_lab.engine.virtual_time import VirtualHost, VirtualLoop
+from streamweave_lab.errors import StreamweaveError
+from streamweave_lab.graph.collector import collect_as_before, collect_less_often
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.source import AsyncSource
+
+_FIXED_BATCH = 256
+
+
+def run_to_end(graph: Graph, config: Config | None, *, deterministic: bool, keeping: Mapping[str, Any]) -> LocalRun:
+    """See `Graph.run_to_end`."""
+    asked = Asked(graph, config, None, "virtual" if deterministic else "thread", CheckpointOptions(**keeping))
+    has_store = asked.keeping.store is not None
+    if deterministic and not any(
+        node.awaits or isinstance(node, AsyncSource) or needs_commits(node, has_store=has_store) for node in graph
+    ):
+        run = _run_virtually(asked)
+    else:
+        run = _run_on_a_loop_of_its_own(asked, deterministic)
+    run.raise_failure()
+    return run
+
+
+def _run_virtually(asked: Asked) -> LocalRun:
+    clock = VirtualClock()
+    host = VirtualHost(clock)
+    run = asked.made(clock, host, None, _FIXED_BATCH)
+    run.lifecycle.move(State.STARTING, "start")
+    run.execution.begin(partial(asked.resumed, run))
+    before = collect_less_often()
+    try:
+        while not run.lifecycle.over:
+            run.execution.take_turns(clock.now(), inf)
+            idle = not run.core.runnable and not run.core.facts
+            if idle and not run.lifecycle.over and not host.jump():
+                raise StreamweaveError(
+                    f"run {run.name!r} cannot continue: {'; '.join(run.status().reasons) or 'nothing moves'}"
+                )
+    finally:
+        collect_as_before(before)
+        if run.execution.recording is not None and not run.lifecycle.over:
+            run.execution.recording.end()
+        if run.checkpoints is not None:  # after an interrupt it never ends
+            run.checkpoints.leave()
+    return run
+
+
+def _run_on_a_loop_of_its_own(asked: Asked, deterministic: bool) -> LocalRun:
+    """Run the graph in a thread, because the caller's own thread may already have a loop running."""
+    result: list[LocalRun] = []
+    trouble: list[BaseException] = []
+
+    async def live() -> None:
+        loop = asyncio.get_running_loop()
+        run = made_for(loop, asked, _FIXED_BATCH if deterministic else None)
+        result.append(run)
+        run.lifecycle.move(State.STARTING, "start")
+        begin_on(run, loop, partial(asked.resumed, run))
+        await run.execution.over()
+
+    def in_thread() -> None:
+        factory: Any = VirtualLoop if deterministic else asyncio.new_event_loop
+        try:
+            with asyncio.Runner(loop_factory=factory) as runner:
+                runner.run(live())
+        except BaseException as error:
+            trouble.append(error)
+
+    thread = threading.Thread(target=in_thread, name=f"run {asked.graph.name} to its end")
+    thread.start()
+    try:
+        thread.join()
+    except KeyboardInterrupt:
+        if result:
+            result[0].ask("stop")
+        thread.join()
+        raise
+    if trouble:
+        raise trouble[0]
+    return result[0]
