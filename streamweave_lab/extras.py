@@ -16,7 +16,7 @@ MODULES: dict[str, tuple[str, ...]] = {
     "folders": ("fsspec",),
     "host": ("psutil",),
     "kafka": ("confluent_kafka",),
-    "lab": ("datasketches", "jupyterlab", "pandas"),
+    "lab": ("datasketches", "ipykernel", "jupyterlab", "pandas"),
     "mqtt": ("paho.mqtt",),
     "ops": ("prometheus_client", "starlette", "uvicorn", "watchfiles"),
     "otel": ("opentelemetry.exporter.otlp.proto.http", "opentelemetry.metrics", "opentelemetry.sdk"),
