@@ -23,13 +23,12 @@ from streamweave_lab.config.secrets import MASK, Secrets
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.names.picking import expression_of, names_of
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.redaction import TELLING_WORDS, is_secret_name
 from streamweave_lab.operators.function import FunctionNode
 from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.showing import LONGEST, show
 
-_WORDS = r"passw|passphrase|pwd|secret|token|credential|auth(?!or\b)|cookie|(?:api|access|account|private)[-_]?key"
-_SECRET_NAME = re.compile(_WORDS, re.IGNORECASE)
-_ASSIGNED = re.compile(rf"((?:{_WORDS})\w*[\"']?\s*[=:]).+", re.IGNORECASE | re.DOTALL)
+_ASSIGNED = re.compile(rf"((?:{TELLING_WORDS})\w*[\"']?\s*[=:]).+", re.IGNORECASE | re.DOTALL)
 _USER = re.compile(r"(?<=://).*@", re.DOTALL)
 _QUERY = re.compile(r"(://[^?#]*[?#]).+", re.DOTALL)
 _AMBIGUOUS = re.compile(r"://[^?#]*[?#].*@", re.DOTALL)
@@ -62,11 +61,6 @@ def settings_of(node: Node, config_fields: Iterable[str], secrets: Secrets, *, r
         shown[name] = text if len(text) <= LONGEST else f"{text[: LONGEST - 1]}…"
     names = {name for function in _configured(node, given) for name in _names(function)}
     return NodeSettings(shown, tuple(field for field in config_fields if names.issuperset(field.split("."))))
-
-
-def is_secret_name(name: str) -> bool:
-    """Return whether a value of this name is probably a secret."""
-    return bool(_SECRET_NAME.search(name))
 
 
 def _arguments(node: Node) -> dict[str, Any]:
@@ -104,7 +98,7 @@ def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
         return setting_text(name, value.parts, secrets, depth) if value.parts else f"sw.{value.name or 'Fold'}"
     if (expression := expression_of(value)) is not None:  # its constants may be secrets, or values of items
         whole = _without_passwords(secrets.hide(repr(expression)))
-        shows_constants = depth and not any(map(_SECRET_NAME.search, expression.fields))
+        shows_constants = depth and not any(map(is_secret_name, expression.fields))
         return whole if shows_constants or names_of(value) else f"an expression of {', '.join(expression.fields)}"
     if callable(value):
         return str(getattr(value.func if isinstance(value, partial) else value, "__name__", kind)).strip("<>")
@@ -146,7 +140,7 @@ def _without_passwords(text: str) -> str:
 
 def code_without_passwords(line: str) -> str:
     """Mask the texts in a line of code if it has a word such as `token`, and else the passwords in them."""
-    names_a_secret = _SECRET_NAME.search(line) or "bearer" in line.lower()
+    names_a_secret = is_secret_name(line) or "bearer" in line.lower()
     return _IN_CODE.sub(lambda found: f'"{MASK}"' if names_a_secret else _without_passwords(found[0]), line)
 
 

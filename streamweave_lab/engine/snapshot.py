@@ -455,6 +455,7 @@ def _node_status(
         server=seen.servers.get(node.name),
         delivery=seen.deliveries.get(node.name),
         lateness=state.gauge and state.gauge.figures(),
+        edited="",
     )
 
 

@@ -29,6 +29,17 @@ QUOTE_NO_ITEM = (
 )  # fmt: skip
 """Errors of this package whose text never quotes an item."""
 
+TELLING_WORDS = (
+    r"passw|passphrase|pwd|secret|token|credential|auth(?!or\b)|cookie|(?:api|access|account|private)[-_]?key"
+)
+"""Words in the names of secrets."""
+_SECRET_NAME = re.compile(TELLING_WORDS, re.IGNORECASE)
+
+
+def is_secret_name(name: str) -> bool:
+    """Return whether a value of this name is probably a secret."""
+    return bool(_SECRET_NAME.search(name))
+
 
 def show_item(_port: str, item: Any) -> str:
     """Return at most 200 characters of the item's `repr`, with brief times. Graphs use this unless given another."""

@@ -198,6 +198,8 @@ class NodeStatus(_Document):
     """Of a source or sink: the weakest guarantee on the paths to it. None in the nodes of `Status.shards`."""
     lateness: LateFigures | None = None
     """Of a node that can find items late: how late they came. None in the nodes of `Status.shards`."""
+    edited: str = ""
+    """A sentence if a function or class that it uses was defined again with other code, as in a notebook's cell."""
 
     @property
     def is_away(self) -> bool:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
 
+from streamweave_lab.engine.core.code_marks import CODE, code_at_the_start
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.kept_counts import continue_counts, counts_of
 from streamweave_lab.engine.core.made_with import marks_of
@@ -44,6 +45,7 @@ def capture(state: NodeRunner) -> NodeSnapshot:
         "promised": state.promised,
         "idle": state.idle,
         "inputs": {channel.name: [channel.watermark, channel.idle] for channel in state.ins},
+        CODE: code_at_the_start(state.core)[node.name],
         **marks_of(node),
     }
     if state.core.graph.continues_counts:

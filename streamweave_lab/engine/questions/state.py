@@ -10,11 +10,11 @@ from numbers import Number
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.node_settings import is_secret_name, setting_text
+from streamweave_lab.engine.node_settings import setting_text
 from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.own_attributes import own_attributes
 from streamweave_lab.errors import user_failure
-from streamweave_lab.graph.redaction import redact_error
+from streamweave_lab.graph.redaction import is_secret_name, redact_error
 from streamweave_lab.operators.looking.facts import Due, Held, Shown
 from streamweave_lab.operators.looking.key_texts import LONGEST_KEY, key_text
 from streamweave_lab.operators.looking.shelves import NamedShelf, Shelved, shelves_of

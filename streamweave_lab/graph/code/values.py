@@ -1,0 +1,48 @@
+"""Describe values that cannot change, with the same text in every process."""
+
+from __future__ import annotations
+
+from datetime import date, time, timedelta
+from enum import Enum
+from hashlib import sha256
+from numbers import Number
+from pathlib import PurePath
+from re import Pattern
+from typing import Any
+
+_WRITTEN = (type(None), bool, float, str, bytes, range, slice, type(...))
+_LARGEST = 10_000
+"""A larger collection is data, and only its size counts."""
+_DEEPEST = 8
+
+
+def digest(description: object) -> str:
+    """Return 16 hexadecimal digits for texts and numbers, or for lists and tuples of them."""
+    return sha256(ascii(description).encode()).hexdigest()[:16]
+
+
+def plain_text(value: Any, depth: int = _DEEPEST) -> str | None:
+    """Return a text that only this value has; None if the value can change, or its type is unknown."""
+    kind = type(value)
+    if kind in _WRITTEN:
+        return repr(value)
+    if kind is int:
+        return hex(value)  # Python refuses to write a very large number in decimal
+    if issubclass(kind, Enum):
+        return f"{kind.__name__}.{value.name}"
+    if issubclass(kind, Number | date | time | timedelta | PurePath):
+        return f"{kind.__name__}({value})"
+    if kind is Pattern:
+        return repr((value.pattern, value.flags))
+    if issubclass(kind, tuple | frozenset):
+        return _collection(value, depth)
+    return None
+
+
+def _collection(values: tuple[Any, ...] | frozenset[Any], depth: int) -> str:
+    if len(values) > _LARGEST or not depth:
+        return f"{len(values)} values"
+    texts = [plain_text(each, depth - 1) or "?" for each in values]
+    if isinstance(values, frozenset):  # each process orders a set in another way
+        return f"{{{', '.join(sorted(texts))}}}"
+    return f"({', '.join(texts)})"
