@@ -32,6 +32,9 @@ from streamweave_lab.graph.supervision import Supervision
 from streamweave_lab.installation import VERSION as _VERSION
 from streamweave_lab.operators.looking.facts import Withheld
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Sliding, Tumbling
+from streamweave_lab.tracebacks.hooks import shorten_tracebacks as _shorten_tracebacks
+
+_shorten_tracebacks()
 
 if TYPE_CHECKING:
     import os

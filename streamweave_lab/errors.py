@@ -91,7 +91,7 @@ class RunFailedError(StreamweaveError):
         if item_shown is None and item is not None:
             item_shown = show(item, 80)
         on = "" if item_shown is None else f" on item {item_shown}"
-        fails_always = isinstance(error, NotAwaitedError | NotImplementedError | NoEventTimeError)
+        fails_always = isinstance(error, NotAwaitedError | NotImplementedError | NoEventTimeError | KeyboardInterrupt)
         can_continue = on and has_error_port and not fails_always
         hint = f"; connect {node}.error to a sink to keep such items and continue" if can_continue else ""
         where = node and f" in node {node!r}"

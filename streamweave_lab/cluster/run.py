@@ -164,9 +164,9 @@ class ClusterRun(OwnRun):
         Raises: UnreachableError without a scheduler or workers; GraphError if a worker cannot run the graph; StateError
         if the store cannot be used; RunFailedError if a node has failed.
         """
-        await self._state()
-        if (error := self._cluster.error or self.failure) is not None:
-            raise error
+        with self._awaited():
+            await self._state()
+            self._raise(self._cluster.error or self.failure)
 
     @on_own_loop
     async def drain(self, timeout: Duration = 30.0) -> Drained:
@@ -272,8 +272,7 @@ class ClusterRun(OwnRun):
 
     def raise_failure(self) -> None:
         """Raise RunFailedError if the run has failed. A shard whose last commit is not written fails it."""
-        if (failure := self.failure) is not None:
-            raise failure
+        self._raise(self.failure)
 
     # Inside
 

@@ -26,6 +26,7 @@ from streamweave_lab.engine.loop import BEAT_SECONDS
 from streamweave_lab.engine.losses import warn_if_unwatched
 from streamweave_lab.engine.recorded import record_bytes
 from streamweave_lab.engine.resuming import CheckpointOptions
+from streamweave_lab.engine.unseen_failures import show_failure_if_unseen
 from streamweave_lab.errors import StateError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.graph import Graph
@@ -60,6 +61,7 @@ def start_on_workers(
     run._outlives_process = cluster is not None
     run._earlier = registry.enter(run)
     hook_kernel()
+    show_failure_if_unseen(run)
     # An empty context, because the author of the start is not the author of everything that follows.
     Context().run(asyncio.run_coroutine_threadsafe, run._live(), run.loop)
     with suppress(RuntimeError):  # no event loop is running here

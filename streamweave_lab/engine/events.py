@@ -12,6 +12,7 @@ from streamweave_lab.actor import ACTING, NOBODY
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock, VirtualClock
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.core.interfaces import NO_ITEM, ItemsRefused
+from streamweave_lab.engine.core.interrupts import callback_failure
 from streamweave_lab.engine.item_texts import ItemTexts
 from streamweave_lab.engine.refusals import RefusalExamples
 from streamweave_lab.errors import user_failure
@@ -64,7 +65,7 @@ class Observing:
             return
         try:
             self._function(*args)
-        except user_failure() as error:
+        except callback_failure() as error:
             if not self._has_failed:
                 self._has_failed = self._is_blamed = True
                 self._blame(f"the observer {_name_of(self._function)}", error)

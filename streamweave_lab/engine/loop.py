@@ -16,6 +16,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.engine.core.async_node import AsyncRunner
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.interfaces import Fact
+from streamweave_lab.engine.core.interrupts import STALL_SECONDS, Guard, let_interrupts_in, node_at_work
 from streamweave_lab.engine.profiling.sources import own_line_of
 from streamweave_lab.graph.collector import Thresholds, collect_as_before, collect_less_often
 from streamweave_lab.status.document import LoopStatus
@@ -48,6 +49,8 @@ class Scheduler:
         self.runs: dict[Core, Guest] = {}
         """The runs by their cores, in the order of their next turns."""
         self.slice_seconds, self.turns_between = SLICE_SECONDS, TURNS_BETWEEN
+        self.is_guarded = False
+        """Whether this is the loop of a kernel, where an interrupt ends a turn that blocks it."""
         self.occupied = 0
         """Nonzero while new work is deferred, so that constant work cannot starve the loop."""
         self._thresholds: Thresholds | None = None
@@ -87,8 +90,8 @@ class Scheduler:
     def current(self) -> str | None:
         """Return the node whose turn it is, to report what blocks the loop."""
         for core in tuple(self.runs):
-            if (state := core.current) is not None:
-                return (state.chain.at_work() if state.chain is not None else state).node.name
+            if (node := node_at_work(core)) is not None:
+                return node
         return None
 
     def _has_turned(self) -> None:
@@ -119,6 +122,14 @@ class Scheduler:
             self.loop.call_soon(self._let_others, 1)
 
     def _take_turns(self, core: Core, now: float, until: float) -> None:
+        if self.is_guarded:
+            Guard(core, "").call(self._take_turns_and_act, core, now, until)
+            if core.halted and core in self.runs:  # the guard has failed the run
+                self.runs[core].act(core.take_facts())
+        elif facts := core.take_turns(now, until):
+            self.runs[core].act(facts)
+
+    def _take_turns_and_act(self, core: Core, now: float, until: float) -> None:
         # No variable here may hold the run: the traceback of a refused item keeps this frame and those that call it.
         if facts := core.take_turns(now, until):
             self.runs[core].act(facts)
@@ -169,7 +180,6 @@ def scheduler_of(loop: asyncio.AbstractEventLoop, clock: Clock = SYSTEM_CLOCK) -
 
 
 BEAT_SECONDS = 0.25
-STALL_SECONDS = 1.0
 PAUSE = "a pause of the whole process"
 """No code in this process is to blame: a signal, a frozen container, a suspended machine, or an overloaded one."""
 _SWITCH_INTERVAL = 0.0005
@@ -234,7 +244,9 @@ class LoopMonitor:
             self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
             threading.Thread(target=self._watch, args=(self._stop,), name="streamweave watchdog", daemon=True).start()
             if in_kernel():
-                scheduler_of(self.loop).turns_between = KERNEL_TURNS_BETWEEN
+                scheduler = scheduler_of(self.loop)
+                scheduler.turns_between = KERNEL_TURNS_BETWEEN
+                scheduler.is_guarded = let_interrupts_in(self.loop)
             _SWITCHES.enter()
             self._until_shutdown = self._await_shutdown()
             _advance(self._until_shutdown.__anext__())

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from abc import abstractmethod
-from collections.abc import Callable, Coroutine, Generator, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Coroutine, Generator, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from functools import wraps
 from os import PathLike
 from pathlib import Path
@@ -25,6 +25,7 @@ from streamweave_lab.errors import ConfigError, IllegalMoveError, RunFailedError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import Loss
+from streamweave_lab.tracebacks.debugger import debug
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.protocol import Run
@@ -96,6 +97,8 @@ class OwnRun(Asking, Run):
     """A run that this process has started. Its subclasses add the verbs that depend on where the nodes are."""
 
     _has_warned = False
+    _has_raised = False
+    """Whether a caller has got the failure of the run as an exception."""
     _outlives_process = False
     """Whether its nodes continue when this process has ended."""
 
@@ -111,6 +114,8 @@ class OwnRun(Asking, Run):
         self.name, self.graph, self.loop = graph.name, graph, loop
         self.lifecycle, self.changes, self._parts = parts.lifecycle, changes, parts
         self._has_store = has_store
+        self._awaited_by: list[None] = []
+        """An entry for each call that waits, and will raise the failure of the run. Any thread may change a list."""
         self.record: EndedRun | None = None
         """What `sw.runs()` keeps when nobody uses the run any more."""
 
@@ -236,8 +241,9 @@ class OwnRun(Asking, Run):
 
         Raises: RunFailedError if a node failed, or if the last checkpoint of the run was not written.
         """
-        await self._until_over()
-        self.raise_failure()
+        with self._awaited():
+            await self._until_over()
+            self.raise_failure()
         status = self.status()
         if has_no_viewer(self) and not self._has_warned:
             self._has_warned = True
@@ -247,6 +253,15 @@ class OwnRun(Asking, Run):
     @abstractmethod
     def raise_failure(self) -> None:
         """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""
+
+    def debug(self) -> None:
+        """After a failure, open the debugger in the failing call of your function, with its item and local variables.
+
+        That is IPython's debugger in a notebook, and else pdb. The run cannot continue from there.
+
+        Raises: StreamweaveError if the run has not failed, or not in a Python function of yours in this process.
+        """
+        debug(self.name, self.failure)
 
     # --- The configuration ---
 
@@ -334,6 +349,21 @@ class OwnRun(Asking, Run):
         return await self.changes.go_back(version, verify)
 
     # Inside
+
+    @contextmanager
+    def _awaited(self) -> Iterator[None]:
+        """Print no failure while this block runs, because the block will raise it."""
+        self._awaited_by.append(None)
+        try:
+            yield
+        finally:
+            self._awaited_by.pop()
+
+    def _raise(self, failure: BaseException | None) -> None:
+        """Raise `failure` if there is one, without the frames of earlier callers that have got it."""
+        if failure is not None:
+            self._has_raised = True
+            raise failure.with_traceback(None) if isinstance(failure, RunFailedError) else failure
 
     async def _until_started(self) -> None:
         """Wait for a start that the caller of `graph.start` could not wait for."""

@@ -66,6 +66,13 @@ class EndedRun(Asking):
 
         return explain(self.last_status)
 
+    def debug(self) -> NoReturn:
+        """Raises: StreamweaveError, because the failing call is gone."""
+        raise StreamweaveError(
+            f"run {self.name!r} cannot be debugged: it was released because nothing referred to it any more; "
+            f"keep it in a variable, as in run = graph.start()"
+        )
+
     def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
         """Do nothing, because no event will follow."""
         return lambda: None
@@ -77,7 +84,7 @@ class EndedRun(Asking):
     async def done(self) -> Status:
         """See LocalRun."""
         if self.failure is not None:
-            raise self.failure
+            raise self.failure.with_traceback(None)
         return self.last_status
 
     async def drain(self, timeout: Duration = 0.0) -> Drained:

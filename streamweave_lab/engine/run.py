@@ -113,10 +113,10 @@ class LocalRun(OwnRun):
     @on_own_loop
     async def started(self) -> None:
         """Wait until the run has begun, which takes time if it replaces another. Raises: RunFailedError."""
-        while self.replacing is not None and not self.replacing.done() and not self.settled:
-            await asyncio.wait([self.replacing])
-        if self.failure is not None:
-            raise self.failure
+        with self._awaited():
+            while self.replacing is not None and not self.replacing.done() and not self.settled:
+                await asyncio.wait([self.replacing])
+            self._raise(self.failure)
 
     @on_own_loop
     async def drain(self, timeout: Duration = 30.0) -> Drained:
@@ -165,6 +165,7 @@ class LocalRun(OwnRun):
         Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
         """
         checkpointer = self._kept_somewhere("checkpoint")
+        await self._until_started()
         if self.lifecycle.state is not State.RUNNING:
             raise IllegalMoveError(self.name, "checkpoint", self.lifecycle.state.value)
         return await asyncio.shield(asyncio.ensure_future(checkpointer.take(reason)))
@@ -180,6 +181,7 @@ class LocalRun(OwnRun):
         IllegalMoveError unless the run is running or paused.
         """
         checkpointer = self._kept_somewhere("savepoint")
+        await self._until_started()
         if self.settled:  # `ask` then has no loop on which a task could run
             raise IllegalMoveError(self.name, "savepoint", self.lifecycle.state.value)
         return await asyncio.shield(asyncio.ensure_future(save(self, checkpointer, name)))
@@ -197,6 +199,7 @@ class LocalRun(OwnRun):
         """
         timeout = seconds_if_duration("suspend", "timeout", timeout)
         self._kept_somewhere("suspend")
+        await self._until_started()
         ends_it = not self.lifecycle.over
         if self._suspend is None:
             self._suspend = Suspend(self.execution, timeout)
@@ -228,6 +231,7 @@ class LocalRun(OwnRun):
 
         Raises: IllegalMoveError unless the run is running.
         """
+        await self._until_started()
         with self.execution.events.changing_state():
             self.lifecycle.move(State.PAUSED, "pause")
             self.core.pause()
@@ -274,8 +278,7 @@ class LocalRun(OwnRun):
 
     def raise_failure(self) -> None:
         """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""
-        if self.failure is not None:
-            raise self.failure
+        self._raise(self.failure)
         last = self.execution.last_checkpoint
         if last is not None and not last.committed:
             problem = f"everything was finished, but its last checkpoint was not written: {last.problem}"

@@ -36,6 +36,7 @@ from streamweave_lab.engine.recorded_virtually import VirtualRecording
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.snapshot import build_status
+from streamweave_lab.engine.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.virtual_time import VirtualLoop
 from streamweave_lab.errors import StateError, StoreHeldError, StreamweaveError, user_failure
 from streamweave_lab.graph.graph import Graph
@@ -63,7 +64,7 @@ def start(
 
         hook_this_kernel()
     if host == "thread":
-        return _start_in_thread(asked)
+        return show_failure_if_unseen(_start_in_thread(asked))
     try:
         asyncio.get_running_loop()
     except RuntimeError:
@@ -71,7 +72,7 @@ def start(
             f"no event loop is running here to start {graph.name!r} on; "
             f'use start(host="thread"), run_to_end(), or await inside asyncio.run()'
         ) from None
-    return _start_here(asked)
+    return show_failure_if_unseen(_start_here(asked))
 
 
 def open_shard(

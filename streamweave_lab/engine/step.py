@@ -12,6 +12,7 @@ from streamweave_lab.engine.core.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.batch_size import LARGEST_BATCH
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE, Activity, Timer
+from streamweave_lab.engine.core.interrupts import guarded
 from streamweave_lab.engine.core.paced_source import PacedAsyncRunner
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.events import reading
@@ -324,7 +325,7 @@ class Stepper:
         while (why := self._interrupted()) is None:
             if core.runnable or core.facts:
                 now = core.clock.now()
-                self._run.take_turns(now, now + SLICE_SECONDS)
+                guarded(core, "", self._run.take_turns, now, now + SLICE_SECONDS)
                 for _ in range(KERNEL_TURNS_BETWEEN):
                     await asyncio.sleep(0)
                 continue

@@ -36,6 +36,7 @@ from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of
 from streamweave_lab.status.explain import Explained, explain
+from streamweave_lab.tracebacks.debugger import debug
 
 if TYPE_CHECKING:
     from streamweave_lab.config.form import Form
@@ -207,6 +208,10 @@ class RemoteRun(Asking):
         """Why the run has failed; None if it has not. Its error is known only as text."""
         status = self.status()
         return _failure(status) if status.state == "failed" else None
+
+    def debug(self) -> None:
+        """Raises: StreamweaveError, because a debugger cannot reach the functions of another process."""
+        debug(self.name, self.failure)
 
     def raise_failure(self) -> None:
         """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""

@@ -195,6 +195,7 @@ def failure_text(status: Status) -> str:
     on = f" on item {failed.item}" if failed.item is not None else ""
     sentence = f"{failed.node} failed{on}: {failed.error or failed.message}"
     node = next((node for node in status.nodes if node.name == failed.node), None)
-    if on and node is not None and "error" in node.items_out:
+    was_interrupted = (failed.error or "").startswith("KeyboardInterrupt(")
+    if on and node is not None and "error" in node.items_out and not was_interrupted:
         sentence += f". Connect {failed.node}.error to a sink to keep such items and continue"
     return sentence

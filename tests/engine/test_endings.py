@@ -1,11 +1,26 @@
 """Law 8, the rest: how a run ends by itself, is stopped, or is replaced; and what its nodes are told of it."""
 
 import asyncio
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from streamweave_lab import Config, Count, ForEach, Graph, LocalRun, Map, MapAsync, Replay, Step, Wait, live, runs
+from streamweave_lab import (
+    Config,
+    Count,
+    ForEach,
+    Graph,
+    LocalRun,
+    Map,
+    MapAsync,
+    Replay,
+    SqliteStore,
+    Step,
+    Wait,
+    live,
+    runs,
+)
 from streamweave_lab.engine.reports import Stopped
 from streamweave_lab.errors import IllegalMoveError, RunFailedError
 from streamweave_lab.graph.source import Poll
@@ -203,6 +218,41 @@ def test_a_change_of_configuration_waits_for_the_run_that_replaces_another() -> 
         report = await second.configure(limit=2)
         assert (report.applied, second.config.limit) == (True, 2)
         await second.stop()
+
+    run_virtual(main())
+
+
+@pytest.mark.parametrize(
+    ("verb", "state"),
+    [("pause", "paused"), ("checkpoint", "running"), ("savepoint", "running"), ("suspend", "stopped")],
+)
+def test_a_verb_waits_for_the_run_that_replaces_another(verb: str, state: str, tmp_path: Path) -> None:
+    async def main() -> None:
+        graph = Graph("same", Replay("n", range(99), time=float, speed=1) >> ForEach("write", a_second, concurrency=2))
+        store = SqliteStore(tmp_path / "state.db")
+        graph.start(store=store)
+        await asyncio.sleep(3.5)
+        second = graph.start(store=store, resume=True)
+        assert second.status().state == "starting"
+        report = await (second.savepoint("before") if verb == "savepoint" else getattr(second, verb)())
+        assert second.status().state == state
+        assert verb not in ("checkpoint", "suspend") or report.committed
+        await second.stop()
+
+    run_virtual(main())
+
+
+def test_a_verb_that_waits_for_a_start_is_refused_if_the_run_is_stopped_meanwhile() -> None:
+    async def main() -> None:
+        graph = Graph("same", Ticking() >> ForEach("write", a_second))
+        graph.start()
+        await asyncio.sleep(3.5)
+        second = graph.start()
+        pausing = asyncio.ensure_future(second.pause())
+        await asyncio.sleep(0)
+        await second.stop()
+        with pytest.raises(IllegalMoveError, match="is stopped"):
+            await pausing
 
     run_virtual(main())
 

@@ -8,7 +8,7 @@ from functools import cached_property
 from itertools import groupby, takewhile
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.engine.core.contained_exits import is_loop_ending
+from streamweave_lab.engine.core.contained_exits import is_loop_ending, start_task
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Turns
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
@@ -167,8 +167,8 @@ class AsyncRunner(NodeRunner):
     def hand_out(self, port: str, batch: Batch) -> None:
         """Give the items to the workers."""
         if not self.workers:
-            loop = asyncio.get_running_loop()
-            self.workers = [loop.create_task(self._work(), name=self.node.name) for _ in range(self.node.concurrency)]
+            name = self.node.name
+            self.workers = [start_task(self.core, name, self._work(), name) for _ in range(self.node.concurrency)]
             for worker in self.workers:
                 worker.add_done_callback(self._worker_ended)
         times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]

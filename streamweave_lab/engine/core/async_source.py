@@ -9,7 +9,7 @@ from typing import Any
 from streamweave_lab.actor import clear_actor
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.clean_ups import current_task
-from streamweave_lab.engine.core.contained_exits import is_loop_ending
+from streamweave_lab.engine.core.contained_exits import is_loop_ending, start_task
 from streamweave_lab.engine.core.interfaces import IDLE, NodeSnapshot, Turns
 from streamweave_lab.engine.core.node import NodeFailed
 from streamweave_lab.engine.core.source import SourceRunner
@@ -78,7 +78,7 @@ class AsyncSourceRunner(SourceRunner):
         self._start()
 
     def _start(self) -> None:
-        self.task = asyncio.get_running_loop().create_task(self._bring(), name=f"source {self.node.name}")
+        self.task = start_task(self.core, self.node.name, self._bring(), f"source {self.node.name}")
 
     def _send_in_hand(self) -> int:
         items, self._in_hand = self._in_hand, []

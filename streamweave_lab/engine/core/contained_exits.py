@@ -1,17 +1,34 @@
-"""Treat `sys.exit()` in a task that a node's function started, as with `asyncio.gather`, as an error of the function.
+"""Keep `sys.exit()` and interrupts in the tasks of nodes, and in those that they start, as with `asyncio.gather`.
 
-asyncio lets the SystemExit of any task out of the event loop. That would end the process, or a notebook's kernel.
+asyncio lets the SystemExit or KeyboardInterrupt of any task out of the event loop. That would end the process, or a
+notebook's kernel. Here an exit is an error of the node's function, and in a kernel an interrupt fails the run.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Generator
-from contextvars import ContextVar
-from typing import Any
+from contextvars import ContextVar, copy_context
+from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.engine.core.interrupts import Guard, lets_interrupts_in
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.interfaces import Turns
+
+_GUARD: ContextVar[Guard | None] = ContextVar("guard", default=None)
 _IS_CONTAINED: ContextVar[bool] = ContextVar("is_contained", default=False)
 _ADOPT: ContextVar[Callable[[asyncio.Task[Any]], None] | None] = ContextVar("adopt", default=None)
+
+
+def start_task(core: Turns, node: str, coroutine: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
+    """Start a task of a node. In a kernel, an interrupt ends it and the tasks that it starts if they block the loop."""
+    loop = asyncio.get_running_loop()
+    if not lets_interrupts_in():
+        return loop.create_task(coroutine, name=name)
+    guard, context = Guard(core, node), copy_context()
+    context.run(_GUARD.set, guard)
+    return loop.create_task(_Guarded(coroutine, guard), name=name, context=context)
 
 
 def contain_exits() -> None:
@@ -44,8 +61,9 @@ class _Factory:
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
         adopt = _ADOPT.get() if type(coroutine).__name__ == "async_generator_athrow" else None
-        if _IS_CONTAINED.get() and asyncio.iscoroutine(coroutine):
-            coroutine = _Contained(coroutine)
+        if _IS_CONTAINED.get() and asyncio.iscoroutine(coroutine) and not isinstance(coroutine, _Guarded):
+            guard = _GUARD.get() if lets_interrupts_in() else None
+            coroutine = _Contained(coroutine) if guard is None else _Guarded(coroutine, guard)
         if self._earlier is not None:
             task = self._earlier(loop, coroutine, **options)
         else:
@@ -84,6 +102,28 @@ class _Contained(Coroutine[Any, Any, Any]):
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._inner, name)  # such as its name and its frame, which asyncio shows
+
+
+class _Guarded(_Contained):
+    """A contained coroutine whose steps a Guard calls. After an interrupt it counts as cancelled."""
+
+    def __init__(self, inner: Coroutine[Any, Any, Any], guard: Guard) -> None:
+        super().__init__(inner)
+        self._guard = guard
+
+    def send(self, value: Any) -> Any:
+        """Continue with `value`."""
+        return self._step(super().send, value)
+
+    def throw(self, *error: Any) -> Any:
+        """Raise an error at the point where the coroutine waits."""
+        return self._step(super().throw, *error)
+
+    def _step(self, go_on: Callable[..., Any], *args: Any) -> Any:
+        awaited = self._guard.call(go_on, *args)
+        if awaited is Guard.INTERRUPTED:
+            raise asyncio.CancelledError
+        return awaited
 
 
 def _said(error: SystemExit) -> RuntimeError:

@@ -80,7 +80,7 @@ class Program:
         """Return whose function raised `error`, and on which item. None if no function of the loop did."""
         at = error.__traceback__ and error.__traceback__.tb_next  # the frame behind that of the loop's caller
         member = at and self.member(at.tb_lineno)
-        if at is None or member is None or isinstance(error, KeyboardInterrupt):
+        if at is None or member is None:
             return None
         return member, at.tb_frame.f_locals[self._given[member]], error
 
@@ -229,9 +229,10 @@ class Chain:
         except BaseException as error:
             self.running, self._left = None, 0
             failed = program.failed(error)
-            if failed is None:
+            if failed is None or isinstance(error, KeyboardInterrupt):
                 self._count(channel, n, ())
                 self._head.taken = n
+                core.current = self.members[failed[0] if failed else 0]
                 raise
             done = n - length_hint(rest) - 1
             times = None if batch.times is None else batch.times[: done + 1]  # taking a part shrinks the batch

@@ -20,11 +20,11 @@ from streamweave_lab.engine.core.interfaces import (
     Timer,
     Turns,
 )  # fmt: skip
+from streamweave_lab.engine.core.interrupts import callback_failure
 from streamweave_lab.engine.core.long_work import LongWork, Pieces
 from streamweave_lab.engine.core.reopening import Reopening
 from streamweave_lab.engine.core.state_log import StateLog
 from streamweave_lab.engine.core.watermarks import Frontier, without_watermarks
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Failure, Watermark
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.operators.copies import copying_snapshot
@@ -533,7 +533,7 @@ class NodeRunner:
     def _close_logic(self, report: Callable[..., object]) -> None:
         try:
             self.node.closed()
-        except user_failure() as error:
+        except callback_failure() as error:
             name, said = self.node.name, self.core.graph.error_shown(error)
             report("node.close_failed", f"{name}: {said} while closing", level="error", node=name, quotes=said)
 

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, Protocol
 
 from streamweave_lab.engine.core.error_kinds import kind_of_error
 from streamweave_lab.engine.core.interfaces import NO_ITEM, NodeSnapshot, Timer, Turns
+from streamweave_lab.engine.core.interrupts import guarded
 from streamweave_lab.engine.core.node import NodeFailed, NodeRunner
 from streamweave_lab.engine.core.node_snapshot import capture
 from streamweave_lab.engine.core.source import SourceRunner
@@ -160,7 +161,7 @@ class Restarts:
                 quotes=said,
             )
         rest = _Rest(states, bits)
-        rest.alarm = core.host.call_at(when, partial(self._over, rest))
+        rest.alarm = core.host.call_at(when, partial(guarded, core, decision.nodes[0], self._over, rest))
         self.rests.append(rest)
 
     def _over(self, rest: _Rest) -> None:
