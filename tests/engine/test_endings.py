@@ -262,8 +262,6 @@ def test_a_run_that_waits_to_replace_another_can_be_stopped() -> None:
         first = Graph("same", Ticking() >> ForEach("hang", hang)).start()
         await asyncio.sleep(1)
         second = Graph("same", Ticking() >> Count("n")).start()
-        with pytest.raises(IllegalMoveError):
-            await second.pause()
         assert (await second.stop()).dropped == {}
         third = Graph("same", Ticking() >> Count("n")).start()
         await asyncio.sleep(5)

@@ -14,12 +14,12 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.engine.core import interrupts
 from streamweave_lab.engine.core.fusion import Chain
+from streamweave_lab.engine.loop import scheduler_of
 from streamweave_lab.errors import RunFailedError
 
 
 @pytest.fixture(autouse=True)
 def between_cells(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    monkeypatch.setattr("streamweave_lab.engine.loop.in_kernel", lambda: True)
     monkeypatch.setattr(interrupts._Kernel, "loop", None)
     before = signal.signal(signal.SIGINT, signal.SIG_IGN)
     yield
@@ -76,9 +76,16 @@ class Numbers(sw.AsyncSource[int]):
             yield [self.make(n)]
 
 
+def started_in_kernel(graph: sw.Graph) -> sw.LocalRun:
+    loop = asyncio.get_running_loop()
+    scheduler = scheduler_of(loop)
+    scheduler.is_guarded = interrupts.let_interrupts_in(loop)
+    return graph.start()
+
+
 def failure_of(graph: sw.Graph, then: Callable[[sw.LocalRun], Any] = lambda _: asyncio.sleep(0)) -> RunFailedError:
     async def main() -> RunFailedError:
-        run = graph.start()
+        run = started_in_kernel(graph)
         await then(run)
         with pytest.raises(RunFailedError) as failed:
             await asyncio.wait_for(run.done(), 60)
@@ -167,7 +174,7 @@ def test_an_interrupt_ends_a_restart_that_blocks() -> None:
             self.has_failed = True
             raise OSError("gone")
 
-    supervise = {"work": sw.Supervision("restart", backoff=0.001)}
+    supervise = {"work": sw.Supervision(policy="restart", backoff=0.001)}
     assert failure_of(sw.Graph("g", sw.Replay("n", range(9)) >> Fragile("work"), supervise=supervise)).node == "work"
 
 
@@ -193,7 +200,7 @@ def test_an_interrupt_of_a_healthy_run_goes_to_the_cell_that_awaits(step: str) -
 
     async def main() -> int:
         signal.signal(signal.SIGINT, cancel_cell)
-        run = sw.Graph("g", sw.Replay("n", range(9)) >> STEPS[step]() >> sw.Collect("out")).start()
+        run = started_in_kernel(sw.Graph("g", sw.Replay("n", range(9)) >> STEPS[step]() >> sw.Collect("out")))
         await run.done()
         assert signal.getsignal(signal.SIGINT) is cancel_cell
         return len(run["out"].items)
@@ -211,16 +218,14 @@ def test_the_interrupt_of_a_blocked_run_also_ends_a_cell_that_awaits_something_e
     async def main() -> str:
         cancelled = asyncio.Event()
         signal.signal(signal.SIGINT, lambda *_: cancelled.set())
-        run = sw.Graph("g", sw.Replay("n", range(9)) >> sw.Map("work", stuck) >> sw.Count("c")).start()
+        run = started_in_kernel(sw.Graph("g", sw.Replay("n", range(9)) >> sw.Map("work", stuck) >> sw.Count("c")))
         await asyncio.wait_for(cancelled.wait(), 60)
         return run.status().state
 
     assert asyncio.run(main()) == "failed"
 
 
-def test_no_handler_is_borrowed_outside_a_kernel(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("streamweave_lab.engine.loop.in_kernel", lambda: False)
-
+def test_no_handler_is_borrowed_outside_a_kernel() -> None:
     async def handler(seen: Any) -> Any:
         return seen, signal.getsignal(signal.SIGINT)
 
