@@ -8,11 +8,13 @@ import inspect
 import sys
 import textwrap
 import types
-from typing import TYPE_CHECKING, Any, ClassVar, Literal
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypedDict
 
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.connectors.messages.formats import takes_context
 from streamweave_lab.errors import GraphError
 from streamweave_lab.typehints import annotations_of, as_written, evaluated, hints_of, signature_of
 
@@ -118,6 +120,37 @@ def test_the_same_program_runs_where_annotations_are_texts():
     source = "from __future__ import annotations\n" + textwrap.dedent(UNQUOTED)
     exec(compile(source, "postponed.py", "exec", dont_inherit=True), vars(module))
     assert (module.items, module.most) == ([1], 4)
+
+
+AROUND_THE_GRAPH = {
+    "columns of a file": """
+        class Order(TypedDict):
+            paid: Money
+
+        class Refund(Order):
+            reason: str
+
+        file = sw.connectors.CSVFile("file", "refunds.csv", columns=Refund)
+        sw.Graph("refunds", sw.Replay("rows", [{"reason": "late", "paid": 1}]) >> file).run_to_end()
+        assert Path("refunds.csv").read_text().split() == ["paid,reason", "1,late"]
+    """,
+    "format of messages": """
+        def parse(data: bytes, context: SerializationContext) -> Money: ...
+
+        assert takes_context(parse)
+    """,
+}
+
+
+@pytest.mark.parametrize("program", AROUND_THE_GRAPH)
+def test_connectors_take_annotations_that_only_type_checkers_know(program, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    names = {"sw": sw, "Path": Path, "TypedDict": TypedDict, "takes_context": takes_context}
+    exec(late_annotations() + textwrap.dedent(AROUND_THE_GRAPH[program]), names)
+
+
+def late_annotations():
+    return "" if sys.version_info >= (3, 14) else "from __future__ import annotations"
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ from typing_extensions import is_typeddict
 
 from streamweave_lab.connectors.base.json_values import fields_of, to_json_line, to_jsonable
 from streamweave_lab.graph.batch import Failure
+from streamweave_lab.typehints import annotations_of
 
 
 def row_fields(item: Any) -> dict[str, Any]:
@@ -29,7 +30,7 @@ def names_in(kind: Any) -> tuple[str, ...]:
     if is_dataclass(kind):
         return tuple(field.name for field in fields(kind))
     if is_typeddict(kind):
-        return tuple(kind.__annotations__)
+        return tuple(annotations_of(kind))
     found = (getattr(kind, name, ()) for name in ("_fields", "__struct_fields__", "model_fields"))
     return tuple(next(filter(None, found), ()))
 

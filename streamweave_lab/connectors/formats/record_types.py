@@ -12,6 +12,7 @@ from typing_extensions import is_typeddict
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.dict_rows import RowBuilder, dict_builder
+from streamweave_lab.typehints import signature_of
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -95,7 +96,7 @@ def keeps_values(types: Any) -> bool:
         return type(types) is type(msgspec.Struct)
     is_generated = inspect.isfunction(types.__init__) and types.__init__.__code__.co_filename == "<string>"
     sets_plainly = types.__dataclass_params__.frozen or types.__setattr__ is object.__setattr__
-    takes_fields = set(inspect.signature(types).parameters) == {field.name for field in fields_of(types)}
+    takes_fields = set(signature_of(types).parameters) == {field.name for field in fields_of(types)}
     is_made_plainly = type(types).__call__ is type.__call__ and types.__new__ is object.__new__
     return is_generated and sets_plainly and takes_fields and is_made_plainly
 
@@ -112,7 +113,7 @@ def builder(types: Any, names: Sequence[str]) -> RowBuilder:
     dicts = dict_builder(names)
     if not isinstance(types, type) or is_typeddict(types):
         return dicts
-    parameters = inspect.signature(types).parameters.values()
+    parameters = signature_of(types).parameters.values()
     if [each.name for each in parameters if each.kind is each.POSITIONAL_OR_KEYWORD][: len(names)] == list(names):
         return lambda columns: list(map(types, *columns))
     return lambda columns: [types(**values) for values in dicts(columns)]

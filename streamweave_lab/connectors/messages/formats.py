@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from inspect import signature
 from typing import Any, Literal
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.showing import show
+from streamweave_lab.typehints import signature_of
 
 Format = Literal["json", "text", "bytes"] | Callable[..., Any]
 
@@ -24,7 +24,7 @@ def check_format(node: object, given: Format) -> None:
 def takes_context(function: Callable[..., Any]) -> bool:
     """Return whether a function wants a second argument, as those of a schema registry do."""
     try:
-        parameters = signature(function).parameters.values()
+        parameters = signature_of(function).parameters.values()
     except (TypeError, ValueError):  # many that are written in C do not tell
         return False
     positional = [each for each in parameters if each.kind in (each.POSITIONAL_ONLY, each.POSITIONAL_OR_KEYWORD)]
