@@ -8,9 +8,10 @@ from contextlib import contextmanager
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, find, settings
+from hypothesis import strategies as st
 
-from tests import messages, suites
+from tests import messages, sketches, suites
 from tests.benchmarks.kernels import reserve_ports_of_kernels
 from tests.examples import ARE_ALWAYS_THE_SAME, examples
 from tests.postgres import pgbouncer, pgbouncer_in_session_mode, postgres, postgres_server
@@ -75,6 +76,8 @@ def pytest_pycollect_makeitem() -> Any:
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Any:
     """Hide the tests and their imports from the garbage collector, which would stop for half a second to visit them."""
+    # At its first use, Hypothesis asks the collector who holds its generator, and warns if the holder is hidden.
+    find(st.none(), lambda _: True)
     gc.disable()
     try:
         return (yield)
@@ -84,9 +87,16 @@ def pytest_collection() -> Any:
         gc.freeze()
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call() -> Any:
+    with sketches.skipping_if_needed():
+        return (yield)
+
+
 def pytest_configure(config: pytest.Config) -> None:
     _stop_ignoring_signals()
     reserve_ports_of_kernels()
+    sketches.stand_in_if_missing()
     if config.getoption("reword", default=False):
         messages.reworded = {}
         pytest.raises, pytest.warns = _any_message(pytest.raises), _any_message(pytest.warns)

@@ -166,7 +166,8 @@ def test_a_second_array_under_the_same_key_is_not_passed_over(read, tmp_path):
 
 @each_json
 def test_deep_nesting_costs_one_value_and_names_the_limit(read, kind):
-    items, [refusal], _ = read(kind, ["1", "[" * 50_000 + "]" * 50_000, "2"])
+    depth = 150_000  # Python 3.14 reads as deep as the stack allows, which is some 50,000 levels
+    items, [refusal], _ = read(kind, ["1", "[" * depth + "]" * depth, "2"])
     assert items == [1, 2]
     assert "levels" in refusal
 

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.extras.alone import run
+from tests.sketches import needs_sketches
 
 pytestmark = pytest.mark.systems
 
@@ -81,13 +82,14 @@ print(sw.Graph('host', readings >> sw.Collect('all')).run_to_end()['all'].items)
 """,
             "HostReading",
         ),
-        (
+        pytest.param(
             "sketches",
             """
 half = sw.Window('half', sw.quantiles(float, 0.5), sw.Counting(items=3))
 print(sw.Graph('q', sw.Replay('n', [1, 2, 3]) >> half >> sw.Collect('all')).run_to_end()['all'].items)
 """,
             "2.0",
+            marks=needs_sketches,
         ),
         (
             "workers",

@@ -10,6 +10,7 @@ from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import MODULES, needing
 from tests.extras.alone import PROJECT, brought_modules, own_requirements
 from tests.messages import wording
+from tests.sketches import needs_sketches
 
 
 def test_a_missing_package_of_the_extra_is_named_with_the_remedy(monkeypatch: pytest.MonkeyPatch):
@@ -46,13 +47,25 @@ def test_a_part_of_a_shared_namespace_may_be_missing(monkeypatch: pytest.MonkeyP
         raise ModuleNotFoundError("No module named 'opentelemetry.sdk'", name="opentelemetry.sdk")
 
 
-@pytest.mark.parametrize("extra", MODULES)
+@pytest.mark.parametrize(
+    "extra", [*sorted(MODULES.keys() - {"sketches"}), pytest.param("sketches", marks=needs_sketches)]
+)
 def test_the_modules_of_an_extra_are_those_of_what_it_installs(extra: str):
     """Compared with the metadata of the installed packages."""
-    asked = {canonicalize_name(each.name) for each in own_requirements(extra)} - {"streamweave-lab"}
+    for_this_python = [each for each in own_requirements(extra) if each.marker is None or each.marker.evaluate()]
+    asked = {canonicalize_name(each.name) for each in for_this_python} - {"streamweave-lab"}
     found = brought_modules()
-    brought = {canonicalize_name(name) for module in MODULES[extra] for name in found[module.partition(".")[0]]}
+    tops = [module.partition(".")[0] for module in MODULES[extra]]
+    brought = {canonicalize_name(name) for top in tops for name in found.get(top, ())}
     assert asked <= brought
+
+
+@pytest.mark.parametrize(
+    ("python", "without_wheel"), [("3.14", {"datasketches"}), ("3.15", {"datasketches", "orjson"})]
+)
+def test_lab_asks_for_nothing_that_a_new_python_would_have_to_compile(python: str, without_wheel: set[str]):
+    asked = [each for extra in ("lab", "console") for each in own_requirements(extra) if each.name in without_wheel]
+    assert [each for each in asked if each.marker is None or each.marker.evaluate({"python_version": python})] == []
 
 
 def test_every_extra_for_users_is_known():
