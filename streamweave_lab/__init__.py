@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab import connectors, errors, operators
 from streamweave_lab.config.model import Config, live
 from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.completion import complete_nodes as _complete_nodes
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.names.expressions import col
 from streamweave_lab.graph.node import Node, Sink, Step
@@ -35,6 +36,7 @@ from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Se
 from streamweave_lab.tracebacks.hooks import shorten_tracebacks as _shorten_tracebacks
 
 _shorten_tracebacks()
+_complete_nodes()
 
 if TYPE_CHECKING:
     import os

@@ -67,12 +67,20 @@ class Awaiting:
 Coroutine.register(Awaiting)
 
 
+def _coroutine_of(verb: Callable[..., R], /, *args: Any, **kwargs: Any) -> R:
+    """Call an async method. That runs none of its code, so a TypeError is the caller's mistake, and no bug."""
+    try:
+        return verb(*args, **kwargs)
+    except TypeError as error:
+        raise TypeError(*error.args) from None
+
+
 def awaiting(verb: V) -> V:
     """Let a verb of a run return an Awaiting."""
 
     @wraps(verb)
     def asked(run: OwnRun, /, *args: Any, **kwargs: Any) -> Awaiting:
-        return Awaiting(run.name, verb.__name__, verb(run, *args, **kwargs))
+        return Awaiting(run.name, verb.__name__, _coroutine_of(verb, run, *args, **kwargs))
 
     return cast("V", asked)
 
@@ -85,10 +93,10 @@ def on_own_loop(
     @awaiting
     @wraps(verb)
     async def carried(run: Owned, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        asked = _coroutine_of(verb, run, *args, **kwargs)
         if run.loop is None or run.settled or run.loop is asyncio.get_running_loop():
-            return await verb(run, *args, **kwargs)
-        there = asyncio.run_coroutine_threadsafe(verb(run, *args, **kwargs), run.loop)
-        return await asyncio.wrap_future(there)
+            return await asked
+        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(asked, run.loop))
 
     return carried
 

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.checkpoint_writer import CheckpointWriter
@@ -34,6 +34,7 @@ from streamweave_lab.status.losses import Loss
 from streamweave_lab.status.trouble import trouble_of
 
 if TYPE_CHECKING:
+    from streamweave_lab.operators.sinks import Collect
     from streamweave_lab.state.savepoints import Savepoint
     from streamweave_lab.state.store import Reason
 
@@ -96,7 +97,9 @@ class LocalRun(OwnRun):
         if state is None:
             raise KeyError(f"run {self.name!r} has no node {name!r}; it has {', '.join(self.graph.nodes)}")
         trouble = partial(trouble_of, self, lambda run: read_losses(run.core))
-        return from_run(state.node, self, self.execution.secrets, trouble)
+        # Editors complete from this annotation, so it names the commonest result. Type checkers get Any.
+        node: Collect[Any] = from_run(cast("Any", state.node), self, self.execution.secrets, trouble)
+        return node
 
     # --- Looking at the run ---
 
@@ -298,6 +301,10 @@ class LocalRun(OwnRun):
         return asyncio.run_coroutine_threadsafe(asked(*args, **kwargs), loop)
 
     # Inside
+
+    def _node_to_complete(self, name: str) -> object:
+        state = self.core.by_name.get(name)
+        return state and state.node
 
     async def _until_started(self) -> None:
         # Only the earlier run is waited for. Its end has a time limit, and a store may stay away for ever.

@@ -164,6 +164,9 @@ class RemoteRun(Asking):
         self._rows[name].check()
         return RemoteNode(self, self._rows[name])
 
+    def _node_to_complete(self, name: str) -> object:
+        return RemoteNode
+
     if not TYPE_CHECKING:  # type checkers shall refuse these too
 
         def __getattr__(self, name: str) -> Any:

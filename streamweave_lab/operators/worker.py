@@ -42,8 +42,9 @@ def call_each(f: Callable[[Any], Any], items: list[Any]) -> Outcome:
             out.append(f(item))
         except KeyboardInterrupt:
             raise
-        except StopIteration:  # an iterator would take this error for the end of its items
-            failed.append((len(out) + len(failed), RuntimeError("the function raised StopIteration")))
+        except StopIteration as error:  # an iterator would take this error for the end of its items
+            instead = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
+            failed.append((len(out) + len(failed), instead))
         except BaseException as error:
             failed.append((len(out) + len(failed), error))
     return out, failed

@@ -16,6 +16,10 @@ E = TypeVar("E", bound=BaseException)
 _PACKAGE = __name__.partition(".")[0]
 _PROGRAMS = (f"{_PACKAGE}.examples", f"{_PACKAGE}.runbooks")
 """These use the package as a user's program does."""
+_CHECKS = f"{_PACKAGE}.testing"
+"""These assert something about the user's nodes. Any other assertion that fails is a bug."""
+_JUDGES_OF_VALUES = (f"{_PACKAGE}.graph.names", "pydantic")
+"""These calculate a `sw.col` with the user's values, and check the values of a Config."""
 _GENERATED = ("<chain>", "<aggregates>")
 _TYPICAL_OF_BUGS = (AssertionError, AttributeError, LookupError, NameError, TypeError)
 
@@ -40,8 +44,8 @@ def without_own_frames(error: E) -> E:
         is_explained = _explains_itself(each, entries)
         if reported_as is not None and not is_explained:
             is_explained = _is_explained_by(reported_as, each, entries)
-        if is_explained:
-            each.__traceback__ = _linked(_of_others(entries))
+        if is_explained and len(theirs := _of_others(entries)) < len(entries):
+            each.__traceback__ = _linked(theirs)
         members = each.exceptions if isinstance(each, BaseExceptionGroup) else ()
         behind = [other for other in (each.__context__, each.__cause__, *members) if other is not None]
         todo += [(other, each if is_explained else None) for other in behind]
@@ -66,11 +70,13 @@ def _explains_itself(error: BaseException, entries: Sequence[TracebackType]) -> 
     """Return whether this package has raised the error on purpose, or the system or an interrupt has caused it."""
     if isinstance(error, StreamweaveError | OSError) or not isinstance(error, Exception):
         return True
-    if not entries or isinstance(error, AssertionError):
+    if not entries or _owner(last := entries[-1]) is not _Owner.PACKAGE:
         return False
-    last = entries[-1]
-    is_raise_statement = last.tb_frame.f_code.co_code[last.tb_lasti] == opmap["RAISE_VARARGS"]
-    return is_raise_statement and _owner(last) is _Owner.PACKAGE
+    if isinstance(error, AssertionError):
+        return _module(last).startswith(_CHECKS)
+    if isinstance(error, ArithmeticError | ValueError) and _module(last).startswith(_JUDGES_OF_VALUES):
+        return True
+    return last.tb_frame.f_code.co_code[last.tb_lasti] == opmap["RAISE_VARARGS"]
 
 
 def _is_explained_by(report: BaseException, cause: BaseException, entries: Sequence[TracebackType]) -> bool:
@@ -95,15 +101,24 @@ def _of_others(entries: Sequence[TracebackType]) -> list[TracebackType]:
 
 
 def _owner(entry: TracebackType) -> _Owner:
-    file, module = entry.tb_frame.f_code.co_filename, str(entry.tb_frame.f_globals.get("__name__"))
+    file, module = entry.tb_frame.f_code.co_filename, _module(entry)
     package = module.partition(".")[0]
     if module.startswith(_PROGRAMS):
         return _Owner.USER
-    if package == _PACKAGE or file in _GENERATED:
+    if package == _PACKAGE or file in _GENERATED or (package == "pydantic" and _is_method_of_config(entry)):
         return _Owner.PACKAGE
     if package in sys.stdlib_module_names:
         return _Owner.PYTHON
     return _Owner.LIBRARY if "site-packages" in file or "dist-packages" in file else _Owner.USER
+
+
+def _module(entry: TracebackType) -> str:
+    return str(entry.tb_frame.f_globals.get("__name__"))
+
+
+def _is_method_of_config(entry: TracebackType) -> bool:
+    kinds = type(entry.tb_frame.f_locals.get("self")).__mro__
+    return any(kind.__module__.startswith(f"{_PACKAGE}.config") for kind in kinds)
 
 
 def _entries(error: BaseException) -> list[TracebackType]:

@@ -434,7 +434,7 @@ class NodeRunner:
         self.errors += 1
         self.core.failed_frames.free_with_next(error)
         if isinstance(error, StopIteration):  # loops in C would take it for the end of the items
-            error = RuntimeError("the function raised StopIteration")
+            error = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
         if time is not None:
             time = float(time)  # not a BehindTime, which is only for windows
         failure, kinds = Failure(self.node.name, item, error, time), self.error_kinds
