@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
+from threading import RLock
 from typing import Protocol
 
 
@@ -16,10 +18,36 @@ class Clock(Protocol):
         """Return seconds since 1970-01-01 UTC, for people and logs."""
 
 
-class SystemClock:
-    """The machine's clock. `now` agrees with `loop.time()` of asyncio."""
+class FineTime:
+    """Monotonic seconds where asyncio's clock moves in coarse ticks: 15.6 ms on Windows before Python 3.13.
 
-    now = staticmethod(time.monotonic)
+    That is too coarse for a time slice, and asyncio calls a timer up to a tick early. So this measures with a fine
+    clock, and stays one to three ticks ahead of the coarse one: no timer then comes before the instant it was set for.
+    """
+
+    def __init__(self, coarse: Callable[[], float], tick: float, fine: Callable[[], float]) -> None:
+        self._coarse, self._tick, self._fine = coarse, tick, fine
+        self._lock = RLock()  # a signal handler may ask too
+        self._now, self._asked_at = coarse() + tick, fine()
+
+    def now(self) -> float:
+        """Return the seconds. The two clocks may drift apart, so each call compares them."""
+        with self._lock:
+            least = self._coarse() + self._tick
+            before, self._asked_at = self._asked_at, self._fine()
+            self._now = min(max(self._now + (self._asked_at - before), least), least + 2 * self._tick)
+            return self._now
+
+
+def _monotonic() -> Callable[[], float]:
+    tick = time.get_clock_info("monotonic").resolution
+    return time.monotonic if tick <= 1e-6 else FineTime(time.monotonic, tick, time.perf_counter).now
+
+
+class SystemClock:
+    """The machine's clock. Timers of asyncio can be set for instants of `now`."""
+
+    now = staticmethod(_monotonic())
     wall = staticmethod(time.time)
     used = staticmethod(time.process_time)
     """Returns the processor time that this process has used in all its threads, in seconds."""

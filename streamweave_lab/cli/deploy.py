@@ -146,6 +146,8 @@ def systemd(target: str, folder: Path, executable: Path | None, systemd_version:
     """
     from streamweave_lab.ops.deploy.unit import NOTIFY_RELOAD, Systemd, units
 
+    if sys.platform == "win32":
+        raise click.UsageError("Windows has no systemd, and a unit needs the paths of Linux; write it there or in WSL")
     version = systemd_version or _systemd_here() or NOTIFY_RELOAD
     own, asked = _deployment(target, 0, asked)
     unit = Systemd(own, str(executable or _executable()), version, **asked)

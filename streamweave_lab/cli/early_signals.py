@@ -14,8 +14,12 @@ import threading
 from contextlib import suppress
 from functools import cache
 from types import FrameType
+from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+
+if TYPE_CHECKING:
+    import socket
 
 SAME_SECONDS = 0.5
 """A second signal within this time counts as the same one, because `timeout` and others send two."""
@@ -41,6 +45,9 @@ class EarlySignals:
     read.
     """
 
+    _wakeup: socket.socket
+    """Python writes the number of each signal to it, even while the main thread is blocked."""
+
     def __init__(self) -> None:
         self._installed: list[signal.Signals] = []
         self._exit_code: int | None = None
@@ -62,11 +69,7 @@ class EarlySignals:
             ):  # the parent process wants it ignored
                 signal.signal(number, self._arrived)
                 self._installed.append(number)
-        if hasattr(signal, "set_wakeup_fd"):
-            reading, writing = os.pipe()
-            os.set_blocking(writing, False)
-            signal.set_wakeup_fd(writing, warn_on_full_buffer=False)
-            threading.Thread(target=self._watch, args=(reading,), name="early signals", daemon=True).start()
+        self._begin_to_watch()
         if hasattr(os, "register_at_fork"):
             os.register_at_fork(after_in_child=self._forget)
 
@@ -92,9 +95,18 @@ class EarlySignals:
         if now - self._first_at > SAME_SECONDS:
             self._end_now(number)
 
-    def _watch(self, reading: int) -> None:
+    def _begin_to_watch(self) -> None:
+        import socket  # only now, because the handlers must not wait for it
+
+        reading, self._wakeup = socket.socketpair()  # on Windows, Python 3.11 cannot make a pipe non-blocking
+        reading.shutdown(socket.SHUT_WR)  # it may have got the number of a standard stream that was closed
+        self._wakeup.setblocking(False)
+        signal.set_wakeup_fd(self._wakeup.fileno(), warn_on_full_buffer=False)
+        threading.Thread(target=self._watch, args=(reading,), name="early signals", daemon=True).start()
+
+    def _watch(self, reading: socket.socket) -> None:
         """End the process if the main thread does not."""
-        while arrived := os.read(reading, 1):
+        while arrived := reading.recv(1):
             number = arrived[0]
             if number not in self._installed or number == SIGHUP or self._keeps_all:
                 continue

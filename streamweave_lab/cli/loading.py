@@ -6,6 +6,7 @@ import contextlib
 import importlib
 import importlib.util
 import inspect
+import os
 import pkgutil
 import sys
 import traceback
@@ -39,7 +40,8 @@ class Spec:
     def of(cls, text: str) -> Spec:
         """Parse an argument of the command line. Raises: LoadError."""
         place, colon, name = text.rpartition(":")
-        if not colon:
+        is_drive = sys.platform == "win32" and len(place) == 1 and name.startswith(("\\", "/"))
+        if not colon or is_drive:
             place, name = text, ""
         not_module = ":" in place and not Path(place).suffix and "/" not in place
         if not place or not_module or (name and not name.isidentifier()):
@@ -51,7 +53,7 @@ class Spec:
     @property
     def path(self) -> Path | None:
         """The path of the file; None for a module."""
-        is_file = self.place.endswith((".py", ".ipynb")) or "/" in self.place
+        is_file = self.place.endswith((".py", ".ipynb")) or "/" in self.place or os.sep in self.place
         return Path(self.place) if is_file else None
 
     def __str__(self) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import sqlite3
 from collections.abc import Iterable
@@ -31,7 +32,7 @@ def store_at(path: str, keep: int = KEEP) -> Store:
     """
     if path.startswith(("postgresql://", "postgres://")):
         return _database_at(path, keep)
-    if "://" in path or _is_folder(Path(path), path.endswith("/")):
+    if "://" in path or _is_folder(Path(path), path.endswith(("/", os.sep))):
         from streamweave_lab.state.folder_store import FolderStore
 
         try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import io
 import os
 import signal
@@ -29,6 +30,7 @@ def whole_process() -> Iterator[None]:
     open_missing_streams()
     from streamweave_lab.ops.log_sinks import make_stderr_safe
 
+    set_encodings()
     make_stderr_safe()
     name_output()
     code: Any = 0
@@ -59,6 +61,16 @@ def open_missing_streams() -> None:
         stream = os.fdopen(nothing, mode, encoding="utf-8", errors="backslashreplace")
         setattr(sys, name, stream)
         setattr(sys, f"__{name}__", stream)
+
+
+def set_encodings() -> None:
+    """Let standard output and error take any character. On Windows, pipes and files get UTF-8 instead of cp1252."""
+    for stream in (sys.stdout, sys.stderr):
+        if not isinstance(stream, io.TextIOWrapper) or stream.encoding.lower() == "utf-8":
+            continue
+        is_chosen = sys.platform != "win32" or "PYTHONIOENCODING" in os.environ
+        errors = "backslashreplace" if stream.errors == "strict" or not is_chosen else stream.errors
+        stream.reconfigure(encoding=stream.encoding if is_chosen else "utf-8", errors=errors)
 
 
 class _Output(io.FileIO):
@@ -105,7 +117,7 @@ def output_lost(error: OSError) -> int:
         nothing = os.open(os.devnull, os.O_WRONLY)
         os.dup2(nothing, sys.stdout.fileno())
         os.close(nothing)
-    if isinstance(error, BrokenPipeError):
+    if isinstance(error, BrokenPipeError) or (sys.platform == "win32" and error.errno == errno.EINVAL):
         return UNREAD
     with suppress(OSError, ValueError):
         click.echo(f"streamweave-lab: {OUTPUT} cannot be written: {error.strerror}", err=True)

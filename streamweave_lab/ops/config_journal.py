@@ -7,13 +7,13 @@ is reported, renamed and never continued. Secrets are masked before they get her
 from __future__ import annotations
 
 import errno
-import fcntl
 import json
 import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, fields, replace
+from functools import partial
 from hashlib import sha256
 from io import FileIO
 from itertools import count
@@ -26,6 +26,7 @@ from streamweave_lab.config.text import reason_of
 from streamweave_lab.errors import ConfigError, StateError
 from streamweave_lab.installation import VERSION
 from streamweave_lab.showing import show
+from streamweave_lab.state.system_files import lock, move_own_file, sync_folder
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -115,8 +116,8 @@ class Journal:
                 os.fsync(file.fileno())
                 return f"{self.path}: line {damage.number}, the last one, was incomplete and has been dropped"
             aside = _unused_name(self.path)
-            self.path.rename(aside)
-            _sync_folder(self.path.parent)
+            move_own_file(partial(self.path.rename, aside), file.close)
+            sync_folder(self.path.parent)
             what = f"line {damage.number} is damaged, {damage.how}"
             return f"{self.path}: {what}; it was renamed to {aside.name}, and a new one begins"
 
@@ -158,7 +159,7 @@ class Journal:
     def _content(self) -> bytes:
         try:
             with self.path.open("rb") as file:
-                fcntl.flock(file, fcntl.LOCK_SH)  # waits until no process is writing a line
+                lock(file.fileno(), shared=True, wait=True)  # waits until no process is writing a line
                 return file.read()
         except FileNotFoundError:
             return b""
@@ -211,11 +212,11 @@ class Journal:
         while True:
             new = not self.path.exists()
             with self.path.open("a+b", buffering=0) as file:  # a failed write must not be tried again later
-                fcntl.flock(file, fcntl.LOCK_EX)
+                lock(file.fileno(), wait=True)
                 if not self._is_current(file):
                     continue  # it was renamed while we waited
                 if new:
-                    _sync_folder(self.path.parent)
+                    sync_folder(self.path.parent)
                 file.seek(0)
                 yield file
                 return
@@ -269,15 +270,6 @@ def _unused_name(path: Path) -> Path:
 
 def _checksum(before: str, text: str) -> str:
     return sha256(f"{before} {text}".encode("utf-8", "backslashreplace")).hexdigest()
-
-
-def _sync_folder(folder: Path) -> None:
-    """Write a folder to the disk. Otherwise a new file in it may be missing after a power failure."""
-    place = os.open(folder, os.O_RDONLY)
-    try:
-        os.fsync(place)
-    finally:
-        os.close(place)
 
 
 __all__ = ["DamagedError", "Journal", "keep_history"]

@@ -58,7 +58,7 @@ def open_sink(sink: Sink) -> OpenSink:
         raise TypeError(f"a log goes to a path, a text stream or a function, not to {sink!r}")
     stream = sink.stream if isinstance(sink, SafeStream) else sink
     is_standard = stream is sys.__stdout__ or stream is sys.__stderr__
-    if is_standard and isinstance(stream, io.TextIOWrapper):
+    if is_standard and isinstance(stream, io.TextIOWrapper) and not _is_windows_console(stream):
         with contextlib.suppress(OSError, ValueError):  # it has no file, as under pythonw
             stream.flush()
             return FileSink(str(stream.name), os.dup(stream.fileno()))
@@ -68,6 +68,11 @@ def open_sink(sink: Sink) -> OpenSink:
         stream.flush()
 
     return FunctionSink(_name(stream, "name"), write)
+
+
+def _is_windows_console(stream: io.TextIOWrapper) -> bool:
+    """Return whether only the stream can write to its file: a console would take our bytes for its own code page."""
+    return sys.platform == "win32" and not stream.closed and stream.isatty()
 
 
 def _name(sink: object, attribute: str) -> str:
@@ -181,10 +186,10 @@ class SafeStream(io.TextIOBase):
 def make_stderr_safe() -> None:
     """Replace `sys.stderr`, so that a full disk or a closed pipe does not end a service.
 
-    Does nothing if `sys.stderr` was replaced already, or is not a file.
+    Does nothing if `sys.stderr` was replaced already, is not a file, or is a console of Windows.
     """
     stream = sys.stderr
-    if stream is not sys.__stderr__ or not isinstance(stream, io.TextIOWrapper):
+    if stream is not sys.__stderr__ or not isinstance(stream, io.TextIOWrapper) or _is_windows_console(stream):
         return
     with contextlib.suppress(OSError, ValueError):
         stream.flush()

@@ -6,6 +6,7 @@ import copy
 import errno
 import os
 import socket
+import sys
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from os import PathLike
@@ -268,7 +269,8 @@ def port_problems(host: str, port: int) -> Iterator[str]:
         family, kind, proto, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
         with socket.socket(family, kind, proto) as trial:
             # Servers set this too; without it, a port that was just closed would count as in use.
-            trial.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if sys.platform != "win32":  # there it allows a port that is in use
+                trial.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             trial.bind(address)
     except (OSError, OverflowError, UnicodeError) as error:
         problem = f"port {port} of {host} cannot be used: {_why(error)}"

@@ -268,6 +268,8 @@ class NotifySocket:
     """Sends assignments such as "READY=1" to the service manager. Never blocks; ignores a manager that is gone."""
 
     def __init__(self, address: str) -> None:
+        if not hasattr(socket, "AF_UNIX"):
+            raise ConfigError(f"environment {SOCKET}", ("it is for systemd, which Windows does not have; unset it",))
         if address[:1] not in ("/", "@") or len(address) < 2:
             remedy = "systemd sets an absolute path, or @ and the name of an abstract socket; unset it"
             raise ConfigError(f"environment {SOCKET}", (f"{address!r} is not a socket: {remedy}",))

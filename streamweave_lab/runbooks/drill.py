@@ -15,6 +15,7 @@ from typing import Any, ClassVar
 
 from streamweave_lab.runbooks import orders, prometheus, supervisor
 from streamweave_lab.runbooks.incident import Incident
+from streamweave_lab.runbooks.shell import check_shell
 from streamweave_lab.runbooks.waiting import wait_until
 
 _RUN = (sys.executable, "-c", "from streamweave_lab.cli.main import main; main(prog_name='streamweave-lab')", "run")
@@ -24,12 +25,13 @@ _LAST_ORDERS = 3000
 class FireDrill:
     """Everything that one drill starts. It ends with `close`, with the next drill of this kernel, or with the kernel.
 
-    Raises: FileNotFoundError if Prometheus is not installed.
+    Raises: FileNotFoundError if Prometheus is not installed; StreamweaveError on Windows.
     """
 
     _current: ClassVar[FireDrill | None] = None
 
     def __init__(self) -> None:
+        check_shell()
         self._prometheus = prometheus.find_prometheus()
         if FireDrill._current is not None:
             FireDrill._current.close()

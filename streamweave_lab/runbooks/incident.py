@@ -17,6 +17,7 @@ from streamweave_lab.config.secrets import MASK
 from streamweave_lab.errors import UnreachableError
 from streamweave_lab.http import client
 from streamweave_lab.http.remote_run import RemoteRun, attach, read_status
+from streamweave_lab.runbooks.shell import check_shell
 from streamweave_lab.runbooks.waiting import PATIENCE, wait_until
 from streamweave_lab.status.document import Status
 
@@ -43,6 +44,7 @@ class Incident:
     def __init__(
         self, url: str, token_file: str = "", *, ca_file: str = "", approve: bool = False, folder: str | Path = ""
     ) -> None:
+        check_shell()
         if not isinstance(approve, bool):  # papermill passes "false" and "no" as text, which would count as true
             raise TypeError(f"approve must be True or False, not {approve!r}")
         self.url, self.approve, self.folder = client.address(url), approve, Path(folder)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from streamweave_lab.errors import StateError
+from streamweave_lab.state.system_files import may_be_open
 
 E = TypeVar("E", bound=BaseException)
 
@@ -166,6 +167,8 @@ def _remedy(error: BaseException, done: str, what: str) -> str:
         return f"free space on its disk, or use {what} on a larger one"
     if isinstance(error, OSError) and error.errno == errno.ENOENT and done == "read":
         return ""  # the reason, that it is missing, says enough
+    if may_be_open(error):
+        return f"if another program has it open, close it there; otherwise {_PERMISSION}"
     if code is not None:
         return _SQLITE_REMEDIES.get(code & 0xFF, "")
     return _REMEDIES.get(error.errno or 0, "") if isinstance(error, OSError) else ""

@@ -13,6 +13,7 @@ from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.extras import needing
+from streamweave_lab.state.system_files import patiently, sync_folder
 
 STALE = 3600.0
 """Seconds after which a temporary folder counts as left by a crash."""
@@ -82,16 +83,16 @@ class LocalFiles:
             self._create_base()
             target.mkdir(parents=True, exist_ok=True)
             for above in Path(folder).parents:
-                _sync_folder(self.base / above)
+                sync_folder(self.base / above)
         for name, content in files:
             temporary = target / f".tmp-{uuid4().hex}"
             try:
                 _write_durably(temporary, content)
-                temporary.replace(target / name)
+                patiently(temporary.replace, target / name)
             except BaseException:
                 temporary.unlink(missing_ok=True)
                 raise
-        _sync_folder(target)
+        sync_folder(target)
 
     def create_folder(self, folder: str, files: Mapping[str, bytes]) -> None:
         """Write the files to a temporary folder, and rename that; see `Files`."""
@@ -103,20 +104,20 @@ class LocalFiles:
         try:
             for name, content in files.items():
                 _write_durably(temporary / name, content)
-            _sync_folder(temporary)
+            sync_folder(temporary)
             target.parent.mkdir(exist_ok=True)
             _rename(temporary, target)
         except BaseException:
             shutil.rmtree(temporary, ignore_errors=True)
             raise
         for above in {target.parent, self.base}:
-            _sync_folder(above)
+            sync_folder(above)
 
     def delete_folder(self, folder: str, last: str) -> None:
         """Rename the folder, so that it disappears in one step, and delete it; see `Files`."""
         gone = self.base / f".gone-{folder.replace('/', '-')}-{uuid4().hex}"
         with suppress(FileNotFoundError):  # another process has pruned it
-            (self.base / folder).rename(gone)
+            patiently((self.base / folder).rename, gone)
             shutil.rmtree(gone, ignore_errors=True)
         if "/" in folder:
             with suppress(OSError):
@@ -148,19 +149,9 @@ def _write_durably(path: Path, content: bytes) -> None:
         os.fsync(file.fileno())
 
 
-def _sync_folder(folder: Path) -> None:
-    if os.name == "nt":  # Windows cannot open a folder, and does not need this
-        return
-    handle = os.open(folder, os.O_RDONLY)
-    try:
-        os.fsync(handle)
-    finally:
-        os.close(handle)
-
-
 def _rename(source: Path, target: Path) -> None:
     try:
-        source.rename(target)
+        patiently(source.rename, target)
     except OSError as error:
         if error.errno in (errno.ENOTEMPTY, errno.EEXIST, errno.ENOTDIR):
             raise FileExistsError(errno.EEXIST, "it exists already", str(target)) from None

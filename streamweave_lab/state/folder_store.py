@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -354,7 +355,9 @@ class FolderStore(OwnNames):
 
 def _files_at(base: str, options: Mapping[str, Any]) -> Files:
     if base.startswith("file://"):
-        return LocalFiles(Path(base.removeprefix("file://")))
+        path = base.removeprefix("file://")
+        has_drive = sys.platform == "win32" and path[2:3] == ":"  # as in file:///C:/checkpoints
+        return LocalFiles(Path(path.removeprefix("/") if has_drive else path))
     return RemoteFiles(base, options) if "://" in base else LocalFiles(Path(base))
 
 

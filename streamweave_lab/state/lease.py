@@ -6,13 +6,13 @@ import json
 import os
 import re
 import socket
-import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
+from io import FileIO
 from pathlib import Path
 from threading import Lock, RLock
 from typing import Any, ClassVar
@@ -23,6 +23,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.state.file_errors import error_text
 from streamweave_lab.state.store import Checkpoint, Info
+from streamweave_lab.state.system_files import lock, move_own_file
 from streamweave_lab.state.turns import turn
 
 Write = Callable[[Checkpoint], Info]
@@ -169,7 +170,7 @@ class LocalLease(Lease):
         while self._handle is None:
             handle = os.open(self._path, os.O_RDWR | os.O_CREAT, 0o666)
             try:
-                _lock(handle)
+                lock(handle)
                 if self._is_there(handle):  # else the previous owner has just deleted the file
                     self._handle = handle
             except (BlockingIOError, PermissionError) as error:
@@ -189,7 +190,7 @@ class LocalLease(Lease):
         except FileNotFoundError:
             return None
         try:
-            _lock(handle, shared=True)  # for an instant: the file was left by a run that was killed
+            lock(handle, shared=True)  # for an instant: the file was left by a run that was killed
         except (BlockingIOError, PermissionError):
             return self.held_by(LeaseOwner.from_json(os.read(handle, 4096)), _FREE)
         finally:
@@ -209,36 +210,20 @@ class LocalLease(Lease):
     def _release(self) -> None:
         handle, self._handle = self._handle, None
         if handle is not None:
-            try:
+            with FileIO(handle) as file:
                 if self._is_there(handle):
-                    self._path.unlink()  # Windows refuses while the file is open, which does no harm
-            finally:
-                os.close(handle)
+                    move_own_file(self._path.unlink, file.close)
 
 
 _TRIES = 10_000
 """How often `take` tries again, because `taken` briefly locks the file too."""
 _FREE = "the store is free as soon as that process has ended"
 
-if sys.platform == "win32":
-    import msvcrt
-
-    _FAR = 1 << 30
-
-    def _lock(handle: int, *, shared: bool = False) -> None:  # noqa: ARG001 - Windows has one kind of lock
-        os.lseek(handle, _FAR, os.SEEK_SET)  # others cannot read what is locked, so lock far behind the content
-        msvcrt.locking(handle, msvcrt.LK_NBLCK, 1)
-else:
-    import fcntl
-
-    def _lock(handle: int, *, shared: bool = False) -> None:
-        fcntl.flock(handle, (fcntl.LOCK_SH if shared else fcntl.LOCK_EX) | fcntl.LOCK_NB)
-
 
 def _is_lock_shared(handle: int) -> bool:
     """Return whether the lock is shared, as in `LocalLease._taken`, or was just released."""
     try:
-        _lock(handle, shared=True)
+        lock(handle, shared=True)
     except (BlockingIOError, PermissionError):
         return False
     return True
@@ -308,7 +293,7 @@ def process_identity(pid: int) -> str:
     Return "" if the system does not say, or there is no such process.
     """
     try:
-        stat = Path(f"/proc/{pid}/stat").read_text()
+        stat = Path(f"/proc/{pid}/stat").read_text("utf-8", "replace")
         return f"{Path('/proc/self/ns/pid').readlink()} {stat.rpartition(')')[2].split()[19]}"
     except (OSError, IndexError):
         return ""

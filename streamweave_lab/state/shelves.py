@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Protocol
 
 from streamweave_lab.state.folder_files import RemoteFiles
+from streamweave_lab.state.system_files import patiently
 
 
 class Shelf(Protocol):
@@ -82,7 +83,8 @@ class FolderShelf:
 
     def delete(self, name: str) -> None:
         """Delete a file; see `Shelf`."""
-        (self._folder / name).unlink(missing_ok=True)
+        with suppress(FileNotFoundError):
+            patiently((self._folder / name).unlink)
 
     def free_bytes(self) -> int | None:
         """Return the room on the folder's disk; None if the disk does not tell its size."""

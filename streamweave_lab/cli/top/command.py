@@ -273,25 +273,43 @@ class Keyboard:
         return os.read(self._descriptor, 64).decode("utf-8", "replace")  # an arrow key sends several bytes at once
 
 
-@contextmanager
-def keyboard() -> Iterator[Keyboard]:
-    """Read keys without Enter and without showing them, and restore the terminal afterwards."""
-    try:
-        import termios
-        import tty
-    except ImportError:  # on Windows only Ctrl-C works
-        yield Keyboard(None)
-        return
-    if not sys.stdin.isatty():
-        yield Keyboard(None)
-        return
-    descriptor = sys.stdin.fileno()
-    before = termios.tcgetattr(descriptor)
-    try:
-        tty.setcbreak(descriptor)
-        yield Keyboard(descriptor)
-    finally:
-        termios.tcsetattr(descriptor, termios.TCSADRAIN, before)
+if sys.platform == "win32":
+    import msvcrt
+
+    class _ConsoleKeyboard(Keyboard):
+        """Reads keys from a console of Windows, which neither shows them nor waits for Enter."""
+
+        def key(self, timeout: float) -> str | None:
+            until = SYSTEM_CLOCK.now() + timeout
+            while not msvcrt.kbhit():
+                if SYSTEM_CLOCK.now() >= until:
+                    return None
+                Event().wait(0.02)
+            key = msvcrt.getwch()
+            return key + msvcrt.getwch() if key in ("\x00", "\xe0") else key  # an arrow key comes in two parts
+
+    @contextmanager
+    def keyboard() -> Iterator[Keyboard]:
+        """Read keys without Enter and without showing them."""
+        yield _ConsoleKeyboard(None) if sys.stdin.isatty() else Keyboard(None)
+
+else:
+    import termios
+    import tty
+
+    @contextmanager
+    def keyboard() -> Iterator[Keyboard]:
+        """Read keys without Enter and without showing them, and restore the terminal afterwards."""
+        if not sys.stdin.isatty():
+            yield Keyboard(None)
+            return
+        descriptor = sys.stdin.fileno()
+        before = termios.tcgetattr(descriptor)
+        try:
+            tty.setcbreak(descriptor)
+            yield Keyboard(descriptor)
+        finally:
+            termios.tcsetattr(descriptor, termios.TCSADRAIN, before)
 
 
 __all__ = ["Controls", "print_once", "result_of", "top", "watch"]

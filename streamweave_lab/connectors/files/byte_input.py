@@ -11,6 +11,7 @@ from streamweave_lab.connectors.base.read_ahead import ReadAhead
 from streamweave_lab.connectors.files.compression import HEAD, PIECE, compression_of, unpack, unzip
 from streamweave_lab.connectors.files.pooled_file import PooledFile
 from streamweave_lab.state.file_errors import explain_errors, explained
+from streamweave_lab.state.system_files import open_to_read
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -105,7 +106,7 @@ class LocalInput(ByteInput):
         self._path = path
         self._pieces: Iterator[bytes] | None = None
         with explain_errors(path, "read"):
-            self._file: Any = PooledFile(path) if is_pooled else path.open("rb", buffering=0)
+            self._file: Any = PooledFile(path) if is_pooled else open_to_read(path)
 
     def stat(self) -> os.stat_result:
         """Return the facts of the open file, also if it was renamed or deleted."""

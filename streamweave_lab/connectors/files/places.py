@@ -19,6 +19,7 @@ from streamweave_lab.connectors.files.urls import Url, is_url, warn_nobody
 from streamweave_lab.connectors.files.web.charsets import in_charset
 from streamweave_lab.connectors.files.web.pages import unless_page
 from streamweave_lab.state.file_errors import explain_errors
+from streamweave_lab.state.system_files import open_to_read
 
 STDIN = Path("-")
 
@@ -213,7 +214,7 @@ def _open_local(path: Path, *, is_pooled: bool) -> IO[bytes]:
         return os.fdopen(os.dup(sys.stdin.fileno()), "rb", buffering=0)
     if path.is_fifo() and sys.platform == "linux":  # a plain open waits for a writer, and cannot be stopped
         return os.fdopen(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb", buffering=0)
-    return path.open("rb", buffering=0)
+    return open_to_read(path)
 
 
 def _is_readable(file: IO[bytes]) -> bool:

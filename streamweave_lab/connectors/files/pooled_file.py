@@ -9,6 +9,8 @@ from pathlib import Path
 from threading import BoundedSemaphore
 from typing import Any
 
+from streamweave_lab.state.system_files import open_to_read
+
 MOST_OPEN = 48
 """How many such files of the whole process stay open. The others are opened for each read."""
 
@@ -82,7 +84,7 @@ class PooledFile(io.RawIOBase):
     def _open(self) -> io.FileIO:
         if self.closed:
             raise ValueError(f"{self.name} is closed")
-        file = io.FileIO(self.name)
+        file = open_to_read(self.name)
         try:
             self._check(file)
         except BaseException:

@@ -12,7 +12,7 @@ def write_files(folder: Path, files: Mapping[str, str]) -> list[Path]:
     written = []
     for name, text in sorted(files.items()):
         path = folder / name
-        path.write_text(text, encoding="utf-8")
+        path.write_text(text, encoding="utf-8", newline="\n")
         written.append(path)
     return written
 

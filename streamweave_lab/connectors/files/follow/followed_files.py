@@ -185,7 +185,11 @@ def list_entries(root: Path, wanted: Iterable[str], tracks: list[Track]) -> Step
 
 def target_of(root: Path, name: str) -> str | None:
     """Return the path from `root` to which a name leads by symbolic links, or None if it has none."""
-    target = os.path.relpath((root / name).resolve(), root.resolve())
+    place = (root / name).resolve()
+    try:
+        target = os.path.relpath(place, root.resolve()).replace(os.sep, "/")
+    except ValueError:  # it is on another drive of Windows
+        target = place.as_posix()
     return None if target == name else target
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 
 from streamweave_lab.connectors.files.write.file_names import check_no_lines
-from streamweave_lab.connectors.files.write.growing_file import sync_folder
+from streamweave_lab.state.system_files import patiently, sync_folder
 
 
 class Counts:
@@ -49,7 +49,7 @@ class Counts:
                 raise FileExistsError(problem)
             for file in [*self._of_others(writer), *old]:
                 with suppress(FileNotFoundError):
-                    file.rename(bin_ / file.name)
+                    patiently(file.rename, bin_ / file.name)
             if create:
                 self._path.touch()
             sync_folder(self._path.parent)

@@ -15,9 +15,7 @@ from typing import Any, Literal
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explained
-
-if sys.platform != "win32":  # Windows has no such lock, so two writers of one file are not noticed there
-    from fcntl import LOCK_EX, LOCK_NB, LOCK_SH, flock
+from streamweave_lab.state.system_files import lock, patiently, sync_folder
 
 _DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 TAIL = 1024
@@ -43,6 +41,7 @@ class GrowingFile:
         except OSError as error:
             raise explained(path, "written", error) from error
         _lock(self._file, path, node)
+        self._number = os.fstat(self._file.fileno()).st_ino
         self.size = self._file.seek(0, os.SEEK_END)
         """Its size in bytes, as far as this writer knows."""
         self.tail = self.read(max(0, self.size - TAIL))
@@ -104,6 +103,11 @@ class GrowingFile:
 
     # --- Look ---
 
+    @property
+    def is_closed(self) -> bool:
+        """Whether it was closed."""
+        return self._file.closed
+
     def change(self) -> Change:
         """Return what another program has done to the file since the last write."""
         here = os.fstat(self._file.fileno())
@@ -134,7 +138,7 @@ class GrowingFile:
         """Return the folder in which the file is now, or at least was."""
         try:
             return Path(f"/proc/self/fd/{self._file.fileno()}").readlink().parent
-        except OSError:
+        except (OSError, ValueError):  # this is not Linux, or the file is closed
             return self.path.parent
 
     def ends_line(self, size: int) -> bool:
@@ -152,7 +156,7 @@ class GrowingFile:
     # --- Internal ---
 
     def _mark(self, size: int, tail: bytes) -> dict[str, Any]:
-        return {"file": os.fstat(self._file.fileno()).st_ino, "bytes": size, "tail": digest(tail)}
+        return {"file": self._number, "bytes": size, "tail": digest(tail)}
 
     def _write_error(self, error: OSError) -> OSError:
         if error.errno not in _DISK_FULL:
@@ -163,10 +167,8 @@ class GrowingFile:
 
 
 def _lock(file: FileIO, path: Path, node: str, *, only_to_look: bool = False) -> None:
-    if sys.platform == "win32":
-        return
     try:
-        flock(file, (LOCK_SH if only_to_look else LOCK_EX) | LOCK_NB)
+        lock(file.fileno(), shared=only_to_look)
     except BlockingIOError as error:
         file.close()
         raise StateError(
@@ -205,20 +207,10 @@ def replace_durably(path: Path, blocks: Iterable[bytes]) -> None:
         file.writelines(blocks)
         file.flush()
         os.fsync(file.fileno())
-    new.replace(path)
+    patiently(new.replace, path)
     sync_folder(path.parent)
 
 
 def digest(tail: bytes) -> str:
     """Return a short text that identifies some bytes."""
     return sha256(tail).hexdigest()[:32]
-
-
-def sync_folder(folder: Path) -> None:
-    """Make sure that a new file survives a power failure. Windows has no such call."""
-    if hasattr(os, "O_DIRECTORY"):
-        descriptor = os.open(folder, os.O_DIRECTORY)
-        try:
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)

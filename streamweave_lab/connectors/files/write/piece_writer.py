@@ -12,8 +12,8 @@ from typing import IO
 
 from streamweave_lab.connectors.base.destination import begun_anew
 from streamweave_lab.connectors.files.write.counts import Counts
-from streamweave_lab.connectors.files.write.growing_file import sync_folder
 from streamweave_lab.state.file_errors import explain_errors
+from streamweave_lab.state.system_files import sync_folder
 
 
 class PieceWriter:

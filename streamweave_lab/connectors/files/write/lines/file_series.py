@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from functools import partial
 from pathlib import Path
 from threading import Lock
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -13,7 +14,8 @@ from streamweave_lab.connectors.files.write.file_names import next_number, numbe
 from streamweave_lab.connectors.files.write.growing_file import TAIL, GrowingFile, digest
 from streamweave_lab.connectors.files.write.lines.moved_files import count_lines, find_file, mark_in, remove_bytes
 from streamweave_lab.connectors.files.write.lines.record import Entry, Record
-from streamweave_lab.state.file_errors import explain_errors
+from streamweave_lab.state.file_errors import explained
+from streamweave_lab.state.system_files import may_be_open, move_own_file
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -23,6 +25,8 @@ if TYPE_CHECKING:
 
 _PATIENCE = 1.0
 """How many seconds a program that renamed the file has to create the next one. logrotate expects to do this itself."""
+_NEXT_TRY = 1.0
+"""After how many seconds to try again to rename a full file that another program has open."""
 _MOST_OPEN = 32
 """How many earlier files may stay open until they are on the disk."""
 
@@ -61,6 +65,8 @@ class FileSeries:
         self._left_lock = Lock()
         self._missing_since: float | None = None
         self._cannot_open = False
+        self._refused_at: float | None = None
+        """When the full file could not be renamed, because another program has it open."""
         self.file = GrowingFile(path, node.name)
         try:
             self._record = Record(path, keeps_all)  # only now, when no other writer can add to it
@@ -113,7 +119,7 @@ class FileSeries:
         fitting: list[bytes] = []
         size = self.file.size
         for line in lines:
-            if size and size + len(line) > self._max_bytes:
+            if size and size + len(line) > self._max_bytes and not self._must_wait():
                 self._write(b"".join(fitting))
                 self.complete()
                 fitting, size = [], self.file.size
@@ -128,9 +134,26 @@ class FileSeries:
         if self.file is not full or not full.size:  # another program has just moved or emptied it
             return
         place = numbered_file(self._path, next_number(self._path))
-        with explain_errors(self._path, "renamed"):
-            self._path.rename(place)
+        try:
+            move_own_file(partial(self._path.rename, place), full.close)
+        except OSError as error:
+            if full.is_closed:
+                self.file = GrowingFile(self._path, self._node.name)
+            if not may_be_open(error):
+                raise explained(self._path, "renamed", error) from error
+            self._put_off_renaming()
+            return
+        self._refused_at = None
         self._begin_file(own=True)
+
+    def _put_off_renaming(self) -> None:
+        if self._refused_at is None:
+            text = f"{self._path} is complete, but cannot be renamed while another program has it open"
+            self._node.tell("sink.file_changed", f"{text}; it grows until that program closes it", "warning")
+        self._refused_at = self._node.clock.now()
+
+    def _must_wait(self) -> bool:
+        return self._refused_at is not None and self._node.clock.now() < self._refused_at + _NEXT_TRY
 
     def follow(self, *, at_once: bool = False) -> None:
         """Look what other programs have done to the file, and continue accordingly."""

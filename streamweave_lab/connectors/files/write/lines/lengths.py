@@ -9,7 +9,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from streamweave_lab.connectors.files.write.growing_file import sync_folder
+from streamweave_lab.state.system_files import sync_folder
 
 _TAIL = 4096
 """So many bytes before its end show whether a file is still the same."""

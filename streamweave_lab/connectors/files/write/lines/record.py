@@ -9,7 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NotRequired, TypedDict
 
-from streamweave_lab.connectors.files.write.growing_file import replace_durably, sync_folder
+from streamweave_lab.connectors.files.write.growing_file import replace_durably
+from streamweave_lab.state.system_files import sync_folder
 
 _MOST_ENTRIES = 1_000
 """How many files a resumed run can find again. While its graph has a savepoint, it can find all."""

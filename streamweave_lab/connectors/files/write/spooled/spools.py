@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import IO, Any, NamedTuple, Protocol
 from uuid import uuid4
@@ -17,14 +18,10 @@ from msgspec import msgpack
 
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.file_names import next_number, numbered_file
-from streamweave_lab.connectors.files.write.growing_file import (
-    check_can_create,
-    check_free,
-    replace_durably,
-    sync_folder,
-)
+from streamweave_lab.connectors.files.write.growing_file import check_can_create, check_free, replace_durably
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explain_errors
+from streamweave_lab.state.system_files import patiently, sync_folder
 
 BLOCK = 1 << 20
 """How many bytes are read at a time."""
@@ -154,7 +151,7 @@ class Spools:
                     file.flush()
                     os.fsync(file.fileno())
                 if not is_done():  # a worker that hangs here finds its draft removed by `discard`
-                    draft.replace(target)
+                    patiently(draft.replace, target)
                     sync_folder(target.parent)
             except FileNotFoundError:
                 if not is_done():
@@ -171,7 +168,7 @@ class Spools:
     def discard(self, writer: str, number: int) -> None:
         """Remove a spool and all drafts of its file."""
         for file in (*self.counts.folder.glob(f"{number}-*.draft"), self.spool(writer, number)):
-            file.unlink(missing_ok=True)
+            patiently(partial(file.unlink, missing_ok=True))
 
     def restore_schema(self, schema: Any) -> None:
         """Continue with the columns of a checkpoint. Raises: StateError if the sink was given others."""
