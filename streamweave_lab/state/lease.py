@@ -152,17 +152,30 @@ class Lease(ABC):
 class LocalLease(Lease):
     """A lease on a store on this machine's disks: a lock of the system on the file `path`, which ends with the process.
 
-    The file exists only while the lease is held, or after a crash.
+    The file exists only while the lease is held, or after a crash. `released` is called after its release.
     """
 
-    def __init__(self, path: Path, graph: str, what: str, write: Write, alive: Callable[[], bool]) -> None:
-        self._path = Path(os.path.realpath(path))
+    def __init__(
+        self,
+        path: Path,
+        graph: str,
+        what: str,
+        write: Write,
+        alive: Callable[[], bool],
+        released: Callable[[], object] = bool,
+    ) -> None:
+        self._path, self._released = Path(os.path.realpath(path)), released
         self._handle: int | None = None
         super().__init__(str(self._path), graph, what, write, alive)
 
     def __del__(self) -> None:
         if self._handle is not None:  # nobody can write with this lease any more
             os.close(self._handle)
+
+    @property
+    def is_held(self) -> bool:
+        """Whether it was taken and not released."""
+        return self._handle is not None
 
     def _take(self) -> None:
         self._path.parent.mkdir(parents=True, exist_ok=True)
@@ -210,9 +223,12 @@ class LocalLease(Lease):
     def _release(self) -> None:
         handle, self._handle = self._handle, None
         if handle is not None:
-            with FileIO(handle) as file:
-                if self._is_there(handle):
-                    move_own_file(self._path.unlink, file.close)
+            try:
+                with FileIO(handle) as file:
+                    if self._is_there(handle):
+                        move_own_file(self._path.unlink, file.close)
+            finally:
+                self._released()
 
 
 _TRIES = 10_000

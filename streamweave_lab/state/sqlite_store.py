@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import sqlite3
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from os import PathLike
@@ -12,7 +13,7 @@ from pathlib import Path
 from tempfile import gettempdir
 from threading import RLock
 from uuid import uuid4
-from weakref import finalize
+from weakref import WeakSet, finalize
 
 from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.state.file_errors import DAMAGE_REMEDY, error_text, is_outage
@@ -33,7 +34,8 @@ class SqliteStore(TransactionalStore):
 
     The file may have other tables too. It must be on a disk of this machine, because SQLite's locks do not work over
     networks. Copying the file alone, without its `-wal`, copies all checkpoints, unless another program was reading
-    while the last ones were written; the next write mends that.
+    while the last ones were written; the next write mends that. On Windows the file is open only during a run or a
+    call, because an open file cannot be moved or deleted there.
     """
 
     _damage_errors = (sqlite3.DatabaseError, UnicodeDecodeError)
@@ -44,6 +46,8 @@ class SqliteStore(TransactionalStore):
         self._identity = uuid4().hex
         self._lock = RLock()
         self._open: sqlite3.Connection | None = None
+        self._close_open: Callable[[], object] = bool
+        self._leases: WeakSet[LocalLease] = WeakSet()
         self._upgraded: sqlite3.Connection | None = None
         """The connection that knows that the tables for pieces exist."""
         self._graphs: dict[int, str | None] = {}
@@ -93,9 +97,18 @@ class SqliteStore(TransactionalStore):
     def close(self) -> None:
         """Close the file."""
         with self._lock:
-            if self._open is not None:
-                self._open.close()
+            self._close_open()
             self._open = None
+
+    def _close_if_idle(self) -> None:
+        """On Windows, close the file unless a run has a lease, or a transaction is under way and will do this."""
+        if sys.platform == "win32" and str(self.path) != ":memory:" and self._lock.acquire(blocking=False):
+            try:
+                is_in_use = any(lease.is_held for lease in self._leases.copy())
+                if self._open is not None and not (is_in_use or self._open.in_transaction):
+                    self.close()
+            finally:
+                self._lock.release()
 
     def _check_file(self) -> None:
         """Refuse a file that can never take a checkpoint. One that is missing or locked will take one later."""
@@ -112,7 +125,9 @@ class SqliteStore(TransactionalStore):
         if str(self.path) == ":memory:":  # each such store is a database of its own
             real = Path(gettempdir(), f"streamweave-{self._identity}")
         lock = real.with_name(f"{real.name}-{file_name_for(graph)}.held")
-        return LocalLease(lock, graph, str(self.path), self.write, alive)
+        lease = LocalLease(lock, graph, str(self.path), self.write, alive, self._close_if_idle)
+        self._leases.add(lease)
+        return lease
 
     # --- Transactions ---
 
@@ -130,6 +145,8 @@ class SqliteStore(TransactionalStore):
                         db.execute("ROLLBACK")
             except (sqlite3.Error, UnicodeDecodeError, OSError) as error:
                 raise StateError(error_text(self.path, "read", error)) from error
+            finally:
+                self._close_if_idle()
 
     @contextmanager
     def _writing(self, done: str, *, alone: bool = True, empty_wal: bool = True) -> Iterator[sqlite3.Connection]:
@@ -151,11 +168,14 @@ class SqliteStore(TransactionalStore):
                     raise
             except (sqlite3.Error, UnicodeDecodeError, OSError) as error:
                 raise StateError(error_text(self.path, done, error)) from error
+            finally:
+                self._close_if_idle()
 
     def _connection(self) -> sqlite3.Connection:
         if self._open is None:
             self._open = _open_file(self.path)
-            finalize(self, self._open.close)  # Python 3.13 warns if a connection is dropped without being closed
+            # Python 3.13 warns if a connection is dropped without being closed.
+            self._close_open = finalize(self, self._open.close)
         self._open.execute(f"PRAGMA busy_timeout = {lock_wait_ms(_WAIT_MS)}")
         return self._open
 
