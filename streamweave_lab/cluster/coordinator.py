@@ -32,6 +32,7 @@ from streamweave_lab.cluster.roster import MISSING_SECONDS, RESTART_SECONDS, Kno
 from streamweave_lab.cluster.shard_log import Wanted
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.config.secrets import Secrets
+from streamweave_lab.engine.edits import edited_nodes, watch_cells
 from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.lifecycle import Lifecycle, State
 from streamweave_lab.engine.parts import Reloads
@@ -93,6 +94,7 @@ class Coordinator:
         self._meter = ProgressMeter()
         self.recording: Recording | None = None
         self.status = self._status()
+        watch_cells()
 
     def _adopt(self, job: Job) -> None:
         self._unpacked, self.plan, self.job = job, job.plan, pack_job(job)
@@ -479,7 +481,7 @@ class Coordinator:
         plan, workers = self.plan, self.roster.placed()
         sums = combine(
             plan.graph, self.roster.statuses(), places=plan.places, advice=self._advice, workers=workers,
-            has_store=self._beginning.is_kept,
+            has_store=self._beginning.is_kept, edited=edited_nodes(self.lifecycle),
         )  # fmt: skip
         keys = {number: shard.answer.keys for number, shard in self.roster.shards.items()}
         status = sums.model_copy(

@@ -22,6 +22,7 @@ from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.core.splits_runner import SplitsRunner
 from streamweave_lab.engine.counters import Counters, EdgeCounts, NodeCounts
 from streamweave_lab.engine.diagnosis import Diagnosis, Estimates, diagnose, waiting_for_a_source
+from streamweave_lab.engine.edits import edited_nodes
 from streamweave_lab.engine.events import reading
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.in_flight import items_owed, seconds_each, workloads
@@ -455,7 +456,7 @@ def _node_status(
         server=seen.servers.get(node.name),
         delivery=seen.deliveries.get(node.name),
         lateness=state.gauge and state.gauge.figures(),
-        edited="",
+        edited=edited_nodes(run.lifecycle).get(node.name, ""),
     )
 
 

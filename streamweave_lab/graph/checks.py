@@ -9,6 +9,7 @@ from itertools import pairwise
 from typing import Any
 
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.code.edits import warn_of_old_code
 from streamweave_lab.graph.functions import Kind, kind_of
 from streamweave_lab.graph.later_names import FORMER_HOOKS
 from streamweave_lab.graph.names.ordered import note_ordered_fields
@@ -55,6 +56,8 @@ def check_drawing(graph: str, paths: tuple[Any, ...]) -> tuple[dict[str, Node], 
 def check_start(graph: str, nodes: Iterable[Node], config: object) -> None:
     """Check that all nodes have their logic and can run together, and that `config` is a configuration.
 
+    In a notebook, warn if the nodes were made before their code was edited.
+
     Raises: GraphError that names all methods that are missing or cannot be called; TypeError for the configuration.
     """
     nodes = list(nodes)
@@ -72,6 +75,7 @@ def check_start(graph: str, nodes: Iterable[Node], config: object) -> None:
             f"graph {graph!r} needs an instance of a class derived from sw.Config, such as Settings(speed=60), "
             f"not {config!r:.80}"
         )
+    warn_of_old_code(graph, nodes)
 
 
 def _message(graph: str, problems: list[str]) -> str:

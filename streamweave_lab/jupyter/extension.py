@@ -11,6 +11,7 @@ import inspect
 from typing import Any, Literal
 
 from streamweave_lab.engine.abandoned import progress, say
+from streamweave_lab.engine.edits import watch_cells
 from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.registry import runs, working
 from streamweave_lab.engine.run import LocalRun
@@ -27,6 +28,7 @@ _MATCHER = "_streamweave_matcher"
 def load_ipython_extension(shell: Any) -> None:
     """Add the magic `%weave` with its tab completion, and end runs when the kernel shuts down. Safe to call twice."""
     shell.register_magics(WeaveMagics)
+    watch_cells(shell)
     if not hasattr(shell, _MATCHER):
         matcher = make_matcher()
         setattr(shell, _MATCHER, matcher)
@@ -80,12 +82,13 @@ def unhook_shutdown(kernel: Any) -> None:
 
 
 def hook_this_kernel() -> None:
-    """If this process is a kernel, call `hook_shutdown`, and show its runs in JupyterLab's side panel."""
+    """If this process is a kernel, call `hook_shutdown` and `watch_cells`, and show its runs in JupyterLab."""
     from IPython import get_ipython
 
     kernel = getattr(get_ipython(), "kernel", None)
     if kernel is not None:
         hook_shutdown(kernel)
+        watch_cells()
         listen()
 
 

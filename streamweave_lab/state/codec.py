@@ -8,6 +8,7 @@ two lists.
 from __future__ import annotations
 
 import pickle
+from collections.abc import Iterable
 from io import BytesIO
 from pkgutil import resolve_name
 from types import FunctionType
@@ -52,8 +53,8 @@ def encode(value: Any, *, any_class: bool = False) -> bytes:
     return encoder.encode([version, writer.table, msgspec.Raw(body)])
 
 
-def decode(data: bytes) -> Any:
-    """Return the value that was encoded.
+def decode(data: bytes, *, classes: Iterable[type] = ()) -> Any:
+    """Return the value that was encoded. `classes` are used instead of those that their modules have by their names.
 
     Raises: StateError if the data is damaged, pickled or in a newer format, or if a class in it is not imported or has
     changed.
@@ -67,7 +68,7 @@ def decode(data: bytes) -> Any:
                 f"this state has format {version}, but streamweave_lab {VERSION} reads up to format {FORMAT}; "
                 f"{upgrade_advice()}"
             )
-        return Reader(table).value(body)
+        return Reader(table, classes).value(body)
     except StateError:
         raise
     except user_failure() as error:  # damaged data can fail in any constructor

@@ -257,8 +257,9 @@ def _are_keys_of_tuples(value: dict[Any, Any]) -> bool:
 class Reader:
     """Translates one value back, whose classes are listed in `table`."""
 
-    def __init__(self, table: list[Any]) -> None:
+    def __init__(self, table: list[Any], classes: Iterable[type] = ()) -> None:
         self._table = table
+        self._classes = {(cls.__module__, cls.__qualname__): cls for cls in classes}
         self._builders: dict[int, Builder] = {}
         self._value = Decoder(ext_hook=self._ext)
         self._parts = Decoder(list[Any], ext_hook=self._ext)
@@ -282,7 +283,8 @@ class Reader:
     def _object(self, values: list[Any]) -> Any:
         number = values.pop()
         if number not in self._builders:
-            self._builders[number] = builder_for(*self._table[number])
+            kind, module, qualname, names = self._table[number]
+            self._builders[number] = builder_for(kind, module, qualname, names, self._classes.get((module, qualname)))
         return self._builders[number](values)
 
 

@@ -89,16 +89,17 @@ def class_entry(cls: type, names: tuple[str, ...]) -> list[Any]:
     return [_kind_of(cls), *first_name(cls.__module__, cls.__qualname__), list(names)]
 
 
-def builder_for(kind: str, module: str, qualname: str, names: list[str]) -> Builder:
+def builder_for(kind: str, module: str, qualname: str, names: list[str], cls: type | None = None) -> Builder:
     """Return the function that builds objects from the values of their parts. The arguments are a `class_entry`.
 
-    Neither `__init__` nor `__post_init__` is called.
+    The class is found by its name, unless `cls` is given. Neither `__init__` nor `__post_init__` is called.
 
     Raises: StateError if the class is not imported, is of another kind now, or does not have such parts any more.
     """
     if kind in _LIBRARIES:
         return _library_builder(kind)
-    cls = _find_class(*today_name(module, qualname))
+    if cls is None:
+        cls = _find_class(*today_name(module, qualname))
     if cls is None or _kind_of(cls) != kind:
         problem = "is not imported" if cls is None else f"is not a {kind} any more"
         raise StateError(

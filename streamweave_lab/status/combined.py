@@ -57,12 +57,13 @@ def combine(
     advice: Mapping[str, str] | None = None,
     workers: Mapping[int, str] | None = None,
     has_store: bool = False,
+    edited: Mapping[str, str] | None = None,
 ) -> Status:
     """Return the Status of a graph from those of its shards.
 
     `places` has the shards of each node, and `advice` a sentence for each node that could use more of them. `workers`
     has the worker of each shard; without it they all share one event loop. A temporary store does not count for
-    `has_store`.
+    `has_store`. `edited` has a sentence for each node whose code was edited.
     """
     there = list(shards.values())
     state: RunState = next((state for state in _STATES if any(s.state == state for s in there)), "starting")
@@ -89,6 +90,8 @@ def combine(
         for name, each in graph.nodes.items()
     )
     nodes = tuple(_with_lateness(each, graph, node_parts) for each in nodes)
+    if edited:
+        nodes = tuple(each.model_copy(update={"edited": edited.get(each.name, "")}) for each in nodes)
     edges = tuple(_edge(each, edge_parts, widths[each.target.node.name]) for each in graph.edges)
     if there and all(how_ended(status) in ("finished", "drained") for status in there):
         # The rest was for nodes that needed no more. On one loop these receive such items, and ignore them.

@@ -9,6 +9,7 @@ from html import escape
 from itertools import zip_longest
 from typing import Any
 
+from streamweave_lab.graph.code.edits import STILL_OLD
 from streamweave_lab.showing import how_many, printable, show
 from streamweave_lab.status.causes import (
     Explanation,
@@ -43,6 +44,7 @@ QUESTIONS = {
     "late": "Which lag would keep late items?",
     "trouble": "What is in trouble?",
     "checkpoint": "What is wrong with checkpoints?",
+    "edited": "Which code was edited?",
     "spread": "What cannot use all workers?",
     "blocked": "Which line blocks the event loop?",
     "previous": "How did the run before end?",
@@ -60,7 +62,7 @@ class Explained:
         """Return the answers to one question.
 
         There is always a "frontier", a "bottleneck" and a "ready"; there is a "pause" if the run is paused, and
-        "lag", "losses", "late", "trouble" and "checkpoint" if something is wrong.
+        "lag", "losses", "late", "trouble", "checkpoint" and "edited" if something is wrong.
         """
         return tuple(each for each in self.explanations if each.question == question)
 
@@ -107,6 +109,7 @@ def explain(status: Status) -> Explained:
             *_late(status),
             *_trouble(status),
             *_checkpoint(status),
+            *_edited(status),
             *spread,
             *hot_shard_explanations(status),
             *_formats(status),
@@ -114,6 +117,19 @@ def explain(status: Status) -> Explained:
             *_previous(status),
         ),
     )
+
+
+def _edited(status: Status) -> Iterator[Explanation]:
+    """Return which code was edited, once for all nodes that use it, and how to go on with the new code."""
+    for said in dict.fromkeys(node.edited for node in status.nodes if node.edited):
+        nodes = [node.name for node in status.nodes if node.edited == said]
+        if STILL_OLD not in said:
+            remedy = "earlier results are from the old code; call start() to compute all of them with the new code"
+        elif status.host == "cluster":
+            remedy = "to use the new code, draw the graph again and start it; with a store, pass resume=True"
+        else:
+            remedy = "to continue with the new code, draw the graph again and call start(resume=True)"
+        yield Explanation("edited", f"{', '.join(nodes)}: {said}; {remedy}", {"cause": "edited code", "nodes": nodes})
 
 
 def _blocked(status: Status) -> Iterator[Explanation]:

@@ -138,6 +138,14 @@ def test_the_modules_that_a_graph_needs_are_sent_and_no_others(project):
     assert "shop_tools" not in sys.modules
 
 
+def test_the_order_of_operands_is_an_edit_of_a_module_and_a_docstring_is_not(project):
+    project.write({"shop_sums.py": "def rest(a, b):\n    return a - b"})
+    rest = importlib.import_module("shop_sums").rest
+    for body, edited in (("'The rest.'\n    return a - b", []), ("return b - a", ["shop_sums"])):
+        project.write({"shop_sums.py": f"def rest(a, b):\n    {body}"})
+        assert project.packed(rest).code.edited() == edited
+
+
 def test_a_module_counts_as_edited_until_it_is_reloaded(project):
     assert project.packed().code.edited() == []
     project.edit(2)

@@ -1,8 +1,10 @@
 """State goes on only with what it was made with; else the run does not start, and says what changed."""
 
 import asyncio
+import re
 from collections.abc import Callable
 from functools import partial
+from itertools import permutations
 from operator import itemgetter
 from pathlib import Path
 from typing import Any
@@ -11,9 +13,11 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import SqliteStore
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.made_with import MARK, changes, marks_of
 from streamweave_lab.engine.rehearsal import rehearse
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.code.instructions import PYTHON
 from streamweave_lab.state.store import Checkpoint
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.ticking import ticks
@@ -225,6 +229,71 @@ def test_a_function_may_be_corrected_and_may_get_another_name() -> None:
 
     assert changed(city, corrected["city"]) == changed(city, town) == changed(lambda row: row["city"], city) == []
     assert changed(city, lambda row: row["land"]) == ["key"]
+
+
+def changed_between(before: Any, after: Any, *, by_an_older_release: bool = False) -> list[str]:
+    """Return the sentences about the changes from one key to another."""
+    marks = marks_of(window(sw.count(), key=before)["window"])
+    if by_an_older_release:
+        del marks[MARK]["marks of code"]
+    return [str(each) for each in changes(window(sw.count(), key=after), {"window": NodeSnapshot(1, 1, marks)})]
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        (lambda row: row.age // 10, lambda row: row.age // 20),
+        (lambda row: row.a - row.b, lambda row: row.b - row.a),
+        (lambda row: row.a is None, lambda row: row.a is not None),
+        (lambda row: row[:2], lambda row: row[2:]),
+        (remainder(2), remainder(3)),
+        (partial(lambda by, n: n % by, 2), partial(lambda by, n: n // by, 2)),
+        (sw.col("n").is_in([*range(100), 998]), sw.col("n").is_in([*range(100), 999])),
+    ],
+)
+def test_a_key_with_the_same_words_and_another_meaning_is_a_change(before: Any, after: Any) -> None:
+    assert changed_between(before, before) == []
+    (said,) = changed_between(before, after)
+    assert "allow_changed=True" in said
+
+
+def test_a_function_that_a_lambda_calls_may_be_corrected() -> None:
+    def calling(function: Any) -> Any:
+        return lambda n: function(n)
+
+    assert changed_between(calling(parity), calling(thirds)) == []
+
+
+def one_of(members: list[Any]) -> Any:
+    """Return a lambda with a set literal. Numbers that collide in a set stay in the order in which they came."""
+    function = eval("lambda n: n in {1, 2}")
+    constants = [frozenset(members) if type(each) is frozenset else each for each in function.__code__.co_consts]
+    function.__code__ = function.__code__.replace(co_consts=tuple(constants))
+    return function
+
+
+@pytest.mark.parametrize("by_an_older_release", [False, True])
+@pytest.mark.parametrize("make", [one_of, lambda members: partial(_is_one_of, kinds=set(members))])
+@pytest.mark.parametrize(("size", "step"), [(3, 2**10), (25, 2**10), (25, 2**55)], ids=["whole", "many", "long"])
+def test_the_order_of_a_set_is_no_change(make: Any, size: int, step: int, by_an_older_release: bool) -> None:
+    members = [n * step for n in range(size)]
+    backwards = members[::-1]
+    assert list(set(members)) != list(set(backwards))
+    assert changed_between(make(members), make(backwards), by_an_older_release=by_an_older_release) == []
+    assert changed_between(make(members), make([1, 2, 3]), by_an_older_release=by_an_older_release)
+
+
+def _is_one_of(item: object, kinds: set[object]) -> bool:
+    return item in kinds
+
+
+def test_a_set_of_texts_that_an_older_release_saved_in_another_order_is_no_change() -> None:
+    drawn = window(sw.count(), key=lambda sale: sale["day"] in {"Sat, late", "it's: 1", "Sun"})
+    own = marks_of(drawn["window"])[MARK]["key"][2]
+    for order in permutations(("Sat, late", "it's: 1", "Sun")):
+        code = re.sub(r"{.*}", f"{{{', '.join(map(repr, order))}}}", own)
+        kept = NodeSnapshot(1, 1, {MARK: {"python": PYTHON, "key": ["", "lambda", code]}})
+        assert not list(changes(drawn, {"window": kept}))
 
 
 def test_a_named_function_of_a_reduce_may_be_corrected(store: SqliteStore) -> None:

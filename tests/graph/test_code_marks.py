@@ -72,6 +72,7 @@ EDITS = {
     "a member of an enum": ("class E(enum.Enum):\n  A = {}\nnode = mapping(E)", "1", "2"),
     "an aggregate's function": (WINDOW.format("sw.sum(lambda r: r.{})"), "a", "b"),
     "one of several aggregates": (WINDOW.format("{{'n': sw.count(), 'x': sw.mean(lambda r: r.{})}}"), "a", "b"),
+    "an expression by name": ("warm = sw.col('t') > {}\nnode = mapping(lambda r: warm(r))", "20", "25"),
     "a generator": ("def rows():\n  yield {}\nnode = sw.Replay('m', rows())", "1", "2"),
 }
 
@@ -132,7 +133,9 @@ class Touchy:
     def __getattr__(self, name): raise RuntimeError(name)
     def __repr__(self): raise RuntimeError
     def __eq__(self, other): raise RuntimeError
-circle = []
+class Proxy(Touchy):
+    __module__, __class__, __call__ = "json", property(lambda self: 1 / 0), print
+circle = [Proxy()]
 circle.append(circle)
 def make(touchy=Touchy(), huge=10**5000):
     def f(n): return touchy, circle, huge, later, not_defined, f

@@ -21,6 +21,8 @@ from typing import Any, NamedTuple
 from warnings import catch_warnings
 
 from streamweave_lab.engine.profiling.sources import Source, own_sources
+from streamweave_lab.graph.code.instructions import instructions_of, with_inner
+from streamweave_lab.graph.code.origins import is_installed
 from streamweave_lab.graph.graph import Graph
 
 _NEVER = frozenset(
@@ -97,7 +99,7 @@ def digest_of(package: str) -> str | None:
     Return None for other packages, and for those with compiled parts, whose files differ between systems.
     """
     file, folders = _place_of(package)
-    if file is None or not _is_installed(file, package):
+    if file is None or not is_installed(file, package):
         return None
     files = [Path(file)] if folders is None else sorted(Path(file).parent.rglob("*"))
     if any(each.name.endswith(tuple(EXTENSION_SUFFIXES)) for each in files):
@@ -129,7 +131,7 @@ def _with_imports(names: Iterable[str]) -> dict[str, SentModule]:
         parent = name.rpartition(".")[0]
         waiting.append(parent)
         file, folders = _place_of(name)
-        if file is not None and file.endswith(".py") and not _is_installed(file, name):
+        if file is not None and file.endswith(".py") and not is_installed(file, name):
             with suppress(OSError):  # such as a file in an archive, which the worker must have itself
                 found[name] = SentModule(text := Path(file).read_bytes(), file, folders)
                 waiting += _imports_of_file(text, parent if folders is None else name)
@@ -158,20 +160,6 @@ def _place_of(name: str) -> tuple[str | None, tuple[str, ...] | None]:
     return file, None if folders is None else tuple(folders)
 
 
-def _is_installed(file: str, name: str) -> bool:
-    path = Path(file)
-    root = path.parents[min(name.count(".") + (path.stem == "__init__"), len(path.parents) - 1)]
-    if {"site-packages", "dist-packages"} & {*path.parts}:
-        return True
-    # An installer with `--target` writes into any folder, and lists the files there.
-    return any(f"\n{path.relative_to(root).as_posix()}," in listed for listed in _installed_files(root))
-
-
-@cache
-def _installed_files(folder: Path) -> tuple[str, ...]:
-    return tuple(f"\n{each.read_text('utf-8', 'replace')}" for each in folder.glob("*.dist-info/RECORD"))
-
-
 @lru_cache(1024)
 def _compiled(text: bytes) -> CodeType | None:
     try:
@@ -188,7 +176,7 @@ def _imports_of_file(text: bytes, package: str) -> tuple[str, ...]:
 
 def _imports(outer: CodeType, package: str | None) -> Iterator[str]:
     """Yield the names of all that code may import, also inside its functions. Some are not those of modules."""
-    for code in _with_inner(outer):
+    for code in with_inner(outer):
         if "import_module" in code.co_names:
             texts = (each for each in code.co_consts if isinstance(each, str))
             yield from (text for text in texts if all(map(str.isidentifier, text.split("."))))
@@ -202,28 +190,17 @@ def _imports(outer: CodeType, package: str | None) -> Iterator[str]:
                     yield from (f"{name}.{member}" for member in members.argval or () if member != "*")
 
 
-def _with_inner(code: CodeType) -> Iterator[CodeType]:
-    yield code
-    for each in code.co_consts:
-        if isinstance(each, CodeType):
-            yield from _with_inner(each)
-
-
 def _was_edited(module: ModuleType | None, sent: SentModule) -> bool:
-    """Compare names and constants, not instructions: IPython's autoreload compiles a function in another way."""
+    """Return whether a function that this process has loaded differs from the one in its file."""
     is_plain = type(getattr(module, "__loader__", None)) is SourceFileLoader  # pytest, for one, changes the code
     if not is_plain or sent.text is None or (compiled := _compiled(sent.text)) is None:
         return False
-    now: dict[str, list[object]] = {}
-    for code in _with_inner(compiled):
-        now.setdefault(code.co_qualname, []).append(_outline(code))
+    now: dict[str, list[str]] = {}
+    for code in with_inner(compiled):
+        now.setdefault(code.co_qualname, []).append(instructions_of(code).digest)
     members = [*vars(module).values()]
     members += [member for each in members if isinstance(each, type) for member in vars(each).values()]
     loaded = [
         each.__code__ for each in members if type(each) is FunctionType and each.__code__.co_filename == sent.file
     ]
-    return any(code.co_qualname in now and _outline(code) not in now[code.co_qualname] for code in loaded)
-
-
-def _outline(code: CodeType) -> object:
-    return code.co_names, [each for each in code.co_consts if not isinstance(each, CodeType)]
+    return any(instructions_of(code).digest not in now[code.co_qualname] for code in loaded if code.co_qualname in now)

@@ -2,12 +2,14 @@
 
 A node that keeps state returns from `made_with()` the arguments that give the state its meaning. Their descriptions are
 saved with the state and compared when a run resumes. State that was saved without them is accepted.
+
+Functions are compared by the marks of their code. Their descriptions are for people, and for earlier releases, which
+save no such marks and must still read ours: so do not change how anything is described.
 """
 
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from dis import get_instructions
@@ -16,6 +18,8 @@ from types import CodeType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.code.definitions import mark_of_function
+from streamweave_lab.graph.code.instructions import PYTHON, with_inner
 from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.showing import show
@@ -30,10 +34,18 @@ if TYPE_CHECKING:
 MARK = "made_with"
 """The key of the descriptions among the marks of a node in a checkpoint."""
 
+_CODE = "marks of code"
+"""The key of the marks of functions among the descriptions. No argument has this name."""
+
 _LAMBDA = "lambda"
 _OPERATORS = frozenset(("BINARY_OP", "COMPARE_OP", "UNARY_INVERT", "UNARY_NEGATIVE", "UNARY_NOT"))
-_PYTHON = "{}.{}".format(*sys.version_info)
 _NUMBER = re.compile(r"(?<![\w.])\d+(\.\d+)?(e[+-]?\d+)?(?![\w.])")
+_TEXT = r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*\""""
+_WORD = re.compile(rf"{_TEXT}|[\w.+-]+|[^\s,]")
+_SET = re.compile(rf"{_TEXT}|\{{(?P<members>(?:{_TEXT}|[^{{}}:'\"])*)\}}")
+_CUT_SET = re.compile(rf"\{{(?!(?:{_TEXT}|\w+): )[^{{}}]*?(?:…|, \.\.\.\}})\)*")
+_NOT_TOLD = re.compile(r"\blambda\b|…|\.\.\.")
+"""Parts of a description that stand for more than they say."""
 
 
 @dataclass(frozen=True)
@@ -48,7 +60,8 @@ class Change:
     """Whether only a function has changed. Its author knows whether the new one means the same."""
 
     def __str__(self) -> str:
-        change = f"{self.node}: its state was made with {self.argument}={self.was}, which is now {self.now}"
+        now = "whose code has changed" if self.now == self.was else f"which is now {self.now}"
+        change = f"{self.node}: its state was made with {self.argument}={self.was}, {now}"
         begin = "give the node another name and pass allow_changed=True to start it without state"
         if self.may_fit:
             return f"{change}; if both give the same results, pass allow_changed=True to continue; otherwise {begin}"
@@ -62,7 +75,9 @@ def marks_of(node: Node) -> dict[str, Any]:
     if not arguments or not isinstance(arguments, Mapping):  # a method of this name may be for something else
         return {}
     arguments = {**arguments, **dict(_parts_of(arguments))}
-    return {MARK: {"python": _PYTHON, **{name: list(_described(value)) for name, value in arguments.items()}}}
+    described = {name: list(_described(value)) for name, value in arguments.items()}
+    code = {name: mark_of_function(f) for name, value in arguments.items() if (f := _function_in(value)) is not None}
+    return {MARK: {"python": PYTHON, **described, _CODE: code}}
 
 
 def _parts_of(arguments: Mapping[str, object]) -> Iterator[tuple[str, object]]:
@@ -79,10 +94,14 @@ def changes(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> Iterator[Change]:
         if not before or each.state is None:
             continue
         now = marks_of(graph[name]).get(MARK, {})
-        for argument in before.keys() & now.keys() - {"python"}:
+        one_python = before["python"] == PYTHON
+        code = before.get(_CODE, {}) if one_python else {}
+        for argument in sorted(before.keys() & now.keys() - {"python", _CODE}):
             was, is_now = _Described(*before[argument]), _Described(*now[argument])
-            if was.kind != is_now.kind or not was.is_same_function(is_now, one_python=before["python"] == _PYTHON):
-                yield Change(name, argument, str(was), str(is_now), was.kind == is_now.kind)
+            is_same_kind = _in_order(was.kind) == _in_order(is_now.kind)
+            is_edited = argument in code and code[argument] != now[_CODE].get(argument)
+            if not is_same_kind or not was.is_same_function(is_now, one_python=one_python, is_edited=is_edited):
+                yield Change(name, argument, str(was), str(is_now), is_same_kind)
 
 
 def check_made_with(graph: Graph, kept: Mapping[str, NodeSnapshot], *, allow_changed: bool) -> None:
@@ -105,20 +124,43 @@ class _Described(NamedTuple):
     code: str | None = None
     """The names, constants and operators that a function uses; None if that is not known."""
 
-    def is_same_function(self, other: _Described, *, one_python: bool) -> bool:
+    def is_same_function(self, other: _Described, *, one_python: bool, is_edited: bool) -> bool:
         """Return whether both may be the same function, with corrected code or another name.
 
-        The code of a lambda looks different in each version of Python, so it can only be compared within one version.
+        `is_edited` says that the marks of their code differ. The code of a lambda looks different in each version of
+        Python, so it can only be compared within one version.
         """
-        if self.function == other.function and not self.function.startswith(_LAMBDA):
-            return True
+        has_same_name = _in_order(self.function) == _in_order(other.function)
         if self.code is None or other.code is None:
-            return self.function == other.function
-        return self.code == other.code or not one_python
+            return has_same_name and not (is_edited and _NOT_TOLD.search(self.function))
+        if has_same_name and not self.function.startswith(_LAMBDA):
+            return True
+        return not one_python or (not is_edited and _words(self.code) == _words(other.code))
 
     def __str__(self) -> str:
         function = f"{self.function}({self.code})" if self.function == _LAMBDA and self.code else self.function
         return f"{self.kind}({function})" if self.kind and function else self.kind or function
+
+
+def _in_order(described: str) -> str:
+    """Sort the sets in a description, because each process orders them in another way, and so cuts off others."""
+
+    def sort(found: re.Match[str]) -> str:
+        return found[0] if found["members"] is None else f"{{{' '.join(sorted(_WORD.findall(found['members'])))}}}"
+
+    return _SET.sub(sort, _CUT_SET.sub("{…}", described))
+
+
+def _words(code: str) -> list[str]:
+    """Return the parts of described code. Their order depends on that within their sets."""
+    return sorted(_WORD.findall(_in_order(code)))
+
+
+def _function_in(value: object) -> object:
+    """Return the user's function that an argument is, or that its fold has; None if there is none."""
+    if isinstance(value, Fold):
+        return None if value.parts else value.of if value.name else value.step
+    return value if callable(value) else None
 
 
 def _described(value: object) -> _Described:
@@ -164,17 +206,14 @@ def _shown(value: object) -> str:
     return with_first_names(show(value))
 
 
-def _parts(code: CodeType) -> Iterator[str]:
+def _parts(outer: CodeType) -> Iterator[str]:
     """Yield the names, constants and operators that the code uses."""
-    yield from code.co_names
-    for step in get_instructions(code):
-        if step.opname in _OPERATORS:
-            yield step.argrepr or step.opname.partition("_")[2].lower()
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _parts(constant)
-        elif constant is not None:
-            yield show(constant)
+    for code in with_inner(outer):
+        yield from code.co_names
+        for step in get_instructions(code):
+            if step.opname in _OPERATORS:
+                yield step.argrepr or step.opname.partition("_")[2].lower()
+        yield from (show(each) for each in code.co_consts if each is not None and not isinstance(each, CodeType))
 
 
 def _is_full(cell: Any) -> bool:

@@ -11,6 +11,7 @@ from streamweave_lab.engine.core.code_marks import CODE, code_at_the_start
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.kept_counts import continue_counts, counts_of
 from streamweave_lab.engine.core.made_with import marks_of
+from streamweave_lab.engine.core.older_classes import fitted_to_the_items, warn_of_mixed_classes
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.core.state_log import StateLog
 from streamweave_lab.engine.core.watermarks import Frontier
@@ -59,6 +60,7 @@ def capture(state: NodeRunner) -> NodeSnapshot:
             return replace(state.reopening.kept, marks=marks)
     (copied,) = state.copied_state or (at_once(state.taking_snapshot()),)
     state.copied_state = None
+    warn_of_mixed_classes(state, copied)
     return NodeSnapshot(node.state_version, copied, marks, position, node.pickled_state)
 
 
@@ -77,7 +79,7 @@ def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
     """Restore a node that has just been opened. Raises: StateError."""
     node, known = state.node, kept.state
     if known is not None:
-        known = migrated(node, kept)
+        known = fitted_to_the_items(state, migrated(node, kept))
         _restore(node, copy_state(known) if _may_restart(state) else known, kept.marks.get("kind", node.kind))
     # If the node fails before the next checkpoint, it restarts from here.
     core.kept[node.name] = replace(kept, version=node.state_version, state=known)

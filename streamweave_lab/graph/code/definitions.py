@@ -1,41 +1,44 @@
 """Find the user's functions and classes that a node uses, and give each node a mark of all that code.
 
 A mark covers instructions, constants, defaults, plain values in closures and classes, and `sw.col` expressions. It
-leaves out data: global values, containers that can change, variables to which the code assigns, and secrets. Nothing
-of the user's is called to make it.
+leaves out data: global values, containers that can change, variables to which the code assigns, and secrets.
 """
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import EnumType
-from functools import cached_property, lru_cache, partial, partialmethod
+from functools import cached_property, partial, partialmethod
 from inspect import getattr_static, isroutine
 from operator import attrgetter, itemgetter, methodcaller
-from os.path import normcase
-from pathlib import PurePath
 from types import AsyncGeneratorType, CodeType, FunctionType, GeneratorType, MethodType, ModuleType
-from typing import Any, Literal
+from typing import Any, NamedTuple
 
+from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.code.instructions import PYTHON, instructions_of
+from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.code.values import digest, plain_text
 from streamweave_lab.graph.names.expressions import Expression
 from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.redaction import is_secret_name
 
-Origin = Literal["user", "installed", "python", "package"]
-
-_PACKAGE = __name__.partition(".")[0]
 _MOST_ELEMENTS = 100
 """A larger container has data, and is not searched for functions."""
 _DEEPEST = 8
 _CONTAINERS = (list, tuple, dict)
 _DEFINED = "defined"
 """Stands in a description for a function or class that has a Definition of its own."""
+
+
+class Lookup(NamedTuple):
+    """A global name under which a function finds other code each time it is called."""
+
+    names: dict[str, Any]
+    name: str
+    value: object
 
 
 @dataclass(eq=False)
@@ -52,6 +55,11 @@ class Definition:
     """The functions and classes that it refers to itself."""
     named: list[Any] = field(default_factory=list)
     """Those that it looks up by a global name each time."""
+    expressions: list[object] = field(default_factory=list)
+    """The expressions that it looks up in that way."""
+    lookups: list[Lookup] = field(default_factory=list)
+    code: CodeType | None = None
+    """Set for a function."""
 
     def digest(self, changing: Collection[str]) -> str:
         """Return a digest of this definition alone, without the values that have one of the `changing` names."""
@@ -70,13 +78,29 @@ class Definitions:
 
     def marks(self) -> dict[str, str]:
         """Return the mark of each node by its name, such as "3.12:5d41402abc4b2a76"."""
-        digests = {key: each.digest(self.changing) for key, each in self._read.items()}
+        digests = {key: (each.digest(self.changing), each.expressions) for key, each in self._read.items()}
         marks = {}
         for name, used in self.used.items():
             numbers = {id(each.subject): number for number, each in enumerate(used)}
             links = [[numbers[id(other)] for other in (*each.held, *each.named)] for each in used]
             marks[name] = f"{PYTHON}:{digest(([digests[key] for key in numbers], links))}"
         return marks
+
+    def mark_of(self, value: object) -> str:
+        """Return a digest of the code that a value holds, without the functions that this calls by name."""
+        held = self.reached(value, by_name=False)
+        changing = {name for each in held for name in each.writes}
+        return digest([each.digest(changing) for each in held])
+
+    @staticmethod
+    def has_code(value: object) -> bool:
+        """Return whether a value is or holds a function, a class or an expression."""
+        return _code_in(value, []) is not None
+
+    def lookups(self) -> list[Lookup]:
+        """Return the global names under which the nodes' functions find other code."""
+        everything = {each for used in self.used.values() for each in used}
+        return [lookup for each in everything for lookup in each.lookups]
 
     def reached(self, subject: object, *, by_name: bool = True) -> list[Definition]:
         """Return the definition of `subject`, and then all that it uses. Without `by_name`, only all that it holds."""
@@ -95,10 +119,13 @@ class Definitions:
 
 
 def mark_of_function(function: object) -> str:
-    """Return a digest of a function with what it holds, but without the functions that it calls by name."""
-    held = Definitions().reached(function, by_name=False)
-    changing = {name for each in held for name in each.writes}
-    return digest([each.digest(changing) for each in held])
+    """Return a digest of a function and the lambdas that it holds, without any other function or class that it uses."""
+    own = [_read(function)]
+    for each in own:
+        lambdas = (other for other in each.held if type(other) is FunctionType and other.__name__ == "<lambda>")
+        own += [_read(other) for other in lambdas if all(other is not known.subject for known in own)]
+    changing = {name for each in own for name in each.writes}
+    return digest([each.digest(changing) for each in own])
 
 
 def _read(subject: Any) -> Definition:
@@ -129,7 +156,7 @@ def _read_node(node: Node) -> Definition:
 
 def _read_function(function: FunctionType) -> Definition:
     code = instructions_of(function.__code__)
-    found = Definition(function, writes=code.writes)
+    found = Definition(function, writes=code.writes, code=function.__code__)
     origin = origin_of(function.__globals__.get("__name__"))
     if origin in ("user", "installed"):
         found.shape.append(code.digest)
@@ -147,20 +174,25 @@ def _read_function(function: FunctionType) -> Definition:
     if origin == "user":
         for name in code.globals:
             if name not in code.writes:
-                _follow(found, function.__globals__.get(name), code.attributes)
+                _follow(found, function.__globals__, name, code.attributes)
     return found
 
 
-def _follow(found: Definition, value: object, attributes: Iterable[str]) -> None:
-    """Add the user's code in a global value. Of a module that is what the function takes from it."""
+def _follow(found: Definition, names: dict[str, Any], name: str, attributes: Collection[str] = ()) -> None:
+    """Add the user's code that a global name stands for. Of a module that is what the function takes from it."""
+    value = names.get(name)
     if type(value) is ModuleType:
-        members = [vars(value).get(name) for name in attributes] if origin_of(value.__name__) == "user" else []
-    else:
-        members = [value]
-    for member in members:
-        named: list[Any] = []
-        _code_in(member, named)
-        found.named += [each for each in named if type(each) is not FunctionType or _is_followed(each)]
+        for attribute in attributes if origin_of(value.__name__) == "user" else ():
+            _follow(found, vars(value), attribute)
+        return
+    code: list[Any] = []
+    described = _code_in(value, code)
+    named = [each for each in code if type(each) is not FunctionType or _is_followed(each)]
+    found.named += named
+    if type(value) is Expression:
+        found.expressions.append(described)
+    if named or type(value) is Expression:
+        found.lookups.append(Lookup(names, name, value))
 
 
 def _is_followed(function: FunctionType) -> bool:
@@ -228,7 +260,10 @@ def _code_in(value: Any, held: list[Any], depth: int = _DEEPEST) -> object:
         return [_code_in(each, held, depth - 1) for each in (value.__func__, value.__self__)]
     if kind in _CONTAINERS:
         return _code_among(value, held, depth)
-    return _code_in_object(value, held, depth)
+    try:
+        return _code_in_object(value, held, depth)
+    except user_failure():  # such as a proxy that fails at each look; that must not keep a graph from starting
+        return None
 
 
 def _code_in_object(value: Any, held: list[Any], depth: int) -> object:
@@ -302,22 +337,3 @@ def _is_internal(value: object) -> bool:
 def _is_read(cls: type) -> bool:
     origin = origin_of(cls.__module__)
     return origin == "user" or (origin == "installed" and Node in cls.__mro__)
-
-
-def origin_of(module: object) -> Origin:
-    """Return whose code a module has, given its name."""
-    return _origin(module) if isinstance(module, str) else "user"
-
-
-@lru_cache(maxsize=1024)
-def _origin(module: str) -> Origin:
-    top = module.partition(".")[0]
-    if top == _PACKAGE:
-        return "user" if module.startswith(f"{_PACKAGE}.examples.") else "package"
-    if top == "__main__":
-        return "user"
-    if top in sys.stdlib_module_names:
-        return "python"
-    file = getattr(sys.modules.get(top), "__file__", None) or getattr(sys.modules.get(module), "__file__", None)
-    is_installed = isinstance(file, str) and {"site-packages", "dist-packages"} & {*PurePath(normcase(file)).parts}
-    return "installed" if is_installed else "user"

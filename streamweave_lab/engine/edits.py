@@ -1,0 +1,50 @@
+"""After each cell of a notebook, look whether it has edited the code of a run that works."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.graph.code.edits import Edits, ipython_shell
+from streamweave_lab.operators.map import Map
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.lifecycle import Lifecycle
+    from streamweave_lab.engine.own_run import OwnRun
+
+_EVENTS = ("pre_run_cell", "post_run_cell")
+"""A button or a task may start a run between two cells."""
+
+_WATCHED: dict[Lifecycle, Edits] = {}
+
+
+def edited_nodes(run: Lifecycle) -> Mapping[str, str]:
+    """Return a sentence for each node whose code was edited, while the run works. From any thread."""
+    edits = _WATCHED.get(run)
+    return {} if edits is None or run.over else edits.sentences
+
+
+def watch_cells(shell: Any = None) -> None:
+    """Look for edits from now on, if this process has IPython's shell. Safe to call twice."""
+    if (shell := shell or ipython_shell()) is not None:
+        for event in _EVENTS:
+            if _look not in shell.events.callbacks[event]:
+                shell.events.register(event, _look)
+
+
+def _look(_cell: object) -> None:
+    from streamweave_lab.engine.registry import working  # the registry needs the runs, and they need this file
+
+    runs = {run.lifecycle: run for run in working()}
+    for ended in _WATCHED.keys() - runs.keys():
+        del _WATCHED[ended]
+    for lifecycle, run in runs.items():
+        if lifecycle not in _WATCHED:
+            _WATCHED[lifecycle] = Edits(run.graph, _in_other_processes(run))
+        _WATCHED[lifecycle].compare()
+
+
+def _in_other_processes(run: OwnRun) -> set[str]:
+    if run.status().host == "cluster":
+        return set(run.graph.nodes)
+    return {node.name for node in run.graph if isinstance(node, Map) and node.workers and node.on == "processes"}
