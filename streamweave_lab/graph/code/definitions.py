@@ -28,7 +28,6 @@ from streamweave_lab.graph.redaction import is_secret_name
 _MOST_ELEMENTS = 100
 """A larger container has data, and is not searched for functions."""
 _DEEPEST = 8
-_CONTAINERS = (list, tuple, dict)
 _DEFINED = "defined"
 """Stands in a description for a function or class that has a Definition of its own."""
 
@@ -258,7 +257,7 @@ def _code_in(value: Any, held: list[Any], depth: int = _DEEPEST) -> object:
         return _code_in(value.func, held, depth - 1), [(n, _given(n, each, held, depth - 1)) for n, each in given]
     if kind is MethodType:
         return [_code_in(each, held, depth - 1) for each in (value.__func__, value.__self__)]
-    if kind in _CONTAINERS:
+    if kind in (list, tuple, dict):
         return _code_among(value, held, depth)
     try:
         return _code_in_object(value, held, depth)
@@ -293,7 +292,7 @@ def _code_among(values: Any, held: list[Any], depth: int) -> object:
     if len(values) > _MOST_ELEMENTS:
         return None
     entries = list(values.items()) if type(values) is dict else [(None, each) for each in values]
-    nested = _CONTAINERS if depth == _DEEPEST else ()  # such as pairs of a condition and a name
+    nested = (list, tuple) if depth == _DEEPEST else ()  # such as pairs of a condition and a name
     found = [
         (plain_text(key), _code_in(each, held, depth - 1))
         for key, each in entries
