@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.graph.code.edits import Edits, ipython_shell
+from streamweave_lab.graph.code.edits import Edits
 from streamweave_lab.operators.map import Map
+from streamweave_lab.tracebacks.debugger import running_shell
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.lifecycle import Lifecycle
@@ -26,7 +27,7 @@ def edited_nodes(run: Lifecycle) -> Mapping[str, str]:
 
 def watch_cells(shell: Any = None) -> None:
     """Look for edits from now on, if this process has IPython's shell. Safe to call twice."""
-    if (shell := shell or ipython_shell()) is not None:
+    if (shell := shell or running_shell()) is not None:
         for event in _EVENTS:
             if _look not in shell.events.callbacks[event]:
                 shell.events.register(event, _look)

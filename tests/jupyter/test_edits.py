@@ -15,6 +15,7 @@ from traitlets.config import Config
 import streamweave_lab as sw
 from streamweave_lab.engine.edits import watch_cells
 from streamweave_lab.status.document import Status
+from tests.jupyter.conftest import Kernel
 
 OLD = "this run still uses the old code"
 AT_ONCE = "that took effect at once, in the middle of this run"
@@ -265,3 +266,14 @@ def test_a_checkpoint_with_keys_of_both_classes_names_the_class(notebook: Notebo
     notebook(DATACLASS, VISITS, DATACLASS, "visits.append({'room': Room('a'), 'at': 6})", run_on("visits", COUNTS))
     (said,) = notebook.warnings
     assert "the class Room was defined again, and the state of node has objects of both" in said
+
+
+@pytest.mark.systems
+def test_a_kernel_looks_for_edits_from_its_first_start_and_warns_under_the_cell(kernel: Kernel):
+    kernel.cell("def tax(n): return n * 2")
+    kernel.cell("graph = sw.Graph('shop', sw.Queue('net') >> sw.Map('gross', tax) >> sw.Count('out'))")
+    assert kernel.cell("run = graph.start()").complained == ""
+    assert kernel.cell("def tax(n): return n * 3").complained == ""
+    assert kernel.cell("print(run.status().node('gross').edited)").printed == f"tax was edited since the start; {OLD}\n"
+    assert "tax was edited after the graph was drawn" in kernel.cell("await run.stop()\nrun = graph.start()").complained
+    kernel.cell("await run.stop()")

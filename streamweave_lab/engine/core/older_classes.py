@@ -15,10 +15,10 @@ from weakref import WeakKeyDictionary
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.code.edits import ipython_shell
 from streamweave_lab.graph.code.versions import classes_in, classes_used_by, has_other_versions, name_of
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.state.codec import decode, encode
+from streamweave_lab.tracebacks.debugger import running_shell
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import Turns
@@ -53,7 +53,7 @@ def fitted_to_the_items(runner: NodeRunner, state: Any) -> Any:
 
 def warn_of_mixed_classes(runner: NodeRunner, state: Any) -> None:
     """Warn if a snapshot has two versions of a class, because a cell has run again while the node worked."""
-    if state is None or ipython_shell() is None or not _may_compare(runner.node):
+    if state is None or running_shell() is None or not _may_compare(runner.node):
         return
     found = [cls for cls in classes_in([state]) if cls.__hash__ is not None and not issubclass(cls, _EQUAL_ANYWAY)]
     for name, versions in Counter(map(name_of, found)).items():

@@ -13,6 +13,7 @@ from weakref import WeakKeyDictionary
 from streamweave_lab.graph.code.definitions import Definition, Definitions, Lookup
 from streamweave_lab.graph.code.instructions import instructions_of, with_inner
 from streamweave_lab.graph.node import Node
+from streamweave_lab.tracebacks.debugger import running_shell
 
 STILL_OLD = "this run still uses the old code"
 
@@ -20,14 +21,9 @@ _NAMES_OF_LAMBDAS: WeakKeyDictionary[FunctionType, str] = WeakKeyDictionary()
 """The global name under which a lambda was first seen. Unlike other functions, it does not know its name."""
 
 
-def ipython_shell() -> Any:
-    """Return the shell of IPython, in a kernel or a terminal; None in a program."""
-    return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
-
-
 def warn_of_old_code(graph: str, nodes: Sequence[Node]) -> None:
     """Warn if a graph was drawn before a cell edited its code. In a program, using a name again is no edit."""
-    if ipython_shell() is None:
+    if running_shell() is None:
         return
     outdated = {node: names for node, names in _outdated(Definitions(nodes)).items() if names}
     if not outdated:
