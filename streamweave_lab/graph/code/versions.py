@@ -50,7 +50,8 @@ def has_other_versions(cls: type) -> bool:
     foreign = next(base for base in cls.__mro__ if origin_of(base.__module__) != "user")
     derived: list[type] = [foreign]
     for base in derived:
-        derived += [each for each in type.__subclasses__(base) if origin_of(each.__module__) == "user"]
+        children: list[type] = type.__subclasses__(base)
+        derived += [each for each in children if origin_of(each.__module__) == "user"]
     return any(each is not cls and name_of(each) == name_of(cls) for each in derived)
 
 
