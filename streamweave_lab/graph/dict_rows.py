@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache, partial
 from typing import Any
 
+from streamweave_lab.graph.generated import generated_function
+
 RowBuilder = Callable[[Sequence[Sequence[Any]]], list[Any]]
 """Makes rows from columns of the same length."""
 
@@ -37,6 +39,4 @@ def _loop_for(width: int) -> Any:
         rows = [empty() for _ in columns[0]] if columns else []
         for row, {cells} in zip(rows, *columns, strict=True): pass
         return rows"""
-    made: dict[str, Any] = {}
-    exec(code, made)  # noqa: S102 - the code depends on the width alone; names and values are its arguments
-    return made["dicts"]
+    return generated_function("dicts", code, {})

@@ -15,6 +15,9 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.engine.node_settings import code_without_passwords
+from streamweave_lab.engine.profiling.sources import own_sources
+from streamweave_lab.graph.dict_rows import _loop_for
+from streamweave_lab.operators.windows.several import compiled
 from streamweave_lab.testing.loop import run_virtual
 
 SECONDS = 0.5
@@ -351,3 +354,8 @@ def test_passwords_that_are_written_in_a_line_are_masked(line):
     shown = code_without_passwords(line)
     assert "ter2" not in shown
     assert "timeout=3" in shown
+
+
+def test_code_that_the_package_has_generated_is_not_the_users():
+    files = [compiled("row", ["return row"], {}).__code__.co_filename, _loop_for(2).__code__.co_filename, __file__]
+    assert list(own_sources(files)) == [__file__]

@@ -9,7 +9,7 @@ import site
 import sys
 import sysconfig
 from collections.abc import Iterable, Iterator
-from functools import partial
+from functools import lru_cache, partial
 from pathlib import Path
 from types import FunctionType, MethodType
 from typing import NamedTuple
@@ -18,7 +18,7 @@ from streamweave_lab.engine.profiling.stacks import CALLER, LIBRARY, PACKAGE, US
 from streamweave_lab.graph.node import Node
 
 _PACKAGE = Path(__file__).parents[2]
-_GENERATED = ("<chain>", "<string>", "<attrs ")
+_GENERATED = ("<chain>", "<string>", "<annotation>", "<attrs ", "<cattrs ", "<decorator-gen-", "<makefun-gen-")
 """Code whose names would tell the user nothing."""
 
 
@@ -53,6 +53,12 @@ def own_sources(files: Iterable[str]) -> dict[str, Source]:
     """Return the sources of those files that are the user's."""
     owners = Owners(places_for(None))
     return {file: source_of(file) for file in files if owners[file] == USER}
+
+
+@lru_cache(maxsize=256)
+def is_library(file: str) -> bool:
+    """Return whether a file is part of Python, or of an installed package other than this one."""
+    return Owners(places_for(None))[file] == LIBRARY
 
 
 def places_for(node: Node | None) -> Places:

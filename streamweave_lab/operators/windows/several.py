@@ -7,6 +7,7 @@ from copy import copy, deepcopy
 from typing import Any
 
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.generated import generated_function
 from streamweave_lab.graph.names.picking import names_of
 from streamweave_lab.operators.copies import TooLargeError, copy_to_send
 from streamweave_lab.operators.windows.folds import FOLDS, AtOnce, Fold
@@ -58,11 +59,8 @@ def compiled(parameters: str, lines: list[str], names: Mapping[str, Any]) -> Cal
 
     A loop over the parts for each item or result takes twice as long as a line for each part.
     """
-    known = dict(names)
     source = "\n    ".join([f"def aggregates({parameters}):", *lines])
-    exec(compile(source, "<aggregates>", "exec"), known)  # noqa: S102 - the callers write it from numbers alone
-    function: Callable[..., Any] = known.pop("aggregates")
-    return function
+    return generated_function("aggregates", source, names)
 
 
 def listed(prefix: str, n: int) -> str:
