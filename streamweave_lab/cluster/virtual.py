@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import threading
 from collections.abc import Callable, Mapping
-from concurrent.futures import Future, wait
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -21,6 +18,7 @@ from streamweave_lab.cluster.shard_writer import ShardWriter
 from streamweave_lab.cluster.shards import graph_of_shard
 from streamweave_lab.cluster.spread import SpreadPlan, plan_spread
 from streamweave_lab.config.model import Config
+from streamweave_lab.engine.calling_thread import run_here
 from streamweave_lab.engine.core.interfaces import Timer
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop import Scheduler, scheduler_of
@@ -29,6 +27,7 @@ from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.start import open_shard
 from streamweave_lab.engine.step import Gate
+from streamweave_lab.engine.to_end import raise_failure
 from streamweave_lab.engine.virtual_time import VirtualLoop
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.tabular import from_run
@@ -40,8 +39,6 @@ from streamweave_lab.status.lateness.answer import Lateness
 from streamweave_lab.status.trouble import trouble_of
 
 _BATCH = 256
-_LOOK_SECONDS = 0.2
-_STOP_SECONDS = 5.0
 _COMMIT_SECONDS = 0.5
 _EARLY_COMMIT_SECONDS = 0.1
 _ROUND_SECONDS = 0.25
@@ -107,29 +104,10 @@ class ShardedRun:
 def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> ShardedRun:
     """Run a graph on several shards in one process and in virtual time. Raises: RunFailedError."""
     cluster = VirtualShards(plan_spread(graph, shards), config)
-    loop = VirtualLoop()
-    result: Future[ShardedRun] = Future()
-
-    def in_thread() -> None:  # the caller's own thread may have a loop running already
-        try:
-            with asyncio.Runner(loop_factory=lambda: loop) as runner:
-                ended = runner.run(cluster.run())
-            result.set_result(ended)
-        except BaseException as error:
-            result.set_exception(error)
-
-    thread = threading.Thread(target=in_thread, name=f"run {graph.name} to its end", daemon=True)
-    try:
-        thread.start()
-        while not result.done():  # an endless wait would miss a signal that comes just before it
-            wait([result], _LOOK_SECONDS)
-    except KeyboardInterrupt:
-        cluster.interrupt(loop)
-        wait([result], _STOP_SECONDS)
-        raise
-    for run in result.result().shards.values():
-        run.raise_failure()
-    return result.result()
+    ended = run_here(cluster.run, cluster.stop, is_virtual=True)
+    for run in ended.shards.values():
+        raise_failure(run)
+    return ended
 
 
 class _ShardHost:
@@ -180,7 +158,7 @@ class VirtualShards:
         self._working: dict[LocalRun, _ShardHost] = {}
         """Also runs that were replaced and have not noticed it."""
         self._one_has_ended = asyncio.Event()
-        self._is_interrupted = False
+        self._is_stopped = False
         self._assured: dict[str, int] = {}
         self.log.announce = self._announce
 
@@ -194,8 +172,7 @@ class VirtualShards:
                 self._one_has_ended.clear()
         finally:
             coordinating.cancel()
-            for run in tuple(self._working):
-                run.execution.stop()
+            self.stop()
         for run in self.runs.values():
             await run.execution.over()
         return ShardedRun(self.plan, self.runs)
@@ -222,12 +199,12 @@ class VirtualShards:
     def _running(self) -> list[LocalRun]:
         return [run for run in self.runs.values() if run.lifecycle.state is State.RUNNING]
 
-    def interrupt(self, loop: asyncio.AbstractEventLoop) -> None:
-        """Stop all shards. From any thread."""
-        self._is_interrupted = True
-        self._end_turns()
-        with suppress(RuntimeError):  # the loop has ended already
-            loop.call_soon_threadsafe(self._one_has_ended.set)
+    def stop(self) -> None:
+        """Stop all shards now, so that `run` returns."""
+        self._is_stopped = True
+        for run in tuple(self._working):
+            run.execution.stop()
+        self._one_has_ended.set()
 
     async def _start_all(self) -> None:
         """Start the shards. None changes anything before all are prepared."""
@@ -292,7 +269,7 @@ class VirtualShards:
 
     def _is_over(self) -> bool:
         ended = [run for run in self.runs.values() if run.settled and not _is_stale(run)]
-        return self._is_interrupted or len(ended) == len(self.runs) or any(run.failure for run in ended)
+        return self._is_stopped or len(ended) == len(self.runs) or any(run.failure for run in ended)
 
     def _announce(self) -> None:
         """Let every shard look at what was committed."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import threading
+import re
 from collections.abc import Mapping
 from functools import partial
 from math import inf
@@ -11,18 +11,21 @@ from typing import Any
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.model import Config
+from streamweave_lab.engine.calling_thread import interruptible, run_here
 from streamweave_lab.engine.commits import needs_commits
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.start import Asked, begin_on, made_for
-from streamweave_lab.engine.virtual_time import VirtualHost, VirtualLoop
+from streamweave_lab.engine.virtual_time import VirtualHost
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.collector import collect_as_before, collect_less_often
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import AsyncSource
 
 _FIXED_BATCH = 256
+_OF_ANOTHER_LOOP = re.compile("different (event )?loop|Event loop is closed|should be used inside a task")
+"""What asyncio and aiohttp say of an object that belongs to another loop."""
 
 
 def run_to_end(graph: Graph, config: Config | None, *, deterministic: bool, keeping: Mapping[str, Any]) -> LocalRun:
@@ -32,10 +35,11 @@ def run_to_end(graph: Graph, config: Config | None, *, deterministic: bool, keep
     if deterministic and not any(
         node.awaits or isinstance(node, AsyncSource) or needs_commits(node, has_store=has_store) for node in graph
     ):
-        run = _run_virtually(asked)
+        with interruptible():
+            run = _run_virtually(asked)
     else:
         run = _run_on_a_loop_of_its_own(asked, deterministic)
-    run.raise_failure()
+    raise_failure(run)
     return run
 
 
@@ -64,35 +68,30 @@ def _run_virtually(asked: Asked) -> LocalRun:
 
 
 def _run_on_a_loop_of_its_own(asked: Asked, deterministic: bool) -> LocalRun:
-    """Run the graph in a thread, because the caller's own thread may already have a loop running."""
-    result: list[LocalRun] = []
-    trouble: list[BaseException] = []
+    begun: list[LocalRun] = []
 
-    async def live() -> None:
+    async def live() -> LocalRun:
         loop = asyncio.get_running_loop()
         run = made_for(loop, asked, _FIXED_BATCH if deterministic else None)
-        result.append(run)
+        begun.append(run)
         run.lifecycle.move(State.STARTING, "start")
         begin_on(run, loop, partial(asked.resumed, run))
         await run.execution.over()
+        return run
 
-    def in_thread() -> None:
-        factory: Any = VirtualLoop if deterministic else asyncio.new_event_loop
-        try:
-            with asyncio.Runner(loop_factory=factory) as runner:
-                runner.run(live())
-        except BaseException as error:
-            trouble.append(error)
+    def stop() -> None:
+        for run in begun:
+            run.execution.stop()
 
-    thread = threading.Thread(target=in_thread, name=f"run {asked.graph.name} to its end")
-    thread.start()
-    try:
-        thread.join()
-    except KeyboardInterrupt:
-        if result:
-            result[0].ask("stop")
-        thread.join()
-        raise
-    if trouble:
-        raise trouble[0]
-    return result[0]
+    return run_here(live, stop, is_virtual=deterministic)
+
+
+def raise_failure(run: LocalRun) -> None:
+    """Raise the failure of a run that has ended, if it has one. Say so if the loop of its own is the cause."""
+    error = None if run.failure is None else run.failure.error
+    if run.failure and type(error) is RuntimeError and _OF_ANOTHER_LOOP.search(str(error)):
+        run.failure.add_note(
+            "run_to_end() has an event loop of its own, on which a client, lock or queue of another loop does not "
+            "work; make it inside the function, or use run = graph.start() and await run.done()"
+        )
+    run.raise_failure()

@@ -101,7 +101,7 @@ class Journey:
             await asyncio.sleep(seconds)
             for timer in timers:
                 timer.cancel()
-            shards.interrupt(loop) if stage.end == "crash" else await shards.suspend(settle=stage.end == "settle")
+            shards.stop() if stage.end == "crash" else await shards.suspend(settle=stage.end == "settle")
 
         timers = [loop.call_later(seconds, crash, number) for seconds, number in stage.crashes.items()]
         if stage.gone is not None:
