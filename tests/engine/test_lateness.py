@@ -139,3 +139,33 @@ def test_another_process_needs_the_token_and_gets_redacted_samples() -> None:
                 remote.detach()
     finally:
         run.ask("stop").result(60)
+
+
+def late_by(seconds: int) -> list[int]:
+    return [*range(seconds), 1, *range(seconds, 300)]
+
+
+def advice_for(times: dict[str, list[int]], lags: dict[str, float], *, merges: bool, **how: Any) -> Any:
+    tens = sw.Window("tens", sw.count(), sw.Tumbling("10s"))
+    first = sw.Map("same", abs) if merges else tens
+    paths = [sw.Replay(name, each, time=float, lag=lags[name], every=0.01) >> first for name, each in times.items()]
+    paths += [first >> tens] if merges else []
+    return sw.Graph("g", *paths, tens >> sw.Count("out"), tens.late >> sw.Count("late")).run_to_end(**how).lateness()
+
+
+@pytest.mark.parametrize(("merges", "how"), [(False, {}), (False, {"shards": 2}), (True, {})])
+def test_a_source_that_its_lag_covers_keeps_it(merges: bool, how: Any) -> None:
+    times = {"sorted": list(range(300)), "covered": late_by(20), "messy": late_by(120)}
+    advice = advice_for(times, {"sorted": 0, "covered": 30, "messy": 0}, merges=merges, **how)
+    assert advice.lags == {"sorted": 0, "covered": 30, "messy": 120}
+    assert "; lag=120 on messy would keep" in advice.sentence
+    assert advice_for(times, advice.lags, merges=merges, **how).late == 0
+
+
+@pytest.mark.parametrize("merges", [False, True])
+def test_each_source_is_raised_by_what_its_own_items_need(merges: bool) -> None:
+    times = {"little": late_by(28), "much": late_by(120)}
+    advice = advice_for(times, {"little": 0, "much": 0}, merges=merges)
+    assert (advice.lags, advice.lag) == ({"little": 20, "much": 120}, 120)
+    assert [row.is_advised for row in advice.rows] == [False, True]
+    assert advice_for(times, advice.lags, merges=merges).late == 0

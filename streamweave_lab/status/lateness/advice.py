@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.lateness.answer import LagChoice, Lateness, percent, span, written
-from streamweave_lab.status.lateness.figures import STEPS, LateFigures
+from streamweave_lab.status.lateness.figures import STEPS, LateFigures, steps_by_source
 
 ENOUGH = 0.999
 """The share of items that the advised lag is to keep."""
@@ -48,12 +48,12 @@ def _concerns(status: Status, judge: NodeStatus, name: str) -> bool:
 def _advice(node: str, figures: LateFigures) -> Lateness:
     lags = figures.lags
     now = LagChoice(max(lags.values(), default=0.0), 0.0, _share(figures.late, figures.items), 0)
-    choices = tuple(_choices(figures, now.lag)) if figures.late else ()
+    choices = tuple(_choices(figures)) if figures.late else ()
     usual = choices[: _without_outliers(figures, now.lag)]
     enough = (each for each in usual if each.share >= ENOUGH > now.share)
     best = next(enough, usual[-1] if usual else now)
     best = best if best.share > now.share else now
-    raised = {source: round(lag + best.delay, 9) for source, lag in lags.items()}
+    raised = {} if best is now else _raised(figures, best.delay)
     found = _found(node, figures, now)
     trade = None if best is now else _trade(best, raised, is_mixed=figures.is_mixed)
     most = _most(best, usual[-1], figures) if best is not now and best is not usual[-1] else None
@@ -61,7 +61,7 @@ def _advice(node: str, figures: LateFigures) -> Lateness:
     doubt = _doubt(figures, best.delay, now.lag)
     return Lateness(
         node=node, sentence="; ".join(filter(None, (found, trade, most, rest, doubt))), lag=best.lag, share=best.share,
-        delay=best.delay, lags=raised, items=figures.items, late=figures.late, now=now, choices=choices,
+        delay=best.delay, lags=lags | raised, items=figures.items, late=figures.late, now=now, choices=choices,
         samples=figures.samples,
     )  # fmt: skip
 
@@ -70,11 +70,21 @@ def _share(lost: int, items: int) -> float:
     return max(0, items - lost) / items if items else float(not lost)
 
 
-def _choices(figures: LateFigures, lag: float) -> Iterator[LagChoice]:
+def _raised(figures: LateFigures, delay: float) -> dict[str, float]:
+    """Return the lags that keep all items up to `delay` late, for those sources that have sent such items."""
+    raised, steps_of = {}, steps_by_source(figures)
+    for source, lag in figures.lags.items():
+        if steps := [more for more in steps_of.get(source, ()) if more <= delay]:
+            raised[source] = round(lag + max(steps), 9)
+    return raised
+
+
+def _choices(figures: LateFigures) -> Iterator[LagChoice]:
     lost = figures.beyond + sum(count for _, count in figures.counts)
     for more, count in figures.counts:
         lost -= count
-        yield LagChoice(round(lag + more, 9), more, _share(lost, figures.measured), count)
+        lag = max((figures.lags | _raised(figures, more)).values(), default=more)
+        yield LagChoice(lag, more, _share(lost, figures.measured), count)
 
 
 def _leaps(figures: LateFigures, lag: float) -> Iterator[int]:

@@ -20,7 +20,7 @@ class LagChoice:
 
     lag: float
     delay: float
-    """By how many seconds it is greater than the present lag. Results would come so much later."""
+    """By how many seconds the lag of a source is raised, at most. Results would come so much later."""
     share: float
     """The share of all items that would not be late: 0 to 1."""
     items: int
@@ -55,7 +55,7 @@ class Lateness:
     delay: float
     """How many seconds later results would come with it."""
     lags: dict[str, float]
-    """The advised lag of each source before the node."""
+    """The advised lag of each source before the node. One that has sent no late items keeps its lag."""
     items: int
     late: int
     now: LagChoice
@@ -90,7 +90,7 @@ class Lateness:
         each_row = ceil(len(choices) / _MOST_ROWS)
         for index, each in enumerate(choices):
             items += each.items
-            is_advised = each.lag == self.lag and self.share > self.now.share
+            is_advised = each.delay == self.delay and self.share > self.now.share
             if is_advised or (len(choices) - 1 - index) % each_row == 0:
                 rows.append(LateRow(span(each.delay), items, written(each.lag), percent(each.share), is_advised))
                 items = 0

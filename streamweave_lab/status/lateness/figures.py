@@ -55,6 +55,11 @@ class LateFigures:
     """Whether streams meet at the node or before it, so that timing has a part in which items are late."""
     samples: tuple[LateItem, ...] = ()
     """Newest first."""
+    steps_of: dict[str, tuple[float, ...]] = field(default_factory=dict)
+    """For each source that may have sent late items: the seconds in `counts` at which they are, ascending.
+
+    If this is empty, any source may have sent any of them.
+    """
 
 
 def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
@@ -63,8 +68,11 @@ def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
     if not found:
         return None
     counts = Counter[float]()
+    steps: dict[str, set[float]] = {}
     for each in found:
         counts.update(dict(each.counts))
+        for source, own in steps_by_source(each).items():
+            steps.setdefault(source, set()).update(own)
     samples = sorted((sample for each in found for sample in each.samples), key=lambda sample: -sample.at)
     return LateFigures(
         items=sum(each.items for each in found),
@@ -76,4 +84,12 @@ def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
         step=found[0].step,
         is_mixed=any(each.is_mixed for each in found),
         samples=tuple(samples[:SAMPLES]),
+        steps_of={source: tuple(sorted(each)) for source, each in steps.items()},
     )
+
+
+def steps_by_source(figures: LateFigures) -> dict[str, tuple[float, ...]]:
+    """Return `steps_of`, also where it is empty because every source may have sent any late item."""
+    if figures.steps_of or not figures.counts:
+        return figures.steps_of
+    return dict.fromkeys(figures.lags, tuple(more for more, _ in figures.counts))

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Sequence
-from contextlib import suppress
-from itertools import chain, repeat, starmap
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from itertools import chain, compress, repeat, starmap
 from math import inf, isfinite, ulp
+from operator import ne
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.engine.core.lateness.trail import Piece, Trail, by_value, in_order
@@ -35,6 +36,10 @@ class Way(NamedTuple):
     """Whether items and watermarks keep their order, and items their times."""
     may_be_whole: bool = False
     """Whether items are told apart by their places, as long as no node on the way drops one."""
+    merged: tuple[SourceRunner, ...] = ()
+    """If they come from several sources of this shard: those sources."""
+    keeps_times: bool = False
+    """Whether the items of `merged` keep their times, by which the source of a late one is found."""
 
 
 class Gauge:
@@ -49,6 +54,7 @@ class Gauge:
         self.is_for_others = False
         """Whether the node sends items to the shards that judge them."""
         self._counts = [0] * (len(STEPS) + 1)
+        self._steps_of: dict[str, tuple[float, ...]] = {}
         self._late = 0
         self._samples: tuple[LateItem, ...] = ()
         self._sample_due = -inf
@@ -95,6 +101,7 @@ class Gauge:
             step=self._rule.step,
             is_mixed=self._is_mixed,
             samples=self._samples,
+            steps_of=self._steps_of,
         )
 
     def _keep_samples(self, write: Callable[[str, Any], str], items: Sequence[Any], times: Sequence[float]) -> None:
@@ -111,10 +118,49 @@ class Gauge:
     # The watermark before each item
 
     def _measure(self, way: Way, times: Sequence[float]) -> None:
+        if len(self._lags) < 2:
+            self._add_to_histogram(way, times)
+            return
+        if way.keeps_times:
+            times = self._measure_by_own_watermarks(way, times)
+        if len(times):
+            sources = way.merged if way.source is None else (way.source,)
+            with self._sent_by([each.node.name for each in sources] or self._lags):
+                self._add_to_histogram(way, times)
+
+    def _measure_by_own_watermarks(self, way: Way, times: Sequence[float]) -> list[float]:
+        """Measure merged items against the watermarks of their sources. Return those whose source is not known.
+
+        The merged watermark is the earliest of all, so it says too little about the lag that one source needs.
+        """
+        heard = self._state.reading.watermark
+        behind = {each.node.name: each.trail.behind(heard) for each in way.merged if each.trail is not None}
+        by_senders: dict[tuple[str, ...], list[float]] = {}
+        for time in times:
+            senders = tuple(name for name, sent in behind.items() if sent.get(time, -inf) >= heard)
+            by_senders.setdefault(senders, []).append(time)
+        unknown = by_senders.pop((), [])
+        for senders, own in by_senders.items():
+            with self._sent_by(senders):
+                self._add_to_histogram(way, own, [max(behind[name][time] for name in senders) for time in own])
+        return unknown
+
+    @contextmanager
+    def _sent_by(self, sources: Iterable[str]) -> Iterator[None]:
+        """Note that these sources may have sent the items which this block adds to the histogram."""
+        before = self._counts.copy()
+        yield
+        steps = set(compress(STEPS, map(ne, before, self._counts)))
+        for source in sources:
+            if not steps.issubset(known := self._steps_of.get(source, ())):
+                # A new dict, because other threads read the old one.
+                self._steps_of = {**self._steps_of, source: tuple(sorted(steps.union(known)))}
+
+    def _add_to_histogram(self, way: Way, times: Sequence[float], watermarks: list[float] | None = None) -> None:
         try:
             if type(times) is list:
                 latest = max(times)
-                self._count(times, latest, self._watermarks(way, times, latest))
+                self._count(times, latest, watermarks or self._watermarks(way, times, latest))
             else:
                 self._count_columns(times, self._watermarks(way, times, inf))
         except (ValueError, ArithmeticError):  # a time so large that it has no window

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import deque
-from collections.abc import Sequence
-from itertools import islice
+from collections.abc import Iterator, Sequence
+from itertools import islice, takewhile
 from math import inf
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 _MOST_ITEMS = 500_000
 _MOST_SEARCHED = 20_000
+_FEW = 1000
 
 
 class Piece(NamedTuple):
@@ -42,6 +43,10 @@ class Trail:
         self.forgotten = -inf
         """The watermark after the last batch that was dropped for lack of room."""
         self._pieces: deque[Piece] = deque()
+        self._behind: dict[float, float] = {}
+        self._most_behind = _FEW
+        self._checked = -1
+        """The `first` of the last piece that `behind` has looked at."""
 
     def add(self, times: Sequence[float], first: int, before: float, after: float) -> None:
         """Note a batch, and forget those that have arrived."""
@@ -53,6 +58,21 @@ class Trail:
             while pieces and first - pieces[0].first > _MOST_ITEMS:
                 self.forgotten = pieces.popleft().after
         pieces.append(Piece(times, first, before, after))
+
+    def behind(self, arrived: float) -> dict[float, float]:
+        """Return the times of items that were sent behind the source's watermark, each with that watermark.
+
+        Those with a watermark before `arrived` may be missing. This needs `keeps_all`. It is asked only when items are
+        late, and looks at each batch once.
+        """
+        new = list(takewhile(lambda piece: piece.first > self._checked, reversed(self._pieces)))
+        for piece in reversed(new):
+            self._behind.update(_items_behind(piece, self.lag))
+            self._checked = piece.first
+        if len(self._behind) > self._most_behind:
+            self._behind = {time: watermark for time, watermark in self._behind.items() if watermark >= arrived}
+            self._most_behind = _FEW + 2 * len(self._behind)
+        return self._behind
 
     def moving(self, watermark: float) -> Piece | None:
         """Return the batch that moved the watermark on from here; None if there is none yet, or it had one item."""
@@ -70,6 +90,15 @@ class Trail:
                 return []
             found.append(piece)
         return found
+
+
+def _items_behind(piece: Piece, lag: float) -> Iterator[tuple[float, float]]:
+    watermark = piece.before
+    for time in piece.times:
+        if time < watermark:
+            yield time, watermark
+        elif time - lag > watermark:
+            watermark = min(time - lag, piece.after)
 
 
 def by_value(piece: Piece, lag: float, latest: float) -> dict[float, float]:

@@ -44,7 +44,7 @@ def _way_to(states: Sequence[NodeRunner], channel: Channel, *, by_time_alone: bo
     ports = [channel.source]
     while not isinstance(sender := states[channel.sender], SourceRunner):
         if len(sender.ins) != 1:
-            return Way(None)
+            return _merged_way(states, [*between, sender])
         between.append(sender)
         channel = sender.ins[0]
         ports.append(channel.source)
@@ -55,8 +55,24 @@ def _way_to(states: Sequence[NodeRunner], channel: Channel, *, by_time_alone: bo
     return Way(sender, tuple(between), is_direct, is_direct and is_plain and by_time_alone)
 
 
+def _merged_way(states: Sequence[NodeRunner], last: list[NodeRunner]) -> Way:
+    """Return the way through nodes of which the final one has several inputs."""
+    seen, waiting = {state.node.name: state for state in last}, last[-1:]
+    while waiting:
+        for channel in waiting.pop().ins:
+            if (sender := states[channel.sender]).node.name not in seen:
+                seen[sender.node.name] = sender
+                waiting.append(sender)
+    sources = tuple(each for each in seen.values() if isinstance(each, SourceRunner))
+    if any(_is_from_shards(each) or each.source.time is None for each in sources):
+        return Way(None)
+    keeps_times = len(sources) > 1 and all(each in sources or each.node.keeps_times for each in seen.values())
+    return Way(None, merged=sources, keeps_times=keeps_times)
+
+
 def _leave_trail(way: Way, reader: Channel) -> None:
-    if (source := way.source) is not None:
-        source.trail = source.trail or Trail(source.source.lag)
-        source.trail.readers.append(reader)
-        source.trail.keeps_all |= not way.is_direct
+    for source in way.merged if way.keeps_times else (way.source,):
+        if source is not None:
+            source.trail = source.trail or Trail(source.source.lag)
+            source.trail.readers.append(reader)
+            source.trail.keeps_all |= not way.is_direct
