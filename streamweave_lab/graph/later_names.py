@@ -92,6 +92,30 @@ def is_our_member(name: str, member: Any, *, is_read: bool) -> bool:
     return bool(_HOOKS[name]) and tuple(signature_of(member).parameters)[1:] == _HOOKS[name]
 
 
+def doubt_about(name: str, member: Any, hook: Any) -> str | None:
+    """Return a warning if only the names of its parameters keep a method from overriding `hook`, which may be None.
+
+    Programs rely on both meanings, so neither can be chosen for them.
+    """
+    wanted = _HOOKS.get(name)
+    if not wanted or not isinstance(member, FunctionType) or not _can_take(member, 1 + len(wanted)):
+        return None
+    given = list(signature_of(member).parameters.values())[1:]
+    if len(given) != len(wanted) or any(each.kind is each.VAR_POSITIONAL for each in given):
+        return None
+    if tuple(each.name for each in given) == wanted:
+        return None
+    ours = list(signature_of(hook).parameters.values())[1:] if isinstance(hook, FunctionType) else []
+    for theirs, our in zip(given, ours, strict=False):
+        is_same = type(theirs.default) is type(our.default) and theirs.default == our.default
+        if theirs.default is not theirs.empty and not is_same:
+            return None
+    return (
+        f"{member.__qualname__} does not override the hook {name}, because its class calls it and its parameters have "
+        f"other names; to override the hook, write {name}(self, {', '.join(wanted)}); otherwise rename your method"
+    )
+
+
 def _can_take(function: Any, arguments: int) -> bool:
     try:
         signature_of(function).bind(*range(arguments))
@@ -100,4 +124,4 @@ def _can_take(function: Any, arguments: int) -> bool:
     return True
 
 
-__all__ = ["FORMER_HOOKS", "LOOKED_FOR", "is_our_member", "is_our_value", "may_be_ours"]
+__all__ = ["FORMER_HOOKS", "LOOKED_FOR", "doubt_about", "is_our_member", "is_our_value", "may_be_ours"]

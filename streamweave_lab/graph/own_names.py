@@ -9,6 +9,7 @@ So in the package, read attributes of nodes with a dot or `getattr`: `vars(node)
 from __future__ import annotations
 
 import sys
+import warnings
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import lru_cache
@@ -19,6 +20,7 @@ from streamweave_lab.graph.first_names import first_names, first_names_of
 from streamweave_lab.graph.later_names import (
     FORMER_HOOKS,
     LOOKED_FOR,
+    doubt_about,
     is_our_member,
     is_our_value,
     may_be_ours,
@@ -147,6 +149,8 @@ def _separate(kind: type, given: set[str] | None = None) -> None:
             meanings = _TwoMeanings(name, _defined(theirs, name), _defined(kind.__mro__ if overrides else ours, name))
             meanings.overrides, meanings.is_read, meanings.is_probed = overrides, is_read, "spells" in used
             meanings.is_port, meanings.handles_port = name in ports, handles_port
+            if meanings.theirs and not overrides and not handles_port:
+                meanings.doubt = doubt_about(name, meanings.theirs[0], next(iter(meanings.ours), None))
             _replace(kind, name, meanings)
 
 
@@ -190,6 +194,8 @@ class _TwoMeanings:
     is_read = is_probed = False
     """Whether the user's code reads it, and whether it may ask for it with `hasattr` or `getattr`."""
     is_port = handles_port = False
+    doubt: str | None = None
+    """The warning to give when the package first passes the user's method over."""
 
     def __init__(self, name: str, theirs: list[Any], ours: list[Any]) -> None:
         self.name, self.our_key = name, f"_streamweave_{name}"
@@ -212,6 +218,9 @@ class _TwoMeanings:
             with suppress(Exception):  # a property of their own may need what `opened` sets up
                 if is_our_value(name, value := self.theirs[0].__get__(node), is_read=self.is_read):
                     return value
+        if self.doubt is not None and module != __name__:
+            said, self.doubt, code = self.doubt, None, self.theirs[0].__code__
+            warnings.warn_explicit(said, RuntimeWarning, code.co_filename, code.co_firstlineno)
         return self._find(self.ours, self.our_key, node, kind)
 
     def __set__(self, node: Any, value: Any) -> None:

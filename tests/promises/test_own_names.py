@@ -350,3 +350,26 @@ def test_subclasses_that_use_every_later_name_work_on_a_worker(tmp_path: Path, m
     monkeypatch.chdir(tmp_path)
     assert asyncio.run(main()) == [0]
     assert Path("out.jsonl").read_text() == "2\n"
+
+
+def test_a_method_that_only_a_name_of_a_parameter_keeps_from_overriding_is_reported_once_when_that_matters():
+    class Renamed(Checking):
+        def reject(self, item: int, exc: Any, time: Any = None) -> None:
+            self.emit(self.out, item)
+
+    assert through(Renamed("step"), [5, -1]) == {"out": [2, -1], "error": []}
+    with pytest.warns(RuntimeWarning, match=r"Renamed.reject does not .* reject\(self, item, error, time\)") as said:
+        assert through(Renamed("step"), [0, 0]) == {"out": [], "error": [0, 0]}
+    assert [each.filename for each in said] == [__file__]
+
+
+def test_the_same_holds_for_other_hooks():
+    class Keyed(Checking):
+        def key_for(self, name: str) -> Any:
+            return abs
+
+        def on_item(self, item: int) -> None:
+            self.emit(self.out, self.key_for("in")(item))
+
+    with pytest.warns(RuntimeWarning, match=r"write key_for\(self, port\); otherwise rename"):
+        assert place_of(Keyed("step")).startswith("shard")
