@@ -207,12 +207,13 @@ def migrate(
 ) -> dict[str, Any]:
     """Return the content of a file as schema version `to` has it, without `schema_version`.
 
-    Raises: ConfigError if the version is missing or newer than `to`, or a migration is missing or fails.
+    Raises: ConfigError if the version is needed and missing, or newer than `to`, or a migration is missing or fails.
     """
+    if problem := version_problem(values, to, path):
+        raise ConfigError(str(path), (problem,))
     values = dict(values)
-    problem = version_problem(values, to, path) or _too_new(values["schema_version"], model, to, path)
-    version = values.pop("schema_version")
-    if problem:
+    version = values.pop("schema_version", 1)
+    if problem := _too_new(version, model, to, path):
         raise ConfigError(str(path), (problem,))
     for step in range(version, to):
         values = _migrate_once(values, step, version, to, migrations, path)
@@ -220,10 +221,11 @@ def migrate(
 
 
 def version_problem(values: Mapping[str, Any], to: int, path: Path) -> str:
-    """Return what is wrong with the `schema_version` of a file; "" if it has a valid one."""
-    where, version = f"in {path.name}", values.get("schema_version")
+    """Return what is wrong with the `schema_version` of a file; "" if it is valid, or needless as `to` is 1."""
+    where, version = f"in {path.name}", values.get("schema_version", 1 if to == 1 else None)
     if version is None:
-        return f"schema_version: is required, {where}; write schema_version = {to} at its top"
+        older = "" if to == 1 else ", or 1 if it was written before the class had a schema_version"
+        return f"schema_version: is required, {where}; write schema_version = {to} at its top{older}"
     if type(version) is not int or version < 1:
         return f"schema_version = {short(version)}: must be a whole number from 1 to {to}, {where}"
     return ""

@@ -83,8 +83,9 @@ class Config(BaseModel):
     def load(cls, path: str | os.PathLike[str] | None = None, *, environ: Mapping[str, str] = os.environ) -> Self:
         """Read the settings from a TOML or JSON file, if one is named, and from the environment.
 
-        A file must have a `schema_version`. In the environment the field `sink.path` is STREAMWEAVE_SINK__PATH. The
-        process itself uses STREAMWEAVE_TOKEN, _TOKEN_FILE, _URL, _LOG and _METRICS_PORTS, so no field reads them.
+        A file needs a `schema_version` once that of the class is above 1. In the environment the field `sink.path` is
+        STREAMWEAVE_SINK__PATH. The process itself uses STREAMWEAVE_TOKEN, _TOKEN_FILE, _URL, _LOG and _METRICS_PORTS,
+        so no field reads them.
 
         Raises: ConfigError naming everything that is wrong.
         """

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
+from os import PathLike
 from typing import TYPE_CHECKING, Any, Literal, overload
 
 from streamweave_lab.durations import Duration, seconds_if_duration
@@ -119,7 +120,7 @@ class Graph(OwnNames):
         *,
         host: str = "loop",
         replace: str | None = None,
-        store: Store | None = None,
+        store: Store | str | PathLike[str] | None = None,
         checkpoint_every: Duration | None = None,
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
@@ -134,7 +135,7 @@ class Graph(OwnNames):
         *,
         workers: int,
         shards: int | None = None,
-        store: Store | None = None,
+        store: Store | str | PathLike[str] | None = None,
         checkpoint_every: Duration | None = None,
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
@@ -148,7 +149,7 @@ class Graph(OwnNames):
         *,
         cluster: Cluster,
         shards: int | None = None,
-        store: Store | None = None,
+        store: Store | str | PathLike[str] | None = None,
         checkpoint_every: Duration | None = None,
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
@@ -161,7 +162,7 @@ class Graph(OwnNames):
         *,
         host: str = "loop",
         replace: str | None = None,
-        store: Store | None = None,
+        store: Store | str | PathLike[str] | None = None,
         checkpoint_every: Duration | None = None,
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
@@ -176,11 +177,14 @@ class Graph(OwnNames):
         - `host="thread"` starts it on an event loop of its own, in a new thread.
         - `replace` says how to end a run of the same name in this process first: "suspend", "drain" or "stop". By
           default that run is suspended if it has a store, and drained otherwise.
-        - `store`, such as `sw.SqliteStore("state.db")`, is where the run saves checkpoints: before the first item
-          (unless it has just resumed from that state), every `checkpoint_every` seconds, on demand, when it is
-          suspended or drained, and at its end. In real time the default is 30 s, and `math.inf` means never.
-        - `resume=True` continues from the newest checkpoint in `store`, or begins anew if there is none. A number names
-          a checkpoint by its id, and a text a savepoint; `rehearse` says what going back to one does to the output.
+        - `store` is where the run saves checkpoints: before the first item (unless it has just resumed from that
+          state), every `checkpoint_every` seconds, on demand, when it is suspended or drained, and at its end. In real
+          time the default is 30 s, and `math.inf` means never. It is a store, such as `sw.SqliteStore("state.db")`, or
+          its path or URL, as on the command line: "state.db", the folder "state/", "postgresql://…" or "s3://…".
+        - `resume=True` continues from the newest checkpoint in `store`, or begins anew if there is none. Without a
+          store it takes over the open windows, totals, results and source positions of the run of this name that still
+          works here. A number names a checkpoint by its id, and a text a savepoint; `rehearse` says what going back to
+          one does to the output.
         - `allow_changed=True` also accepts a checkpoint of a graph with other nodes. New nodes then begin empty.
         - `at_end="suspend"` leaves windows open when the sources have ended, so that a later run which resumes can add
           to them. By default they are closed and their results sent; a later run would then send a second result for
@@ -198,12 +202,15 @@ class Graph(OwnNames):
 
         Raises: RuntimeError if no event loop is running and `host` is "loop"; GraphError if a node's logic is missing
         or async; TypeError if `config` is not an instance of a Config; StateError if the run cannot resume from the
-        checkpoint; RunFailedError or ConfigError if a node cannot be opened.
+        checkpoint; RunFailedError or ConfigError if a node cannot be opened. A start that is refused leaves the earlier
+        run of this name working.
         """
+        from streamweave_lab.engine.given_store import given_store
         from streamweave_lab.engine.start import start
 
         checkpoint_every = seconds_if_duration(f"graph {self.name!r}", "checkpoint_every", checkpoint_every)
         check_start(self.name, self, config)
+        store = given_store(store)
         if workers is not None or cluster is not None or shards is not None:
             from streamweave_lab.cluster.spread import check_numbers
             from streamweave_lab.cluster.start import start_on_workers
@@ -230,7 +237,7 @@ class Graph(OwnNames):
         config: Config | None = None,
         *,
         deterministic: bool = True,
-        store: Store | None = None,
+        store: Store | str | PathLike[str] | None = None,
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
@@ -245,7 +252,7 @@ class Graph(OwnNames):
         config: Config | None = None,
         *,
         deterministic: bool = True,
-        store: Store | None = None,
+        store: Store | str | PathLike[str] | None = None,
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
@@ -255,8 +262,12 @@ class Graph(OwnNames):
         """Run this graph until all its sources have ended, and return the finished run. Also works in a running loop.
 
         By default the run is deterministic: time is virtual, nodes take turns in a fixed order, and the results are the
-        same every time. With `deterministic=False` it runs in real time, as fast as it can. `store`, `resume`,
-        `allow_changed`, `at_end` and `record` are as for `start`.
+        same every time. Sleeps and paced sources take no time. While a function awaits a socket, a thread or a process,
+        time passes at its real speed, so timeouts are true. With `deterministic=False` all time is real. `store`,
+        `resume`, `allow_changed`, `at_end` and `record` are as for `start`.
+
+        Functions are called in this thread and see its context variables. Async ones run on an event loop of their own.
+        An interrupt ends the run, and is raised here.
 
         `shards=4` runs the graph in four parts, as on a cluster, but in this process and in virtual time.
 
@@ -265,10 +276,12 @@ class Graph(OwnNames):
         Raises: RunFailedError if a node failed; StateError if the run cannot resume from the checkpoint; and what
         `start` raises.
         """
+        from streamweave_lab.engine.given_store import given_store
         from streamweave_lab.engine.losses import warn_of_losses
         from streamweave_lab.engine.to_end import run_to_end
 
         check_start(self.name, self, config)
+        store = given_store(store)
         if shards is not None:
             from streamweave_lab.cluster.virtual import run_shards_to_end
 

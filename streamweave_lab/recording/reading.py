@@ -19,6 +19,7 @@ from streamweave_lab.recording.writer import wait_for_last_writes
 from streamweave_lab.showing import how_many, instant, show
 from streamweave_lab.state.file_errors import error_text
 from streamweave_lab.state.lease import is_recent
+from streamweave_lab.state.places import as_store
 from streamweave_lab.state.shelves import Shelf, shelf_of
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import EventStatus, Status
@@ -228,18 +229,11 @@ def _is_alive(store: Store, graph: str, end: RunEnd) -> bool:
 
 
 def _store_at(place: str) -> Store:
-    """Return the store at a path or URL without opening it, so that the record of a damaged store can be read."""
-    if place.startswith(("postgresql://", "postgres://")):
-        from streamweave_lab.state.postgres_store import PostgresStore
-
-        return PostgresStore(place)
-    from streamweave_lab.state.folder_store import FolderStore
+    """Return the store at a path or URL. The record of a SQLite file lies beside it, and may outlive it."""
     from streamweave_lab.state.sqlite_store import SqliteStore
 
-    path = Path(place).expanduser()
-    if "://" in place or path.is_dir():
-        return FolderStore(place if "://" in place else path)
-    store = SqliteStore(path)
-    if not path.exists() and not Path(str(store.record_shelf())).is_dir():
-        raise StateError(f"there is no store at {place}")
-    return store
+    if place and "://" not in place and not (path := Path(place).expanduser()).exists():
+        gone = SqliteStore(path)
+        if Path(str(gone.record_shelf())).is_dir():
+            return gone
+    return as_store(place, must_exist=True)

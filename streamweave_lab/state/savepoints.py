@@ -21,6 +21,7 @@ from streamweave_lab.showing import show
 from streamweave_lab.state import deltas
 from streamweave_lab.state.folder_store import FolderStore
 from streamweave_lab.state.piece_logs.in_tables import LARGE_BYTES
+from streamweave_lab.state.places import StoreOrPlace, as_store
 from streamweave_lab.state.store import Checkpoint, EncodedState, Info, Reason, Store
 from streamweave_lab.state.transactional_store import Database, TransactionalStore
 
@@ -168,8 +169,12 @@ def shards_of(head: Checkpoint | Info) -> int:
     return head.epoch if head.reason == _OF_WORKERS else 0
 
 
-def list_savepoints(store: Store, graph: str) -> tuple[Savepoint, ...]:
-    """Verify and return the savepoints of the graph named `graph`, the newest first. Raises: StateError."""
+def list_savepoints(store: StoreOrPlace, graph: str) -> tuple[Savepoint, ...]:
+    """Verify and return the savepoints of the graph named `graph`, the newest first.
+
+    `store` may be given as its path or URL. Raises: StateError.
+    """
+    store = as_store(store, must_exist=True)
     stored = _stored_names(store, _check_graph(graph))
     found = []
     for name in _names_in(stored, graph):
@@ -203,8 +208,12 @@ def _missing(store: Store, graph: str, name: str) -> StateError:
 # --- Deleting ---
 
 
-def delete_savepoint(store: Store, graph: str, name: str) -> None:
-    """Delete a savepoint of the graph named `graph`, also a damaged one. Raises: StateError if there is none."""
+def delete_savepoint(store: StoreOrPlace, graph: str, name: str) -> None:
+    """Delete a savepoint of the graph named `graph`, also a damaged one.
+
+    `store` may be given as its path or URL. Raises: StateError if there is no such savepoint.
+    """
+    store = as_store(store, must_exist=True)
     if _head(store, _check_graph(graph), check_name(name)) is None:
         raise _missing(store, graph, name)
     head = stored_name(graph, name)

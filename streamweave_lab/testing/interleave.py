@@ -16,7 +16,7 @@ from streamweave_lab.graph.graph import Graph
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
-    from streamweave_lab.state.store import Store
+    from streamweave_lab.state.places import StoreOrPlace
 
 _TICK = 1e-6
 """Seconds by which each reading moves the clock, so that every turn takes time."""
@@ -118,7 +118,7 @@ def run_interleaved(
     config: Config | None = None,
     script: Callable[[LocalRun, Interleaver], Coroutine[Any, Any, Any]] | None = None,
     witness: Callable[[LocalRun], Callable[[], None]] | None = None,
-    store: Store | None = None,
+    store: StoreOrPlace | None = None,
     resume: bool = False,
 ) -> LocalRun:
     """Run `graph` to its end in virtual time, and return the run, even if it failed.

@@ -71,8 +71,7 @@ def test_a_missing_schema_version_is_told_with_all_that_is_wrong_beside_it(ask: 
     assert (answer.exit_code, answer.stderr.splitlines()) == (
         78,
         [
-            "streamweave-lab: few.toml: 3 problems",
-            wording("few.toml needs schema_version"),
+            "streamweave-lab: few.toml: 2 problems",
             wording("pce is not a setting"),
             wording("pace is a text in few.toml"),
         ],

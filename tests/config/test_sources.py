@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from pathlib import Path
+from typing import ClassVar
 
 import pytest
 from hypothesis import given
@@ -156,13 +157,23 @@ def test_fields_do_not_read_the_variables_of_the_process_itself(tmp_path):
         ),
         ("a.json", "[1]", wording("JSON must hold an object")),
         ("a.json", '{"speed": 1, "speed": 2}', wording("speed appears twice in JSON")),
-        ("a.toml", "speed = 1", wording("a.toml needs schema_version")),
         ("a.toml", "schema_version = true", wording("schema_version True")),
     ],
 )
 def test_an_invalid_file_is_refused(tmp_path, name, text, problem):
     path = written(tmp_path, text, name)
     assert problems(path) == (problem,)
+
+
+def test_a_file_needs_a_schema_version_only_once_its_class_has_a_second(tmp_path):
+    class Second(FlightsConfig):
+        schema_version: ClassVar[int] = 2
+
+    path = written(tmp_path, "speed = 1", "a.toml")
+    assert FlightsConfig.load(path, environ={}).speed == 1
+    with pytest.raises(ConfigError) as caught:
+        Second.load(path, environ={})
+    assert caught.value.problems == (wording("a.toml needs schema_version"),)
 
 
 def test_a_missing_file_is_refused(tmp_path):
