@@ -22,6 +22,7 @@ from streamweave_lab.cluster.shard_log import ShardLog
 from streamweave_lab.cluster.spread import DEFAULT_SHARDS, SpreadPlan, plan_spread
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
+from streamweave_lab.engine.core.own_state import renew_for_shards
 from streamweave_lab.engine.loop import BEAT_SECONDS
 from streamweave_lab.engine.losses import warn_if_unwatched
 from streamweave_lab.engine.recorded import record_bytes
@@ -49,6 +50,7 @@ def start_on_workers(
     CheckpointOptions(store, resume=resume, record=record)  # raises for options that contradict each other
     if checkpoint_every is not None and not checkpoint_every > 0:
         raise StateError(f"checkpoint_every must be more than 0 seconds, not {checkpoint_every}")
+    renew_for_shards(graph)
     log = ShardLog(_temporary_store() if store is None else store, graph.name)
     beginning = Beginning(log, resume, shards, allow_changed=allow_changed, is_kept=store is not None)
     plan = _planned(graph, beginning, shards)

@@ -20,6 +20,7 @@ from streamweave_lab.cluster.spread import SpreadPlan, plan_spread
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.calling_thread import run_here
 from streamweave_lab.engine.core.interfaces import Timer
+from streamweave_lab.engine.core.own_state import renew_for_shards
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop import Scheduler, scheduler_of
 from streamweave_lab.engine.losses import warn_if_unwatched
@@ -103,6 +104,7 @@ class ShardedRun:
 
 def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> ShardedRun:
     """Run a graph on several shards in one process and in virtual time. Raises: RunFailedError."""
+    renew_for_shards(graph)
     cluster = VirtualShards(plan_spread(graph, shards), config)
     ended = run_here(cluster.run, cluster.stop, is_virtual=True)
     for run in ended.shards.values():

@@ -50,25 +50,32 @@ class Cut:
 
     def encoded(self) -> Checkpoint:
         """Return them as a checkpoint. This is slow the first time. Raises: UnkeptError."""
-        self._encoded = self._encoded or Checkpoint(
+        if self._encoded is None:
+            nodes = {name: encode_snapshot(name, each) for name, each in self.snapshots.items()}
+            self._encoded = self.as_checkpoint(nodes)
+        return self._encoded
+
+    def as_checkpoint(self, nodes: Mapping[str, EncodedState]) -> Checkpoint:
+        """Return a checkpoint with `nodes` for the snapshots."""
+        return Checkpoint(
             graph=self.graph,
             epoch=self.epoch,
             taken_at=SYSTEM_CLOCK.wall(),  # the real time, even if the run's time is virtual: people read it
             reason=self.reason,
-            nodes={name: _encoded(name, each) for name, each in self.snapshots.items()},
+            nodes=nodes,
             positions=self.positions,
             config=None if self.config is None else self.config.public(),
             config_sha256=None if self.config is None else self.config.fingerprint(),
         )
-        return self._encoded
 
     def logged(self) -> list[LoggedState]:
         """Return the states that have only what has changed."""
         return [each.state for each in self.snapshots.values() if isinstance(each.state, LoggedState)]
 
 
-def _encoded(name: str, kept: NodeSnapshot) -> EncodedState:
-    whole = {"state": kept.state, "marks": kept.marks, "position": kept.position}
+def encode_snapshot(name: str, kept: NodeSnapshot) -> EncodedState:
+    """Return the snapshot of the node `name` as bytes. Raises: UnkeptError."""
+    whole = kept.as_whole()
     try:
         if isinstance(kept.state, LoggedState):
             return kept.state.encoded(whole, kept.version)

@@ -38,10 +38,12 @@ class _Ending(Generic[R]):
         """Shield this when you await it: the run ends even if nobody waits for the report any more."""
         self._was_paused = run.lifecycle.state is State.PAUSED
 
-    def _start(self, *, suspend: bool) -> None:
+    def _start(self, *, suspend: bool, at_once: bool = False) -> None:
         self._timer = self._loop.call_later(self.timeout, self._end_by_force)
-        # Not at once: a run that was started just now takes its first items in the turn that is due.
-        self._loop.call_soon(self._end_sources, suspend)
+        if at_once:
+            self._end_sources(suspend)
+        else:  # a run that was started just now takes its first items in the turn that is due
+            self._loop.call_soon(self._end_sources, suspend)
 
     def _end_sources(self, suspend: bool) -> None:
         core = self._run.core
@@ -153,17 +155,17 @@ class Drain(_Ending[Drained]):
 class Suspend(_Ending[Checkpointed]):
     """Finish what is in flight, keep everything else in a checkpoint to resume from, and stop the run.
 
-    A suspend cannot be called off.
+    A suspend cannot be called off. With `at_once`, the sources have ended when it has been made.
     """
 
-    def __init__(self, run: Execution, timeout: float) -> None:
+    def __init__(self, run: Execution, timeout: float, *, at_once: bool = False) -> None:
         super().__init__(run, timeout)
         self._problem = ""
         with run.events.changing_state():
             run.lifecycle.move(State.SUSPENDING, "suspend")
             run.suspending, run.ending = self, ("suspend", self.began)
-            run.events.add("run.suspending", f"suspending, at most {timeout:g} s")
-        self._start(suspend=True)
+            run.events.add("run.suspending", f"suspending, at most {timeout:g} s" if timeout < inf else "suspending")
+        self._start(suspend=True, at_once=at_once)
 
     def finish(self) -> None:
         """Make the report. The run calls this when it has stopped."""

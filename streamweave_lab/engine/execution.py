@@ -7,13 +7,14 @@ import copy
 from collections.abc import AsyncIterator, Callable, Sequence
 from concurrent.futures import Future
 from contextlib import asynccontextmanager
-from typing import Any
+from typing import Any, NoReturn
 from weakref import finalize, proxy, ref
 
 from streamweave_lab.clock import Clock
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.abandoned import progress, say, told_where
+from streamweave_lab.engine.changed import OLD_RESULTS, say_under_the_cell, what_changed
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.error_kinds import kind_of_error
 from streamweave_lab.engine.core.interfaces import (
@@ -27,7 +28,9 @@ from streamweave_lab.engine.core.interfaces import (
     Reported,
     RunFailed,
 )  # fmt: skip
+from streamweave_lab.engine.core.node_snapshot import UNSAVED
 from streamweave_lab.engine.core.opening import open_nodes, take_apart
+from streamweave_lab.engine.core.own_state import lost_state_warning, note_first_values, renew
 from streamweave_lab.engine.diagnosis import Estimates
 from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.lifecycle import Lifecycle, PendingBarrier, Purpose, State, busy_nodes
@@ -41,6 +44,7 @@ from streamweave_lab.engine.queue import QueueRunner
 from streamweave_lab.engine.recorded import Recording
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.start_steps import gaps_of
+from streamweave_lab.engine.succession import Succession
 from streamweave_lab.errors import (
     AbandonedError,
     ConfigError,
@@ -71,6 +75,8 @@ class Execution:
     ) -> None:  # fmt: skip
         self.graph, self.name, self.config, self.host, self.loop = graph, graph.name, config, where, loop
         self.lifecycle = Lifecycle(graph.name)
+        self._used_before = {node.name: note_first_values(node) for node in graph if graph.cluster_run is None}
+        """By node: the attributes that it shares with an earlier run."""
         self.core = Core(graph, [copy.copy(node) for node in graph], clock, host, batch_size)
         self.queues: list[QueueRunner] = []
         self.secrets = Secrets()
@@ -98,6 +104,9 @@ class Execution:
         self.resume_from: Resume | None = None
         self.waits_for: Any = None
         """The run that this one replaces, until that has ended."""
+        self.succession = Succession()
+        self.is_handed_over = False
+        """Whether it has ended in a suspend without a store, so that a newer run has its state."""
         self.waits_to_begin = ""
         """Why the store cannot be read yet."""
         self.started_at: float | None = None
@@ -195,16 +204,15 @@ class Execution:
         self.started_at, self.started_now = core.clock.wall(), core.clock.now()
         try:
             self.resume_from = resume = resumed()
+            if resume is None:
+                self.renew_first_values()
             open_nodes(core, self.config, {} if resume is None else resume.kept)
             if self.checkpointer is not None:
                 self.checkpointer.prepare()
-        except (ConfigError, StateError, KeyboardInterrupt) as error:
-            self.failed(core.opening or "", NO_ITEM, error)
-            raise
+        except KeyboardInterrupt as error:
+            self.refuse_start(error)
         except user_failure() as error:
-            self.failed(core.opening or "", NO_ITEM, error)
-            assert self.failure is not None  # noqa: S101 - that is what `failed` makes
-            raise self.failure from error
+            self.refuse_start(error)
         self.progress.begin()
         self.act(core.take_facts())
         with self.events.changing_state():
@@ -221,10 +229,47 @@ class Execution:
             self.events.add(event, said, level=level, node=about)
         for event, node, gap in () if resume is None or resume.way_back else gaps_of(core, resume):
             self.events.add(event, gap, level="warning", node=node)
+        if resume is not None:
+            self._say_what_changed(resume)
         if self.checkpointer is None:
             core.open_sources()
         else:
             self.checkpointer.begin()
+
+    def renew_first_values(self) -> None:
+        """Give the nodes what their `__init__` had made, without the changes of earlier runs. Only once."""
+        used, self._used_before = self._used_before, {}
+        for name, attributes in used.items():
+            renew(self.graph[name], self.core.by_name[name].node, attributes)
+
+    def refuse_start(self, error: BaseException) -> NoReturn:
+        """Fail, because `error` keeps the run from beginning. Raises: what `begin` does."""
+        self.failed(self.core.opening or "", NO_ITEM, error)
+        if isinstance(error, ConfigError | StateError | KeyboardInterrupt):
+            raise error
+        assert self.failure is not None  # noqa: S101 - that is what `failed` makes
+        raise self.failure from error
+
+    def _say_what_changed(self, resume: Resume) -> None:
+        for name, kept in resume.kept.items():
+            shared = self._used_before.get(name, [])
+            if warning := lost_state_warning(self.graph[name], kept.marks.get(UNSAVED, []), shared):
+                self.events.add("node.state_lost", warning, level="warning", node=name)
+        if self.graph.cluster_run is not None:
+            return
+        line = resume.changed or what_changed(self.graph, resume.kept, resume.gone)
+        self.events.add("run.changed", line)
+        if not resume.changed and line.endswith(OLD_RESULTS):
+            say_under_the_cell(self.name, line)
+
+    @property
+    def successor(self) -> Any:
+        """The run that has continued from the state of this one; None if there is none."""
+        return self.succession.successor
+
+    def on_successor(self, callback: Callable[[Any], object]) -> None:
+        """Call `callback` with the run that continues from the state of this one, when it has begun."""
+        self.succession.on_successor(callback)
 
     # --- Events ---
 
@@ -267,6 +312,8 @@ class Execution:
 
     def finish(self) -> None:
         """End the run, because every node has ended and the last checkpoint, if there is one, is written."""
+        if not self.lifecycle.over:
+            self.is_handed_over = self.suspending is not None and self.checkpoints is None
         self.end(State.STOPPED, self._say_finished)
 
     def stop(self) -> None:
@@ -312,7 +359,7 @@ class Execution:
         if self.recording is not None:
             self.recording.tell()
         core, last = self.core, self.last_checkpoint
-        is_kept = last is not None and last.committed
+        is_kept = self.is_handed_over or (last is not None and last.committed)
         for queue in self.queues:
             queue.leave(could_not_start=state is State.FAILED and not core.sources_open)
         needs_commit = self.suspending is not None or core.keeps_open or self.graph.cluster_run is not None
@@ -377,7 +424,9 @@ class Execution:
 
     def _say_finished(self) -> None:
         last = self.last_checkpoint
-        if self.suspending is not None and last is not None:
+        if self.is_handed_over:
+            self.events.ended_in_order("that run continues from its state", "suspended", self.losses)
+        elif self.suspending is not None and last is not None:
             self.events.ended_in_order(f"suspended; checkpoint {last.id} holds its state", "suspended", self.losses)
         elif self.is_suspending and last is not None:
             said = f"all sources have ended; checkpoint {last.id} keeps what is still open"

@@ -31,6 +31,10 @@ class Resume:
     """A sentence saying that the earlier run closed its windows; "" if it did not, or has none."""
     differs: str = ""
     """A sentence saying how the configuration differs from the one at the checkpoint; "" if it does not."""
+    gone: tuple[str, ...] = ()
+    """The nodes that the graph has no more."""
+    changed: str = ""
+    """The line that says what has changed, if the cell was told already."""
     way_back: WayBack | None = None
     """Set if the run goes back to a savepoint."""
     effects: tuple[Effect, ...] = ()

@@ -16,6 +16,7 @@ from streamweave_lab.engine.abandoned import progress, say, set_exit_code
 from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.record import EndedRun
 from streamweave_lab.engine.run import LocalRun
+from streamweave_lab.engine.succession import LeftState
 from streamweave_lab.errors import AbandonedError
 from streamweave_lab.recording.writer import wait_for_last_writes
 
@@ -27,8 +28,8 @@ _PROGRAM_ENDED = "the program ended"
 class _Place:
     """The newest run of one name."""
 
-    def __init__(self, run: OwnRun) -> None:
-        self._run = ref(run)
+    def __init__(self, run: OwnRun, left: LeftState) -> None:
+        self._run, self.left = ref(run), left
         if run.record is None:
             run.record = EndedRun(run)
         self._record = run.record
@@ -66,18 +67,26 @@ def working() -> list[OwnRun]:
     return found
 
 
-def enter(run: OwnRun) -> OwnRun | None:
-    """Make `run` the run of its name. Return the run that it replaces, if there is one."""
+def left_by(name: str) -> LeftState:
+    """Return the place for the state that runs of this name hand over."""
+    return _RUNS[name].left if name in _RUNS else LeftState()
+
+
+def enter(run: OwnRun, left: LeftState | None = None) -> OwnRun | None:
+    """Make `run` the run of its name. Return the run that it replaces, if there is one.
+
+    Without `left`, state that was handed over and not used is forgotten.
+    """
     _register_exit()
     earlier = _RUNS.get(run.name)
-    _RUNS[run.name] = _Place(run)
+    _RUNS[run.name] = _Place(run, left or LeftState())
     return None if earlier is None else earlier.run()
 
 
 def put_back(run: OwnRun, earlier: OwnRun) -> None:
     """Make `earlier` the run of its name again, because `run` could not replace it."""
     if run.name in _RUNS and _RUNS[run.name].run() is run:
-        _RUNS[run.name] = _Place(earlier)
+        _RUNS[run.name] = _Place(earlier, _RUNS[run.name].left)
 
 
 def _register_exit() -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 from collections import Counter
-from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import TYPE_CHECKING, Any, Literal
@@ -15,14 +14,15 @@ from streamweave_lab.engine.core.interfaces import NO_ITEM, Fact, ItemsRefused, 
 from streamweave_lab.engine.core.made_with import changes as made_otherwise
 from streamweave_lab.engine.core.node_snapshot import migrated
 from streamweave_lab.engine.core.opening import open_nodes
+from streamweave_lab.engine.core.own_state import throwaway_copy
 from streamweave_lab.engine.going_back import way_back
+from streamweave_lab.engine.restore_trial import KEEPERS, opened_copy
 from streamweave_lab.engine.resuming import as_savepoint, changed_nodes, involves_shards, kept_in
 from streamweave_lab.engine.virtual_time import VirtualHost
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait
-from streamweave_lab.operators.sinks import Collect, Count, Latest
 from streamweave_lab.showing import how_many, show, show_error, show_text
 from streamweave_lab.state.codec import encode
 from streamweave_lab.state.savepoints import read_savepoint
@@ -176,7 +176,7 @@ def _stood_in(drawn: Node, left_out: bool, items: int) -> Node:
         return _as(drawn, _Sink)
     if left_out:
         return _as(drawn, _Silent if isinstance(drawn, Source) else _Step)
-    node = copy.copy(drawn)
+    node = throwaway_copy(drawn)
     if isinstance(node, Source):
         node.__class__ = _bounded(type(node), items)
     return node
@@ -214,10 +214,6 @@ def _bounded(kind: type[Source[Any]], items: int) -> type[Source[Any]]:
 
 
 Outcome = Literal["restored", "readable", "stateless", "differs", "failed"]
-
-
-_KEEPERS = (Collect, Latest, Count)
-"""Sinks that keep their items within the run, and touch nothing outside."""
 
 
 @dataclass(frozen=True)
@@ -326,7 +322,7 @@ def _tried(drawn: Node, kept: NodeSnapshot, config: Config | None) -> tuple[Outc
         return "stateless", ""
     try:
         state = migrated(drawn, kept)
-        if isinstance(drawn, Source) or drawn.awaits or (isinstance(drawn, Sink) and type(drawn) not in _KEEPERS):
+        if isinstance(drawn, Source) or drawn.awaits or (isinstance(drawn, Sink) and type(drawn) not in KEEPERS):
             return "readable", ""
         again = _restored(drawn, state, config, SYSTEM_CLOCK.wall())
         # Our own hooks refuse what does not fit, and may rightly add or drop a part, as for a new PerKey.
@@ -353,17 +349,11 @@ def _timeless(now: Any, earlier: Any, saved: Any) -> Any:
 
 
 def _restored(drawn: Node, state: Any, config: Config | None, at: float) -> Any:
-    node, clock = copy.copy(drawn), VirtualClock()
-    clock.move_to(at)
-    node._outbox, node._emitted, node.clock = _Nowhere(), {}, clock
-    node.opened()
-    try:
+    with opened_copy(drawn, at) as node:
         node.restore(copy.deepcopy(state))  # a node may change the state that it was given
         if config is not None:
             node.configure(config)
         return node.snapshot()
-    finally:
-        node.closed()
 
 
 def difference(before: Any, after: Any, place: str = "it") -> str:
@@ -384,33 +374,3 @@ def difference(before: Any, after: Any, place: str = "it") -> str:
         pairs = enumerate(zip(before, after, strict=True))
         return next(filter(None, (difference(one, other, f"{place}[{n}]") for n, (one, other) in pairs)), "")
     return "" if encode(before) == encode(after) else f"{place} has another value"
-
-
-class _Nowhere:
-    """An Outbox that sends nothing."""
-
-    def send(self, port: str, items: list[Any], times: list[float] | None) -> None:
-        """Ignore the items."""
-
-    def reject(self, item: Any, error: BaseException, time: float | None) -> None:
-        """Ignore the rejected item."""
-
-    rows_behind = False
-
-    def late(self, items: list[Any], times: list[float]) -> None:
-        """Ignore the late items."""
-
-    def tell(self, event: str, message: str, level: str) -> None:
-        """Ignore the event."""
-
-    def left_in_pipe(self, items: int) -> None:
-        """Count nothing, because only a run keeps an account of losses."""
-
-    def wake_at(self, when: float) -> None:
-        """Do not wake the node."""
-
-    def stop_input(self) -> None:
-        """Do nothing, because no input comes."""
-
-    def release_frontier(self, time: float, send_before: Callable[[], None]) -> None:
-        """Do nothing."""

@@ -42,6 +42,13 @@ class CheckpointOptions:
     at_end: str = "close"
     """What to do with open windows when the sources have ended: "close" them, or "suspend" the run."""
     record: bool | int | str = True
+    may_hand_over: bool = False
+    """Whether `resume=True` may do without a store, because the run replaces an earlier one on an event loop."""
+
+    @property
+    def hands_over(self) -> bool:
+        """Whether the state comes from the earlier run of this name, in memory."""
+        return self.may_hand_over and self.store is None and self.resume is True
 
     def __post_init__(self) -> None:
         record_bytes(self.record, has_store=self.store is not None)
@@ -54,7 +61,12 @@ class CheckpointOptions:
             raise StateError('at_end="suspend" needs a store=, such as sw.SqliteStore(path), to keep open windows in')
         if self.store is None and self.every is not None:
             raise StateError("checkpoint_every= needs a store=, such as sw.SqliteStore(path)")
-        if self.store is None and isinstance(self.resume, int | str) and self.resume is not False:
+        if self.store is None and self.resume is True and not self.hands_over:
+            raise StateError(
+                "resume= needs a store=, such as sw.SqliteStore(path), on workers and in run_to_end(); only start() "
+                "on one event loop takes over the state of a run without one"
+            )
+        if self.store is None and isinstance(self.resume, int | str) and not isinstance(self.resume, bool):
             raise StateError("resume= needs a store=, such as sw.SqliteStore(path), or a checkpoint itself")
         if self.every is not None and not self.every > 0:
             raise StateError(f"checkpoint_every must be more than 0 seconds, not {self.every}")
@@ -152,9 +164,9 @@ def resume_from(checkpoint: Checkpoint, graph: Graph, *, allow_changed: bool) ->
         changes.append(f"of another kind: {', '.join(others)}")
     more = [*(f"nodes {change}" for change in changes), *checkpoint.passed_over]
     is_final = checkpoint.reason in ("suspend", "drain", "end")
-    return Resume(
-        checkpoint.id, kept, "; ".join([told, *more]), is_final=is_final, closed=closed_early(checkpoint.reason, graph)
-    )
+    gone = tuple(name for name in checkpoint.nodes if name not in graph.nodes)
+    closed = closed_early(checkpoint.reason, graph)
+    return Resume(checkpoint.id, kept, "; ".join([told, *more]), is_final=is_final, closed=closed, gone=gone)
 
 
 def closed_early(reason: str, graph: Graph) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import errno
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future
@@ -17,35 +16,29 @@ from weakref import ref
 from streamweave_lab.actor import clear_actor
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
-from streamweave_lab.engine import registry
+from streamweave_lab.engine.changed import warn_under_the_cell
 from streamweave_lab.engine.checkpoint_writer import CheckpointWriter, StoreWriter
 from streamweave_lab.engine.commits import STORE
-from streamweave_lab.engine.core.interfaces import NO_ITEM, Host
-from streamweave_lab.engine.core.opening import close_early, open_early
-from streamweave_lab.engine.early_results import EarlyResults
+from streamweave_lab.engine.core.interfaces import Host
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop import in_kernel, monitor_of, scheduler_of
 from streamweave_lab.engine.losses import warn_if_unwatched
-from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.queue import join_queues
 from streamweave_lab.engine.recorded import Recording, record_bytes
 from streamweave_lab.engine.recorded_virtually import VirtualRecording
+from streamweave_lab.engine.replacing import Replacing
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.snapshot import build_status
 from streamweave_lab.engine.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.virtual_time import VirtualLoop
-from streamweave_lab.errors import StateError, StoreHeldError, StreamweaveError, user_failure
+from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.showing import show_text
-from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.outages import impatiently, is_locked_or_away, without_waiting
 from streamweave_lab.state.outcome import outcome_of
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.status.losses import Loss, losses_text
 
 _FAREWELL_SECONDS = 5.0
 
@@ -58,21 +51,36 @@ def start(
         raise ValueError(f'host must be "loop" or "thread", not {host!r}')
     if replace not in (None, "suspend", "drain", "stop"):
         raise ValueError(f'replace must be "suspend", "drain" or "stop", not {replace!r}')
-    asked = Asked(graph, config, replace, host, CheckpointOptions(**keeping), replaces=True)
+    asked = Asked(graph, config, replace, host, CheckpointOptions(**keeping, may_hand_over=True), replaces=True)
     if in_kernel():
         from streamweave_lab.jupyter.extension import hook_this_kernel
 
         hook_this_kernel()
-    if host == "thread":
-        return show_failure_if_unseen(_start_in_thread(asked))
+    if host == "loop":
+        _check_loop(graph.name)
+    replacing = _replacing(asked)
+    replacing.check()
+    run = _start_in_thread(asked, replacing) if host == "thread" else _start_here(asked, replacing)
+    replacing.after_start(run)
+    return show_failure_if_unseen(run)
+
+
+def _check_loop(name: str) -> None:
     try:
         asyncio.get_running_loop()
     except RuntimeError:
         raise RuntimeError(
-            f"no event loop is running here to start {graph.name!r} on; "
+            f"no event loop is running here to start {name!r} on; "
             f'use start(host="thread"), run_to_end(), or await inside asyncio.run()'
         ) from None
-    return show_failure_if_unseen(_start_here(asked))
+
+
+def _replacing(asked: Asked) -> Replacing:
+    if asked.keeping.hands_over:
+        from streamweave_lab.engine.hand_over import HandOver
+
+        return HandOver(asked.graph, asked.config, asked.keeping, asked.replace)
+    return Replacing(asked.graph, asked.config, asked.keeping, asked.replace)
 
 
 def open_shard(
@@ -118,6 +126,8 @@ class Asked:
         run = LocalRun(execution, self.keeping.checkpoints(in_real_time=clock is SYSTEM_CLOCK))
         execution.queues = join_queues(run.core.sources, run.name, loop, replaces=self.replaces)
         run.observe(partial(warn_if_unwatched, run.name))
+        run.observe(partial(warn_under_the_cell, run.name))
+        run.core.may_hand_over = self.replaces and self.keeping.store is None
         run.core.keeps_open = self.keeping.at_end == "suspend"
         if clock is SYSTEM_CLOCK and loop is not None:
             execution.recording = Recording(execution, build_status, loop)
@@ -145,93 +155,27 @@ def _goes_on(run: ref[LocalRun]) -> bool:
     return there is not None and not there.lifecycle.over and (there.loop is None or not there.loop.is_closed())
 
 
-def _start_here(asked: Asked) -> LocalRun:
+def _start_here(asked: Asked, replacing: Replacing) -> LocalRun:
     run = made_for(asyncio.get_running_loop(), asked)
-    earlier = registry.enter(run)
+    replacing.enter(run)
     run.lifecycle.move(State.STARTING, "start")
-    while earlier is not None and (earlier.lifecycle.over or earlier.loop is None or earlier.loop.is_closed()):
-        earlier = earlier._waits_for  # one that never began waits for a third run
-    if earlier is None:
-        _enter(run, asked)
+    if not replacing.earlier:
+        _enter(run, asked, replacing)
         return run
-    run.execution.waits_for = earlier
-    results = EarlyResults(run.core.states)
     context = copy_context()
-    if context.run(_can_open, run, earlier, asked, results):
-        run.replacing = asyncio.create_task(_begin_after(run, earlier, asked, results), context=context)
+    context.run(replacing.open_early, run)
+    run.replacing = asyncio.create_task(_begin_after(run, asked, replacing), context=context)
     return run
 
 
-def _can_open(run: LocalRun, earlier: OwnRun, asked: Asked, results: EarlyResults) -> bool:
-    """Open as much of `run` as possible while `earlier` still works. If that fails, `earlier` continues."""
-    try:
-        with without_waiting():
-            resume = asked.keeping.resumed(asked.graph, asked.config)
-        open_early(run.core, None if asked.keeping.resume is not False else asked.config)
-        if resume is not None:
-            results.show(resume.kept)
-    except KeyboardInterrupt as error:
-        _give_up(run, earlier, error)
-        raise
-    except user_failure() as error:
-        if _may_be_in_use(error):
-            close_early(run.core)
-            return True
-        _give_up(run, earlier, error)
-        return False
-    return True
-
-
-def _give_up(run: LocalRun, earlier: OwnRun, error: BaseException) -> None:
-    run.execution.failed(run.core.opening or "", NO_ITEM, error)
-    registry.put_back(run, earlier)
-    run.execution.waits_for = None
-    said = f"a newer run of {run.name!r} could not start, and this one continues: {run.execution.error_shown(error)}"
-    earlier._tell("run.not_replaced", said, "warning")
-
-
-def _may_be_in_use(error: BaseException) -> bool:
-    """Return whether the earlier run may hold what could not be opened, such as a port. Then it has to end first."""
-    in_use = (errno.EADDRINUSE, errno.EAGAIN, errno.EBUSY, errno.EACCES, errno.ETXTBSY)
-    is_busy = isinstance(error, StoreHeldError) or is_locked_or_away(error)
-    return is_busy or getattr(error, "errno", None) in in_use or "locked" in show_text(error)
-
-
-async def _begin_after(run: LocalRun, earlier: OwnRun, asked: Asked, results: EarlyResults) -> None:
-    if await _is_refused(run, earlier, asked):
+async def _begin_after(run: LocalRun, asked: Asked, replacing: Replacing) -> None:
+    if not await replacing.wait(run):
         return
-    losses: list[Loss] = []
-    before: OwnRun | None = earlier
-    verb = asked.replace or ("suspend" if earlier._has_store else "drain")
-    while before is not None:
-        losses += await before._give_way(verb)
-        before = before._waits_for
-    run.execution.waits_for = None
-    if run.lifecycle.over:
-        return
-    how = {"drain": "drained", "suspend": "suspended", "stop": "stopped"}[verb]
-    lost = losses_text(losses, "nothing was dropped")
-    run.execution.events.add("run.replaced", f"replaced an earlier run of this name, which was {how}; {lost}")
-    results.hand_over()
     try:
-        _enter(run, asked)
+        _enter(run, asked, replacing)
     except Exception:
         if run.failure is None:  # the run reports its failure itself, and nobody awaits this task
             raise
-
-
-async def _is_refused(run: LocalRun, earlier: OwnRun, asked: Asked) -> bool:
-    """Give up a run whose sinks would refuse the rows of the `earlier` one, while that still works."""
-    sinks = [node for node in asked.graph if isinstance(node, DestinationSink)]
-    for sink in sinks if asked.keeping.resume is False else ():
-        check = sink._check_before_replacing
-        done = await asyncio.to_thread(outcome_of, check) if run.core.clock is SYSTEM_CLOCK else outcome_of(check)
-        error = done.exception()
-        if isinstance(error, FileExistsError | StateError) and not is_outage(error) and not run.lifecycle.over:
-            run.core.opening = sink.name
-            _give_up(run, earlier, error)
-            return True
-    return False
 
 
 def made_for(loop: asyncio.AbstractEventLoop, asked: Asked, batch_size: int | None = None) -> LocalRun:
@@ -241,11 +185,12 @@ def made_for(loop: asyncio.AbstractEventLoop, asked: Asked, batch_size: int | No
     return asked.made(clock, scheduler, loop, batch_size)
 
 
-def _enter(run: LocalRun, asked: Asked) -> None:
+def _enter(run: LocalRun, asked: Asked, replacing: Replacing) -> None:
     """Begin a run on its loop, and monitor the loop unless its time is virtual."""
     assert run.loop is not None  # noqa: S101 - made for a loop
     # What the run starts here inherits this context, and must not count as done by the author of the start.
-    copy_context().run(_begin_unasked, run, run.loop, partial(asked.resumed, run))
+    copy_context().run(_begin_unasked, run, run.loop, partial(replacing.resumed, partial(asked.resumed, run)))
+    replacing.begun(run)
 
 
 def _begin_unasked(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: Callable[[], Resume | None]) -> None:
@@ -292,14 +237,14 @@ async def _begin_when_free(run: LocalRun, resumed: Callable[[], Resume | None]) 
         run.execution.begin(found.result)
 
 
-def _start_in_thread(asked: Asked) -> LocalRun:
+def _start_in_thread(asked: Asked, replacing: Replacing) -> LocalRun:
     started: list[LocalRun] = []
     trouble: list[BaseException] = []
     ready = threading.Event()
 
     async def live() -> None:
         try:
-            started.append(_start_here(asked))
+            started.append(_start_here(asked, replacing))
         except BaseException as error:
             trouble.append(error)
             raise

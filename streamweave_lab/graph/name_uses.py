@@ -26,6 +26,10 @@ class NameUses:
         for member in members:
             self._add(member)
 
+    def codes(self) -> Iterable[CodeType]:
+        """Return each piece of the code."""
+        return self._selves.keys()
+
     def names(self) -> set[str]:
         """Return every name that the code may use as an attribute."""
         return {name for code in self._selves for name in code.co_names}

@@ -138,6 +138,12 @@ class Source(Node, Outlet[O_co]):
         """Return whether a resumed run gets the items again that came after its checkpoint."""
         return type(self).seek is not Source.seek or type(self).snapshot is not Node.snapshot
 
+    def _why_no_hand_over(self) -> str:
+        """Return why a run without a store cannot continue this source where another stops, and the remedy; or ""."""
+        if self._goes_back() or type(self).snapshot is not Node.snapshot:
+            return ""
+        return f"{self.kind} has neither seek nor snapshot; define seek(position), empty if the source is live"
+
     def _goes_far_back(self) -> bool:
         """Return the same for an older checkpoint or a savepoint. A server may forget what was acknowledged."""
         return self._goes_back()

@@ -23,6 +23,7 @@ from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait, a
 from streamweave_lab.operators.holding import warn_of_no_effect
 from streamweave_lab.operators.pace import NextItem
 from streamweave_lab.operators.replayed_tables import ReplayedTable, table_in
+from streamweave_lab.operators.used_iterators import Use, items_gone, use_of
 from streamweave_lab.showing import how_many, show
 
 
@@ -50,7 +51,8 @@ class Replay(Source[O_co], GivesColumns):
     Every run starts at the beginning. A resumed run starts at its position: it skips the items before it, so the
     iterable must give the same items again. A StateError ends the run if there are fewer, or if a sample of the rows
     that a table has sent differs. An iterator can be read only once, so it serves one run; a later one raises
-    UsedUpError. If the iterable raises, the items before that are still sent, and then the run fails.
+    UsedUpError, and another Replay of it warns of the items that are gone. If the iterable raises, the items before
+    that are still sent, and then the run fails.
 
     A plain iterable is read on the run's event loop, so it should not wait for anything. Use an async iterable for
     that.
@@ -61,6 +63,7 @@ class Replay(Source[O_co], GivesColumns):
 
     makes_lists = True
     _next_item: NextItem | None = None
+    _use: Use | None = None
 
     if not TYPE_CHECKING:
 
@@ -127,8 +130,18 @@ class Replay(Source[O_co], GivesColumns):
             if self._used:
                 raise UsedUpError(self.name, self._items)
             self._used.append(True)
+            self._warn_if_read_before()
+            self._use = use_of(self._items)
         self.total = _length(self._items)
         self._start_at(0)
+
+    def _warn_if_read_before(self) -> None:
+        if gone := items_gone(self._items):
+            said = (
+                f"{self.name} lacks the first {how_many(gone, 'item')} of its {type(self._items).__name__}, which an "
+                f"earlier run has read; make the {type(self._items).__name__} again, or replay a list"
+            )
+            self.tell("source.used_before", said, "warning")
 
     def _start_at(self, position: int) -> None:
         self.position = position
@@ -227,7 +240,12 @@ class Replay(Source[O_co], GivesColumns):
             if not items:
                 raise
             self._error = error
+        self._count_read(len(items))
         return items
+
+    def _count_read(self, items: int) -> None:
+        if self._use is not None:
+            self._use.items += items
 
     def seek(self, position: int) -> None:
         """Continue from `position`.
@@ -265,6 +283,11 @@ class Replay(Source[O_co], GivesColumns):
     def _goes_back(self) -> bool:
         return not _is_iterator(self._items)
 
+    def _why_no_hand_over(self) -> str:
+        if self._goes_back():
+            return ""
+        return f"it replays a {type(self._items).__name__}, which can be read only once; give it a list or a Queue"
+
 
 class _AsyncReplay(Replay[O_co], AsyncSource[O_co]):
     @property
@@ -289,6 +312,7 @@ class _AsyncReplay(Replay[O_co], AsyncSource[O_co]):
                     to_skip -= 1
                     continue
                 self.position += 1
+                self._count_read(1)
                 yield [item]
         self._check_skipped(self.position - to_skip)
 
@@ -315,6 +339,7 @@ class PacedAsyncReplay(_AsyncReplay[O_co]):
                 if to_skip:
                     to_skip -= 1
                     continue
+                self._count_read(1)
                 self._next_item.put(item)
                 yield
         self._check_skipped(self.position - to_skip)

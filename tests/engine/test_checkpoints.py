@@ -153,7 +153,7 @@ def test_going_on_with_another_configuration_is_warned_of_with_each_value_and_no
     assert (event, level) == ("config.differs", "warning")
     assert said.endswith(": limit: 600.0 → 500.0; sink.path: 'b' → 'a'")
     assert mentions(said, "the configuration differs from the checkpoint's")
-    assert [event for event, *_ in gone_on(store, Bounds())] == ["run.started"]
+    assert [event for event, *_ in gone_on(store, Bounds())] == ["run.started", "run.changed"]
     assert mentions(gone_on(store, None)[1][2], "a checkpoint with a configuration")
     store.close()
 
@@ -465,7 +465,7 @@ def test_without_a_store_there_is_nothing_to_keep_and_the_verbs_say_so() -> None
         with pytest.raises(StateError, match=wording("store= needs a store")):
             Graph("g", ticks() >> Count("n")).start(store=7)  # type: ignore[arg-type]
         with pytest.raises(StateError, match="resume= needs a store="):
-            Graph("g", ticks() >> Count("n")).start(resume=True)
+            Graph("g", ticks() >> Count("n")).start(resume=3)
 
     run_virtual(main())
 

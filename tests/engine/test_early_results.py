@@ -65,11 +65,10 @@ def test_results_can_be_read_at_once_and_are_exact_later(tmp_path: Path, stored:
         await asyncio.sleep(2.5)
         if stored:
             await first.checkpoint()
-        saved = sizes(first)
         await asyncio.sleep(2)
         second = graph().start(store=store, resume=resume)
         assert second.status().state == "starting"
-        assert sizes(second) == (saved if resume else {0})
+        assert sizes(second) == (sizes(first) if resume else {0})
         assert not second["own"].last
         assert second["step"].model == ["a", "b"]
         for name in ("all", "latest", "top", "n"):

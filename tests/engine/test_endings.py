@@ -284,10 +284,8 @@ def test_a_replacement_that_cannot_begin_fails_and_nobody_is_disturbed() -> None
         troubles: list[Any] = []
         asyncio.get_running_loop().set_exception_handler(lambda loop, context: troubles.append(context))
         Graph("same", Ticking() >> Count("n")).start()
-        second = Graph("same", Ticking() >> Broken("broken") >> Count("n")).start()
         with pytest.raises(RunFailedError, match="no such device"):
-            await second.done()
-        del second
+            Graph("same", Ticking() >> Broken("broken") >> Count("n")).start()
         await asyncio.sleep(1)
         assert troubles == []
 

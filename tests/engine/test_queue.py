@@ -129,10 +129,10 @@ async def test_a_run_that_cannot_start_hands_its_items_on():
     broken = sw.Graph("fed", queue >> Unopenable("no") >> sw.Collect("all"))
     with pytest.raises(RunFailedError):
         broken.start()
-    run, newer = graph.start(), broken.start()
-    await queue.put(2)
+    run = graph.start()
     with pytest.raises(RunFailedError):
-        await newer.done()
+        broken.start()
+    await queue.put(2)
     with pytest.raises(GraphError, match="'fed'"):
         sw.Graph("other", queue >> sw.Collect("all")).start()
     await run.drain()

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from streamweave_lab import Config, Count, ForEach, Graph, LocalRun, Replay, Source, SqliteStore, Step, runs
-from streamweave_lab.errors import RunFailedError, StreamweaveError
+from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.test_endings import Ticking, hang
 from tests.messages import mentions, wording
@@ -68,9 +68,8 @@ def test_the_earlier_run_continues_if_the_new_one_cannot_start(graph: Callable[[
     async def main() -> None:
         first = Graph("g", Ticking() >> Count("n")).start()
         await asyncio.sleep(1.5)
-        second = graph().start(Config())
-        with pytest.raises((RunFailedError, StreamweaveError)):
-            await second.done()
+        with pytest.raises(RunFailedError):
+            graph().start(Config())
         await asyncio.sleep(10)
         assert (first.status().state, first["n"].count) == ("running", 12)
         assert runs()["g"] is first
@@ -85,9 +84,8 @@ def test_a_graph_that_does_not_fit_the_checkpoint_replaces_nothing(tmp_path: Pat
         store = SqliteStore(tmp_path / "state.db")
         first = Graph("g", Ticking() >> Count("n")).start(store=store)
         await asyncio.sleep(1.5)
-        second = Graph("g", Ticking() >> Count("renamed")).start(store=store, resume=True)
-        with pytest.raises(RunFailedError, match=wording("does not fit the graph")):
-            await second.done()
+        with pytest.raises(StateError, match=wording("does not fit the graph")):
+            Graph("g", Ticking() >> Count("renamed")).start(store=store, resume=True)
         assert first.status().state == "running"
         await first.stop()
         store.close()

@@ -231,7 +231,7 @@ def test_a_cell_that_runs_again_without_resume_leaves_the_running_graph_alone(re
     async def main():
         old = sw.Graph("g", sw.Replay("n", numbered(10**4), every=0.01) >> site.drawn_sink()).start(store=store)
         await until(lambda: old.status().node("rows").items_in["in"] > 3 and not old["rows"].holds)
-        with pytest.raises(RunFailedError, match="resume"):
+        with pytest.raises((RunFailedError, StateError), match="resume"):
             await sw.Graph("g", sw.Replay("n", numbered(5)) >> site.drawn_sink()).start(store=store).done()
         assert (old.status().state, len(said(old, "run.not_replaced"))) == ("running", 1)
         await old.drain()

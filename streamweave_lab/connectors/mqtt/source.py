@@ -98,6 +98,9 @@ class MQTT(MessageSource[T, MQTTServer]):
             self._saved_client = saved[0]["client"]
         super().committed(state)
 
+    def _why_no_hand_over(self) -> str:
+        return "the broker ends the session of a run without a store; give both runs the same store="
+
     def _goes_far_back(self) -> bool:
         return False
 

@@ -14,6 +14,7 @@ from streamweave_lab.engine.core.admission import Admission
 from streamweave_lab.engine.core.async_node import AsyncRunner
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.clean_ups import CleanUps
+from streamweave_lab.engine.core.code_marks import code_at_the_start
 from streamweave_lab.engine.core.columns.plan import ColumnPlan
 from streamweave_lab.engine.core.error_kinds import ErrorKind
 from streamweave_lab.engine.core.failed_frames import FailedFrames
@@ -129,6 +130,8 @@ class Core:
         """How many taps and drills are under way. Meanwhile every node takes its own turns."""
         self.keeping = False
         """Whether nodes take a snapshot when they end."""
+        self.may_hand_over = False
+        """Whether a newer run may ask for the state of the nodes, although there is no store."""
         self.keeps_open = False
         """Whether windows stay open when the sources end, because a later run will continue them."""
         self.cut: dict[str, NodeSnapshot] = {}
@@ -146,6 +149,7 @@ class Core:
         for source in self.sources:
             if not source.finished:
                 source.opened()
+        code_at_the_start(self)  # a cell may edit a function before the first snapshot
         self.admission.begin()
         self.recent.begin()
         self.mark_changed((1 << len(self.states)) - 1)
@@ -439,6 +443,18 @@ class Core:
     def keep_final(self, state: NodeRunner) -> None:
         """Take the snapshot of a node that has met its last barrier."""
         self.final[state.node.name] = capture(state)
+
+    def keep_before_closing(self, state: NodeRunner) -> None:
+        """Take the snapshot of a node that ends before the others, if a hand-over may need it.
+
+        Most nodes can still be asked later. One that closes something, such as a file, cannot.
+        """
+        closes_something = type(state.node).closed is not Node.closed
+        if self.may_hand_over and not self.keeping and self._working > 1 and closes_something and state.open:
+            try:
+                self.keep_final(state)
+            except user_failure():  # a hand-over asks again, and reports the error
+                return
 
     # Inside
 

@@ -69,6 +69,10 @@ class NodeSnapshot:
     """How many items a source had brought in."""
     pickled: bool = False
 
+    def as_whole(self) -> dict[str, Any]:
+        """Return the value that a checkpoint has for the node."""
+        return {"state": self.state, "marks": self.marks, "position": self.position}
+
 
 # --- Facts: what happened in a turn ---
 
@@ -222,6 +226,9 @@ class Turns(Protocol):
 
     def keep(self, state: Any) -> None:
         """Take the snapshot of a node at a barrier."""
+
+    def keep_before_closing(self, state: Any) -> None:
+        """Take the snapshot of a node that ends before the others, if a hand-over may need it."""
 
     def keep_final(self, state: Any) -> None:
         """Take the snapshot of a node that ends."""

@@ -85,6 +85,9 @@ class NodeRunner:
     is_complete = False
     """Whether the node has met a last barrier that was not that of a suspend."""
 
+    finished_earlier = False
+    """Whether the node had met such a barrier in the run that has handed over its state."""
+
     taken_earlier = 0
     """The part of `items_in` that a shard had counted before it was taken over."""
 
@@ -339,11 +342,17 @@ class NodeRunner:
             self._mark_all(Watermark(None))
         self.idle = idle
 
+    @property
+    def has_nothing_to_finish(self) -> bool:
+        """Whether the node has sent its last results in an earlier run, and has had no item since."""
+        return self.finished_earlier and not any(self.items_in.values())
+
     def meet(self, barrier: Barrier) -> None:
         """Configure the node or finish it, because every input has met `barrier`, and pass the barrier on."""
         if barrier.last and not barrier.suspend:
             self.node._item_time = self.frontier if self.frontier > -inf else None
-            self.node.finished()
+            if not self.has_nothing_to_finish:
+                self.node.finished()
         elif barrier.config is not None:
             self.config = barrier.config
             self.node.configure(barrier.config)
@@ -614,6 +623,7 @@ class NodeRunner:
             self.ended_at = self.core.clock.now()
             if self.chain is not None:
                 self.chain.share_out(0, 0.0)
+            self.core.keep_before_closing(self)
             self.close()
             self.core.node_ended(self.index)
 

@@ -12,12 +12,14 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.kept_counts import continue_counts, counts_of
 from streamweave_lab.engine.core.made_with import marks_of
 from streamweave_lab.engine.core.older_classes import fitted_to_the_items, warn_of_mixed_classes
+from streamweave_lab.engine.core.own_state import unsaved_attributes
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.engine.core.state_log import StateLog
 from streamweave_lab.engine.core.watermarks import Frontier
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import ESCALATE
 from streamweave_lab.operators.copies import at_once, copy_state
 from streamweave_lab.showing import show_error
@@ -27,6 +29,10 @@ if TYPE_CHECKING:
 
 UNREAD = "unread"
 """The mark with what was on its way to a node that was moved: by input, `[items, times]` and `[watermark]`."""
+UNSAVED = "unsaved"
+"""The mark with the attributes that a node has changed and no snapshot has."""
+FINISHED = "finished"
+"""The mark of a node whose inputs had ended before its run handed over its state. No store has it."""
 
 
 class Restorable(Protocol):
@@ -39,6 +45,16 @@ class Restorable(Protocol):
 
 def capture(state: NodeRunner) -> NodeSnapshot:
     """Return a copy of what the node has now. Encoding is slow, so that is done later, off the event loop."""
+    if isinstance(state, SourceRunner) and state.reopening is not None and state.reopening.kept is not None:
+        return with_marks(state, None)
+    (copied,) = state.copied_state or (at_once(state.taking_snapshot()),)
+    state.copied_state = None
+    warn_of_mixed_classes(state, copied)
+    return with_marks(state, copied)
+
+
+def with_marks(state: NodeRunner, copied: Any) -> NodeSnapshot:
+    """Return a snapshot of `copied`, the state of a node's logic, and of what the engine knows about the node."""
     node = state.node
     marks: dict[str, Any] = {
         "kind": node.kind,
@@ -49,6 +65,8 @@ def capture(state: NodeRunner) -> NodeSnapshot:
         CODE: code_at_the_start(state.core)[node.name],
         **marks_of(node),
     }
+    if unsaved := unsaved_attributes(state.core.graph[node.name], node):
+        marks[UNSAVED] = unsaved
     if state.core.graph.continues_counts:
         marks["counts"] = counts_of(state)
     if state.is_complete and state.core.graph.cluster_run is not None:
@@ -58,9 +76,6 @@ def capture(state: NodeRunner) -> NodeSnapshot:
         position, marks["newest"] = state.source.position, state.watermarker.newest
         if state.reopening is not None and state.reopening.kept is not None:  # a closed source cannot say where it is
             return replace(state.reopening.kept, marks=marks)
-    (copied,) = state.copied_state or (at_once(state.taking_snapshot()),)
-    state.copied_state = None
-    warn_of_mixed_classes(state, copied)
     return NodeSnapshot(node.state_version, copied, marks, position, node.pickled_state)
 
 
@@ -80,13 +95,14 @@ def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
     node, known = state.node, kept.state
     if known is not None:
         known = fitted_to_the_items(state, migrated(node, kept))
-        _restore(node, copy_state(known) if _may_restart(state) else known, kept.marks.get("kind", node.kind))
+        restore_logic(node, copy_state(known) if _may_restart(state) else known, kept)
     # If the node fails before the next checkpoint, it restarts from here.
     core.kept[node.name] = replace(kept, version=node.state_version, state=known)
     marks = kept.marks
     if state.core.graph.continues_counts and "counts" in marks:
         continue_counts(state, marks["counts"])
     state.is_complete = "ended_in" in marks and marks["ended_in"] == state.core.graph.cluster_run
+    state.finished_earlier = marks.get(FINISHED, False)
     state.frontier, state.promised, state.idle = marks["frontier"], marks["promised"], marks["idle"]
     for channel in state.ins:
         watermark, idle = marks["inputs"].get(channel.name, (-inf, False))
@@ -99,7 +115,8 @@ def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
             channel.put(Batch(*copy_state(entry)) if entry[1:] else Watermark(entry[0]))
     _tell_new_edges(state)
     if isinstance(state, SourceRunner):
-        _seek(state, kept)
+        state.watermarker.newest = state.newest = marks["newest"]
+        seek_source(state.source, kept)
     elif state.index in core.sinks:
         if state.frontier > -inf:
             core.progress.promise(state.index, state.frontier)
@@ -120,7 +137,9 @@ def migrated(node: Node, kept: NodeSnapshot) -> Any:
         ) from error
 
 
-def _restore(node: Node, state: Any, kind: str) -> None:
+def restore_logic(node: Node, state: Any, kept: NodeSnapshot) -> None:
+    """Give an open node `state`, the migrated state of `kept`. Raises: StateError."""
+    kind = kept.marks.get("kind", node.kind)
     try:
         node.restore(state)
     except StateError:
@@ -142,12 +161,12 @@ def _tell_new_edges(state: NodeRunner) -> None:
             channel.put(Watermark(None))
 
 
-def _seek(state: SourceRunner, kept: NodeSnapshot) -> None:
-    state.watermarker.newest = state.newest = kept.marks["newest"]
+def seek_source(source: Source[Any], kept: NodeSnapshot) -> None:
+    """Move a source that has saved no state to its position. Raises: StateError."""
     if kept.state is None and kept.position:
         try:
-            state.source.seek(kept.position)
+            source.seek(kept.position)
         except NotImplementedError as error:
             raise StateError(
-                f"{state.node.name}: {error}; start without resume=, or use a source that can continue from a position"
+                f"{source.name}: {error}; start without resume=, or use a source that can continue from a position"
             ) from error

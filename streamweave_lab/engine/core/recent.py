@@ -5,7 +5,6 @@ from __future__ import annotations
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from streamweave_lab.engine.core.code_marks import code_at_the_start
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE, Turns
 
 if TYPE_CHECKING:
@@ -48,7 +47,6 @@ class Recent:
 
     def begin(self) -> None:
         """Take the first reading. A deterministic run takes no others, because nobody watches it."""
-        code_at_the_start(self._core)  # a cell may edit a function before the first snapshot
         self.note(self._core.clock.now())
         if self._core.batch_size is not None:
             self.due = inf

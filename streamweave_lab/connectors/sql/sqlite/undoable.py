@@ -45,6 +45,7 @@ class SQLiteUndoable(Undoable):
         with self._destination.checking(self._types_at(mark), 0.0) as db:
             if mark is None:
                 self._destination.check_mode(db)
+            if mark is None or not self._can_resume:
                 return
             try:
                 Journal(db, self._sink.table).check(mark["writer"], mark["sequence"])
@@ -62,6 +63,10 @@ class SQLiteUndoable(Undoable):
     def go_back(self, mark: Mark, *, keep: bool) -> int:
         """Delete or `keep` the rows that were committed after the checkpoint, also if the database was renamed."""
         self._destination.types, table = self._types_at(mark), self._sink.table
+        if not self._can_resume:  # the state was handed over in memory, so no row came after it
+            with self._starting() as opened:
+                self._replacement = self._destination.replacement(opened.db, mark)
+            return 0
         with self._starting() as opened:
             journal, moved = opened.journal, None
             mismatch, rows = journal.go_back(mark["writer"], mark["sequence"], registered="file" in mark, keep=keep)
