@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 import sys
+from functools import cache
 from typing import Any
 
 from streamweave_lab.graph.graph import Graph
@@ -19,6 +20,7 @@ _FOR_USERS = frozenset({"name", "holds"})
 """What every node has, and is no hook for subclasses or the engine."""
 
 
+@cache  # `%reload_ext` runs the package's __init__ again
 def complete_nodes() -> None:
     """Add the completion to IPython, if that is running."""
     if (shell := running_shell()) is None or (completer := sys.modules.get("IPython.core.completer")) is None:
@@ -29,7 +31,7 @@ def complete_nodes() -> None:
         found = [completer.SimpleCompletion(name, type="property") for name in names]
         return {"completions": found, "matched_fragment": begun, "suppress": bool(found)}
 
-    shell.Completer.custom_matchers.append(completer.context_matcher(identifier="streamweave_lab.nodes")(match))
+    shell.Completer.custom_matchers.append(completer.context_matcher(identifier="sw.nodes")(match))
 
 
 def completions(line: str, variables: dict[str, Any]) -> tuple[str, list[str]]:

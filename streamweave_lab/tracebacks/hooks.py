@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import suppress
-from functools import wraps
+from functools import cache, wraps
 from types import TracebackType
 from typing import Any
 
@@ -17,6 +17,7 @@ from streamweave_lab.tracebacks.debugger import can_debug, debug, running_shell
 from streamweave_lab.tracebacks.frames import without_own_frames
 
 
+@cache  # `%reload_ext` runs the package's __init__ again
 def shorten_tracebacks() -> None:
     """Leave this package's frames out when an uncaught error is shown. What showed errors before still shows them."""
     if (shell := running_shell()) is None:
