@@ -6,7 +6,7 @@ import asyncio
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from contextvars import copy_context
 from dataclasses import dataclass
 from functools import partial
@@ -16,6 +16,7 @@ from weakref import ref
 from streamweave_lab.actor import clear_actor
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.config.model import Config
+from streamweave_lab.engine.calling_thread import interruptible
 from streamweave_lab.engine.changed import warn_under_the_cell
 from streamweave_lab.engine.checkpoint_writer import CheckpointWriter, StoreWriter
 from streamweave_lab.engine.commits import STORE
@@ -60,7 +61,8 @@ def start(
         _check_loop(graph.name)
     replacing = _replacing(asked)
     replacing.check()
-    run = _start_in_thread(asked, replacing) if host == "thread" else _start_here(asked, replacing)
+    with interruptible() if in_kernel() else nullcontext():  # a node may block while it is opened
+        run = _start_in_thread(asked, replacing) if host == "thread" else _start_here(asked, replacing)
     replacing.after_start(run)
     return show_failure_if_unseen(run)
 

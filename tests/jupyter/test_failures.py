@@ -114,6 +114,14 @@ def test_an_interrupt_ends_an_endless_function_and_the_kernel_lives(kernel: Kern
     assert "failed in node 'loop'" in kernel.cell("await run.over()\nprint(run.failure)").printed
 
 
+def test_an_interrupt_ends_a_start_whose_node_never_opens_in_a_cell_that_awaits(kernel: Kernel) -> None:
+    kernel.cell("class Shut(sw.Map):\n    def opened(self): endless(0)")
+    kernel.client.execute("await drawn(Shut('loop', abs)).start().done()", stop_on_error=False)
+    next_print(kernel, "stuck")
+    kernel.manager.interrupt_kernel()
+    assert kernel.cell("print(sw.runs()['shares'].status().state)").printed == "failed\n"
+
+
 @pytest.mark.parametrize("code", ["sw.Tumbling('5 parsecs')", "await graph.start().done()", "graph.run_to_end()"])
 def test_a_mistake_shows_cells_and_no_files(kernel: Kernel, code: str) -> None:
     said = shown(kernel, code)
