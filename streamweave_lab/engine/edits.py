@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.engine.core.older_classes import warn_of_replaced_classes
 from streamweave_lab.graph.code.edits import Edits
 from streamweave_lab.operators.map import Map
 from streamweave_lab.tracebacks.debugger import running_shell
@@ -43,6 +45,15 @@ def _look(_cell: object) -> None:
         if lifecycle not in _WATCHED:
             _WATCHED[lifecycle] = Edits(run.graph, _in_other_processes(run))
         _WATCHED[lifecycle].compare()
+        _look_at_classes(run, _WATCHED[lifecycle])
+
+
+def _look_at_classes(run: OwnRun, edits: Edits) -> None:
+    from streamweave_lab.engine.replacing import on_loop_of
+    from streamweave_lab.engine.run import LocalRun
+
+    if (replaced := edits.newly_replaced_classes()) and isinstance(run, LocalRun):
+        on_loop_of(run, partial(warn_of_replaced_classes, run.core.states, replaced))
 
 
 def _in_other_processes(run: OwnRun) -> set[str]:

@@ -8,15 +8,16 @@ from __future__ import annotations
 
 import warnings
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
-from streamweave_lab.errors import StateError
+from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.code.versions import classes_in, classes_used_by, has_other_versions, name_of
 from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.operators.copies import at_once, copying_snapshot
 from streamweave_lab.state.codec import decode, encode
 from streamweave_lab.tracebacks.debugger import running_shell
 
@@ -60,6 +61,22 @@ def warn_of_mixed_classes(runner: NodeRunner, state: Any) -> None:
         if versions > 1:
             problem = f"the state of {runner.node.name} has objects of both; as keys they have counted apart"
             _warn(runner, name, f"{problem}, and a resume keeps only one of them; if they are keys, start anew")
+
+
+def warn_of_replaced_classes(runners: Iterable[NodeRunner], replaced: Collection[type]) -> None:
+    """Warn if a working node holds objects of a class whose cell has just run again. Call this between two turns."""
+    by_value = {cls for cls in replaced if cls.__hash__ not in (None, object.__hash__)}
+    keys = {cls for cls in by_value if not issubclass(cls, _EQUAL_ANYWAY)}
+    for runner in runners if keys else ():
+        if runner.finished or runner.long_work or runner.works_apart or not _may_compare(runner.node):
+            continue
+        try:
+            held = classes_in([at_once(copying_snapshot(runner.node))])
+        except user_failure():  # the next checkpoint or hand-over reports that
+            continue
+        for cls in held & keys:
+            problem = f"the state of {runner.node.name} has objects of the older one; as keys they now count apart"
+            _warn(runner, name_of(cls), f"{problem}; if they are keys, start without resume=")
 
 
 def _may_compare(node: Node) -> bool:

@@ -47,6 +47,7 @@ class Edits:
         self._first = Definitions(self._nodes)
         self._before_the_start = _outdated(self._first)
         self._marks = {id(lookup): self._first.mark_of(lookup.value) for lookup in self._first.lookups()}
+        self._replaced_classes: set[type] = set()
         self.sentences: dict[str, str] = {}
         """By node, as of the last `compare`. It is replaced as a whole, so any thread may read it."""
 
@@ -62,6 +63,16 @@ class Edits:
             if said := self._sentence(node, outdated[node], acting):
                 sentences[node] = said
         self.sentences = sentences
+
+    def newly_replaced_classes(self) -> set[type]:
+        """Return the classes that the code looks up by a name which has got another class since the last call."""
+        replaced = set()
+        for names, name, value in self._first.lookups():
+            if isinstance(value, type) and names.get(name, value) is not value:
+                replaced.add(value)
+        replaced -= self._replaced_classes
+        self._replaced_classes |= replaced
+        return replaced
 
     def _is_replaced(self, lookup: Lookup, now: Definitions) -> bool:
         value = lookup.names.get(lookup.name, lookup.value)
