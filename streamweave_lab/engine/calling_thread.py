@@ -74,11 +74,13 @@ def interruptible() -> Iterator[None]:
         return
 
     def interrupt(_: int, frame: FrameType | None) -> None:
-        loop = asyncio._get_running_loop()
-        if loop is None or loop is blocked or not _is_between_callbacks(frame):
-            raise KeyboardInterrupt
-        # Raised here, it could lose the callback that the loop has just taken, and that task could never clean up.
-        loop.call_soon_threadsafe(_raise_interrupt)
+        loop, error = asyncio._get_running_loop(), KeyboardInterrupt()
+        if loop is not None and loop is not blocked:
+            # The loop raises it too, because a bare `except` or a finalizer may swallow it here.
+            loop.call_soon_threadsafe(_raise, error)
+            if _is_between_callbacks(frame):  # the loop could lose the callback that it has just taken
+                return
+        raise error
 
     signal.signal(signal.SIGINT, interrupt)
     try:
@@ -93,8 +95,8 @@ def _is_between_callbacks(frame: FrameType | None) -> bool:
     return is_of_loop and clean_ups.current_task() is None
 
 
-def _raise_interrupt() -> None:
-    raise KeyboardInterrupt
+def _raise(error: BaseException) -> None:
+    raise error
 
 
 @contextmanager
@@ -152,7 +154,7 @@ def _wind_down(main: asyncio.Task[Any], stop: Callable[[], None], interrupt: Bas
             try:
                 _run_until_done(ending)
             except BaseException as error:
-                if error is not interrupt:  # each task that awaited the interrupted one raises the same again
+                if error is not interrupt:  # the loop, and each task that awaited the interrupted one, raise it again
                     raise
     finally:
         limit.cancel()

@@ -268,6 +268,16 @@ def test_an_interrupt_ends_a_function_that_never_returns(where: Any, how: Any) -
         where(lambda: results(unchanged, before=endless, **how))
 
 
+def test_an_interrupt_that_a_function_swallows_still_ends_the_run() -> None:
+    async def call(_: int) -> None:
+        with suppress(KeyboardInterrupt):
+            signal.raise_signal(signal.SIGINT)
+        await asyncio.Event().wait()
+
+    with interrupted():
+        results(call, [1])
+
+
 def test_an_interrupt_in_a_running_loop_also_ends_a_graph_that_needs_no_loop() -> None:
     with interrupted():
         in_a_loop(sw.Graph("g", sw.Replay("n", [1]) >> sw.ForEach("endless", endless)).run_to_end)
