@@ -5,8 +5,12 @@ The run is suspended as always. Its last snapshots become a checkpoint that is n
 
 from __future__ import annotations
 
+import gc
+from collections import deque
 from collections.abc import Container
 from dataclasses import dataclass, field, replace
+from datetime import date, datetime, timedelta
+from decimal import Decimal
 from math import inf
 from typing import Any
 
@@ -22,13 +26,20 @@ from streamweave_lab.engine.resuming import config_differs, resume_from
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.succession import LeftState
 from streamweave_lab.errors import StateError, user_failure
+from streamweave_lab.graph.code.origins import origin_of
+from streamweave_lab.graph.copying import IMMUTABLE_TYPES
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.copies import at_once, copying_snapshot
 from streamweave_lab.state.store import EncodedState
 
 EARLIER = "the earlier run"
+
+_SIMPLE = IMMUTABLE_TYPES | {datetime, date, timedelta, Decimal, type}  # a named tuple refers to its type
+_CONTAINERS = frozenset((list, tuple, dict, set, frozenset, deque))
+_DEEPEST = 20
 
 
 def check_sources(graph: Graph, earlier: Container[str]) -> None:
@@ -98,7 +109,7 @@ def _has_finished(state: NodeRunner) -> bool:
 def resume_from_memory(cut: Cut, graph: Graph, config: Config | None, *, allow_changed: bool) -> Resume:
     """Return how `graph` resumes from the snapshots of an earlier run. Raises: StateError, as with a store.
 
-    The state passes through the codec, which builds its objects with the classes of today.
+    State with objects passes through the codec, which builds them with the classes of today.
     """
     nodes = {name: _encoded_or_live(name, each, graph.nodes.get(name)) for name, each in cut.snapshots.items()}
     checkpoint = cut.as_checkpoint(nodes)
@@ -116,7 +127,7 @@ def _of_earlier_run(sentence: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _LiveState(EncodedState):
-    """A snapshot that the codec cannot hold, such as a model or an object of a local class."""
+    """A snapshot that needs no codec, or that the codec cannot hold, such as a model or an object of a local class."""
 
     whole: Any = field(default=None, repr=False)
 
@@ -129,7 +140,27 @@ def _encoded_or_live(name: str, kept: NodeSnapshot, node: Node | None) -> Encode
     live = _LiveState(kept.version, "live", b"", whole=kept.as_whole())
     if node is None:  # its state is dropped
         return live
+    # Encoding takes ten times as long as the rest. A user's hook gets its own copy, because it may take that apart.
+    if users_hook(node, ("restore", "migrate")) is None and _is_plain(kept.state):
+        return live
     try:
         return encode_snapshot(name, replace(kept, pickled=kept.pickled and node.pickled_state))
     except UnkeptError:
         return live
+
+
+def _is_plain(state: object) -> bool:
+    """Return whether a state has only values that the codec would give back as they are."""
+    level = [state]
+    for _ in range(_DEEPEST):
+        kinds = set(map(type, level)) - _SIMPLE
+        if not all(kind in _CONTAINERS or _is_our_tuple(kind) for kind in kinds):
+            return False
+        containers = {id(each): each for each in level if type(each) in kinds}
+        if not (level := gc.get_referents(*containers.values())):
+            return True
+    return False
+
+
+def _is_our_tuple(kind: type) -> bool:
+    return issubclass(kind, tuple) and origin_of(kind.__module__) == "package"

@@ -15,7 +15,6 @@ from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.copies import copy_state
 from streamweave_lab.operators.sinks import Collect, Count, Latest
 from streamweave_lab.state.committing import Committing
 
@@ -44,7 +43,7 @@ def _try(drawn: Node, kept: NodeSnapshot) -> None:
     if _may_be_opened_twice(drawn):
         with opened_copy(drawn, SYSTEM_CLOCK.wall()) as node:
             if kept.state is not None:
-                restore_logic(node, copy_state(migrated(node, kept)), kept)
+                restore_logic(node, migrated(node, kept), kept)
             elif isinstance(node, Source):
                 seek_source(node, kept)
     elif kept.state is not None:

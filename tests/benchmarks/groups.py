@@ -22,6 +22,7 @@ MODULES = (
     "kernel",
     "browser",
     "checkpoints",
+    "hand_over",
     "large_state",
     "record",
     "files",
