@@ -20,7 +20,7 @@ from streamweave_lab.jupyter import assets, frames
 from streamweave_lab.jupyter.drawer import DrawerService
 from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.findings import USUAL_TIMEOUT
-from streamweave_lab.jupyter.following import fetch_past, next_run
+from streamweave_lab.jupyter.following import fetch_past, next_run, on_successor
 from streamweave_lab.jupyter.frames import text
 from streamweave_lab.jupyter.hearing import HearingWidget
 from streamweave_lab.jupyter.opened_record import OpenedRecord
@@ -73,8 +73,8 @@ _REPORT_SECONDS = 0.02
 class Console(HearingWidget):
     """The live console of one run. Make one with `streamweave_lab.console(run)`, or by showing a run in a notebook.
 
-    It reads the run from the moment a page first has it until the run has ended. That of an attached run then goes on
-    with the next process at the same address.
+    It reads the run from the moment a page first has it until the run has ended. It then goes on with a run that
+    resumes from the state of this one, and that of an attached run with the next process at the same address.
     """
 
     _esm = assets.module()
@@ -94,12 +94,14 @@ class Console(HearingWidget):
         self._fetching: asyncio.Task[None] | None = None
         self._past_for: tuple[float, bool] | None = None
         """When the past was last asked for: the start of the run, and whether it knew the run before."""
-        self._reader = NumberReader(run.execution) if isinstance(run, LocalRun) else None
+        self._has_moved_on = False
+        """Whether it shows a successor of the run that it was made for."""
         self._timer: asyncio.TimerHandle | None = None
         self._loop = _loop_for(run)
         self._text = f"console of run {run.name!r}"
         super().__init__(topology=frames.topology(status, getattr(run, "url", None)), **self._feed.everything(status))
         self._serve_for(run)
+        RUNS_WITH_CONSOLES.add(run)
         self.on_msg(self._on_message)
         if self._loop is None or status.state in ENDED or self._feed.recorded:
             self._release()
@@ -108,7 +110,8 @@ class Console(HearingWidget):
 
     def _serve_for(self, run: Run) -> None:
         self._run = run
-        RUNS_WITH_CONSOLES.add(run)
+        self._reader = NumberReader(run.execution) if isinstance(run, LocalRun) else None
+        on_successor(run, self._on_successor)
         self._controls = None if self._loop is None else Controls(run, self._loop, self.send)
         self._services = [make(run, self._loop, self._send_to_pages) for make in _SERVICES]
         self._services.append(Reports(run, self._loop, self._send_to_pages, self._feed))
@@ -214,9 +217,28 @@ class Console(HearingWidget):
     async def _go_on(self, coming: Awaitable[Run | None]) -> None:
         """Show the next process of an attached run that has ended."""
         if (run := await coming) is not None and self.comm is not None:
-            self._serve_for(run)
-            run.on_end(self._on_end)
-            self._send_everything()
+            RUNS_WITH_CONSOLES.add(run)
+            self._show(run)
+
+    def _on_successor(self, run: LocalRun) -> None:
+        """Called on the loop of the new run."""
+        if self._loop is not None and not self._loop.is_closed():
+            self._loop.call_soon_threadsafe(self._show_successor, run)
+
+    def _show_successor(self, run: LocalRun) -> None:
+        if self._loop is None or self._timer is None or self._is_dismissed:  # no page has it
+            return
+        if self._run is not None:  # the end of the run before is shown first
+            self._loop.call_later(_REPORT_SECONDS, self._show_successor, run)
+            return
+        self._has_moved_on = True
+        self._show(run)
+
+    def _show(self, run: Run) -> None:
+        """Show `run` in place of the one that has ended."""
+        self._serve_for(run)
+        run.on_end(self._on_end)
+        self._send_everything()
 
     @contextmanager
     def _report_errors(self) -> Iterator[None]:

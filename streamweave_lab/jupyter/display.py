@@ -28,14 +28,14 @@ _CONSOLES: WeakKeyDictionary[Run, Console] = WeakKeyDictionary()
 
 
 def console(run: Run) -> Console:
-    """Return the live console of `run`, the same one each time.
+    """Return the live console of `run`, the same one until that goes on with a run that resumes this one.
 
     Raises: TypeError if `run` is not a run but, for example, a graph; MissingExtraError without anywidget.
     """
     if not hasattr(run, "status"):
         raise TypeError(f"a console shows a run, not {type(run).__name__}: graph.start() returns one")
     found = _CONSOLES.get(run)
-    if found is None:
+    if found is None or found._has_moved_on:
         found = _CONSOLES[run] = _new_console(run)
         keep_picture(found, lambda widget: picture(widget.status()))
     return found

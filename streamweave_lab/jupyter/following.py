@@ -1,4 +1,4 @@
-"""Fetch for a console what lies outside its run: the time before it, and the run that comes after it."""
+"""Fetch for a view what lies outside its run: the time before it, and the run that comes after it."""
 
 from __future__ import annotations
 
@@ -7,10 +7,11 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.recorded import past_of
+from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.recording.past import Past, recent_past_in
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Coroutine
+    from collections.abc import Awaitable, Callable, Coroutine
 
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.status.document import Status
@@ -34,6 +35,15 @@ async def fetch_past(run: Any) -> Past:
 def next_run(run: Any, last: Status) -> Awaitable[Run | None] | None:
     """Return the wait for the next process of an attached run that has ended; None for other runs."""
     return _on(run.loop, run._sequel(last)) if hasattr(run, "_sequel") else None
+
+
+def on_successor(run: object, go_on: Callable[[LocalRun], None]) -> None:
+    """Call `go_on` when a run of this process has begun from the state of `run`. It is called on the loop of that run.
+
+    It is not called if that has happened already: whoever asks for a view of the older run then wants to see that one.
+    """
+    if isinstance(run, LocalRun) and run.execution.successor is None:
+        run.execution.on_successor(go_on)
 
 
 def _own_past(run: Run) -> Past:

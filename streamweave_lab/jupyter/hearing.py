@@ -27,10 +27,28 @@ class HearingWidget(anywidget.AnyWidget):
         own = uuid4().hex
         self._heard_early: set[str] = set()
         """The ids of the messages that were handled already, and that the kernel has yet to deliver."""
+        self._outputs: set[str] = set()
+        """The places in pages that have drawn the widget, also those that are out of sight."""
+        self._was_cleared = False
         let_this_thread_send()
         hear_at_once(_hear_early)
         super().__init__(model_id=own, _id=own, **traits)
         _WIDGETS[own] = self
+
+    @property
+    def _is_dismissed(self) -> bool:
+        """Whether it was closed or its last output was cleared, as when its cell runs again."""
+        return self.comm is None or (self._was_cleared and not self._outputs)
+
+    def _handle_custom_msg(self, content: Any, buffers: Any) -> None:
+        match content:
+            case {"do": "drawn", "output": str(output)}:
+                self._outputs.add(output)
+            case {"do": "cleared", "output": str(output)}:
+                self._outputs.discard(output)
+                self._was_cleared = True
+            case _:
+                super()._handle_custom_msg(content, buffers)
 
     def _send(self, msg: dict[str, Any], buffers: Any = None) -> None:
         let_this_thread_send()

@@ -26,12 +26,9 @@ async function render({ model, el }: { model: ChartModel & Managed; el: HTMLElem
     show: (answer, buffers) => view.show(answer, buffers),
     lost: () => view.complain("The kernel is gone, so this chart no longer changes. Run the cell again."),
   });
-  const restyled = (answer: Answer) => answer.stale && lease.ask();
-  model.on("msg:custom", restyled);
   el.classList.add("sw-sink-widget");
   el.append(view.element);
   return () => {
-    model.off("msg:custom", restyled);
     lease.close();
     view.close();
   };

@@ -30,7 +30,7 @@ export interface Answer extends Delivery {
   rest?: number | null;
   /** Whether the kernel has more points for a smaller range. */
   detail?: boolean;
-  /** Says to all views of an ended run that the figure has changed. */
+  /** Says to all views of an ended run that the figure has changed, or that another run continues it. */
   stale?: boolean;
 }
 

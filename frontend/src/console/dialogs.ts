@@ -10,6 +10,7 @@ import { type Account, accountOf, type Checkpoint, changesOf, type Plan, type Re
 import type { Store } from "./store.js";
 
 const SLOW = 400; // milliseconds without an answer after which a request is shown as queued
+const OVERLOOKED = 2; // seconds after a click; a kernel that still sends then, and does not answer, holds clicks back
 
 type Verb = keyof typeof WORDS;
 
@@ -89,8 +90,9 @@ export class Dialogs {
     const brief = BRIEF.has(verb); // shown next to the buttons, so that nothing below moves
     const place = brief ? this.outcome : waiting;
     let queued = false;
+    const askedAt = performance.now();
     const timer = setInterval(
-      () => (place.isConnected ? setText(place, this.lateWord(verb, brief, queued)) : clearInterval(timer)),
+      () => (place.isConnected ? setText(place, this.lateWord(verb, brief, queued, askedAt)) : clearInterval(timer)),
       SLOW,
     );
     clearInterval(this.timer);
@@ -111,8 +113,13 @@ export class Dialogs {
   }
 
   // The kernel may queue a request while a cell blocks the run. Then there are no frames, which shows that it is busy.
-  private lateWord(verb: Verb, brief: boolean, queued: boolean) {
+  private lateWord(verb: Verb, brief: boolean, queued: boolean, askedAt: number) {
     if (verb === "report") return "The report is being written.";
+    const heardAfter = (performance.now() - askedAt) / 1000 - this.store.silence();
+    if (!queued && heardAfter > OVERLOOKED) {
+      const why = "this kernel takes no clicks while a cell awaits. Interrupt that cell, or install ipykernel 7.4.";
+      return `${TITLES[verb]} must wait: ${why}`;
+    }
     if (!queued || this.store.silence() > 1) {
       return brief
         ? `${TITLES[verb]}: queued, the kernel is busy.`

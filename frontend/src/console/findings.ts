@@ -28,6 +28,11 @@ export function markOf(summary: Summary, node: string): string {
   return needs && `needs ${needs}`;
 }
 
+/** Return what was edited in a node's code, with the remedy; "" if nothing was. */
+export function editOf({ edited = {} }: Summary, node: string): string {
+  return Object.hasOwn(edited, node) ? edited[node] : "";
+}
+
 /** Return the whole sentences about a node. */
 export function findingsAt({ slowest, bottleneck, standstill, waiting }: Summary, node: string): string[] {
   const found = [

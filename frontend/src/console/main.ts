@@ -2,7 +2,7 @@
 
 import "../shared/theme.css";
 import "./console.css";
-import { keepHearing, type Managed } from "../shared/hearing.js";
+import { announce, keepHearing, type Managed } from "../shared/hearing.js";
 import { buttons } from "./buttons.js";
 import { chartsPanel } from "./charts.js";
 import { h, keepKeys, type Part, setAttribute } from "./dom.js";
@@ -155,7 +155,8 @@ export default () => {
       link = new Link(model);
       return () => link.close();
     },
-    render({ el }: { el: HTMLElement }) {
+    render({ model, el }: { model: Model; el: HTMLElement }) {
+      const leave = announce(model);
       let close = render(link, el);
       const again = () => {
         close();
@@ -165,6 +166,7 @@ export default () => {
       return () => {
         link.onNewGraph.delete(again);
         close();
+        leave();
       };
     },
   };

@@ -69,6 +69,8 @@ export interface Summary {
   behind?: Record<string, number>;
   /** By node: whether it works on columns, where rows begin, and why. */
   columns?: Record<string, string>;
+  /** By node: which of its code was defined again since the start, and the remedy. */
+  edited?: Record<string, string>;
   started?: number | null;
   /** The uptime at which the run was last resumed. */
   resumed?: number | null;

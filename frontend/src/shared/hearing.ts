@@ -24,3 +24,17 @@ export async function keepHearing(model: Managed): Promise<void> {
     // The messages take their usual way.
   }
 }
+
+/** Tell the kernel that an output has the widget. The result tells it that this output was cleared. */
+export function announce(model: { send(message: object): void }): () => void {
+  const output = Math.random().toString(36).slice(2);
+  const tell = (verb: string) => {
+    try {
+      model.send({ do: verb, output });
+    } catch {
+      // There is no kernel.
+    }
+  };
+  tell("drawn");
+  return () => tell("cleared");
+}

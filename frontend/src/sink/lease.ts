@@ -1,5 +1,7 @@
 // A table or a chart tells the kernel what it wants to see, for as long as it is on the screen.
 
+import { announce } from "../shared/hearing.js";
+
 const RENEW = 20_000;
 
 type Listener<Answer> = (answer: Answer, buffers: DataView[]) => void;
@@ -18,7 +20,7 @@ export interface Viewer<Answer> {
   lost(): void;
 }
 
-export class Lease<Answer extends { view?: string; ended?: boolean }> {
+export class Lease<Answer extends { view?: string; ended?: boolean; stale?: boolean }> {
   /** After the end of its run a view has all that it needs, and asks only if it wants something else. */
   ended = false;
   private readonly id = Math.random().toString(36).slice(2);
@@ -27,6 +29,7 @@ export class Lease<Answer extends { view?: string; ended?: boolean }> {
   private readonly listeners: [string, Listener<Answer>][];
   private readonly observer: IntersectionObserver;
   private readonly renewal: ReturnType<typeof setInterval>;
+  private readonly leave: () => void;
 
   constructor(
     private readonly model: Model<Answer>,
@@ -34,6 +37,7 @@ export class Lease<Answer extends { view?: string; ended?: boolean }> {
   ) {
     this.listeners = [
       ["msg:custom", (answer, buffers) => answer.view === this.id && this.show(answer, buffers)],
+      ["msg:custom", (answer) => answer.stale && this.ask()],
       ["comm:close", () => viewer.lost()],
       ["comm_live_update", () => viewer.lost()],
     ];
@@ -45,6 +49,7 @@ export class Lease<Answer extends { view?: string; ended?: boolean }> {
     this.observer.observe(viewer.element);
     document.addEventListener("visibilitychange", this.report);
     this.renewal = setInterval(this.report, RENEW);
+    this.leave = announce(model);
   }
 
   /** Send the query now, or as soon as the view can be seen. */
@@ -60,6 +65,7 @@ export class Lease<Answer extends { view?: string; ended?: boolean }> {
     for (const [event, listener] of this.listeners) this.model.off(event, listener);
     this.onScreen = false;
     this.report();
+    this.leave();
   }
 
   private show(answer: Answer, buffers: DataView[]): void {

@@ -36,6 +36,8 @@ export interface Answer {
   query?: Query;
   ended?: boolean;
   released?: boolean;
+  /** Says to all views of an ended run that another run continues it. */
+  stale?: boolean;
   problem?: string;
   trouble?: Trouble;
   /** Seconds until the next answer, if the table is so large that they are many. */

@@ -75,8 +75,16 @@ class Chart(SinkWidget):
     def __init__(self, node: Any, origin: Origin, asked: Asked, options: dict[str, Any]) -> None:
         self._text = f"<chart of {node!r}>"
         self._figure = Figure(options, self._restyled)
+        self._asked = asked
+        self._busy = RLock()
+        """Held while the points or the figure are used: a picture is drawn in another thread."""
+        self._begin_to_read(node, origin)
+        about = {"name": node.name, "kind": node.kind, "bokeh": bokeh.__version__, "height": self.figure.height}
+        super().__init__(node, origin, finished=False, _about=about)
+
+    def _begin_to_read(self, node: Any, origin: Origin) -> None:
         self._reading: Reader | RemoteReader | None = (
-            Reader(node, origin, asked) if origin.remote is None else RemoteReader(origin.remote, asked)
+            Reader(node, origin, self._asked) if origin.remote is None else RemoteReader(origin.remote, self._asked)
         )
         self._drawing = Drawing()
         """The newest drawing of all rows."""
@@ -85,12 +93,17 @@ class Chart(SinkWidget):
         """Whether the only problem of the drawing is that the process of its run does not answer."""
         self._period = self._waited = 0.0
         """The seconds between the last two drawings of a node that is read as a whole, and those since the last."""
-        self._busy = RLock()
-        """Held while the points or the figure are used: a picture is drawn in another thread."""
         if (run := origin.run()) is not None:
-            finalize(run if origin.copied else node, setattr, self, "_reading", None).atexit = False
-        about = {"name": node.name, "kind": node.kind, "bokeh": bokeh.__version__, "height": self.figure.height}
-        super().__init__(node, origin, finished=False, _about=about)
+            finalize(run if origin.copied else node, self._drop_points_of, origin).atexit = False
+
+    def _drop_points_of(self, released: Origin) -> None:
+        if self._origin is released:
+            self._reading = None
+
+    def _go_on_with(self, node: Any) -> None:
+        with self._busy:
+            super()._go_on_with(node)
+            self._begin_to_read(node, self._origin)
 
     @property
     def figure(self) -> Any:

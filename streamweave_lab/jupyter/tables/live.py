@@ -14,10 +14,11 @@ from streamweave_lab.engine.loop import in_kernel
 from streamweave_lab.errors import NotHereError, RemoteError, UnreachableError
 from streamweave_lab.graph.redaction import redact_error
 from streamweave_lab.jupyter.display import keep_picture
+from streamweave_lab.jupyter.following import on_successor
 from streamweave_lab.jupyter.hearing import HearingWidget
 from streamweave_lab.jupyter.lab.kernel import add_widget
 from streamweave_lab.jupyter.static_view import WIDGET
-from streamweave_lab.operators.tabular import ATTACH_AGAIN, Origin
+from streamweave_lab.operators.tabular import ATTACH_AGAIN, Origin, Tabular
 
 LEASE_SECONDS = 60.0
 """How long a view counts as visible after it last said so. A page that is closed says nothing."""
@@ -41,6 +42,7 @@ class View:
 class SinkWidget(HearingWidget):
     """Answers each visible view again and again, and once more when the run has ended.
 
+    It goes on with the node of the same name if another run resumes from the state of this one.
     A subclass sets its own attributes first, because `__init__` may start the thread.
     """
 
@@ -51,12 +53,15 @@ class SinkWidget(HearingWidget):
         run = None if finished else origin.run()
         self._held = None if finished else run or node
         """Keeps the items until the last ones are read, and no longer: a widget lives as long as its kernel."""
+        self._successor: Any = None
+        """The run to go on with, until the thread does that."""
         self._views: dict[str, View] = {}
         self._guard, self._woken = Lock(), Event()
         self._reader: Thread | None = None
         super().__init__(**traits)
         self._metadata = keep_picture(self, type(self).picture)
         self.on_msg(self._on_message)
+        on_successor(origin.run(), self._on_successor)
         if run is not None:
             run.on_end(self._wake)
         elif not finished:
@@ -133,6 +138,27 @@ class SinkWidget(HearingWidget):
                 if isinstance(widget, ipywidgets.Box) and self in _within(widget):
                     add_widget(widget, _picture_of_box)
 
+    def _on_successor(self, run: Any) -> None:
+        if self._is_dismissed or self._name not in run.graph.nodes or not isinstance(run[self._name], Tabular):
+            return
+        on_successor(run, self._on_successor)
+        with self._guard:
+            self._successor = run
+        self._wake()
+        run.on_end(self._wake)
+
+    def _go_on_with(self, node: Any) -> None:
+        """Read `node` from now on. It has the rows of the node before it, so a subclass forgets what it has read."""
+        self._origin, self._node = node._table_origin, ref(node)
+        self._held = self._origin.run()
+
+    def _take_successor(self) -> None:
+        with self._guard:
+            run, self._successor = self._successor, None
+        if run is not None:
+            self._go_on_with(run[self._name])
+            self.send({"stale": True})  # views that were told of the end no longer ask
+
     def _wake(self) -> None:
         with self._guard:
             self._woken.set()
@@ -143,8 +169,11 @@ class SinkWidget(HearingWidget):
     def _follow(self) -> None:
         """Answer the visible views again and again. After the end of the run, one answer is enough for each."""
         while True:
+            self._take_successor()
             now = SYSTEM_CLOCK.now()
             with self._guard:
+                if self._successor is not None:  # it has come just now
+                    continue
                 self._woken.clear()
                 ended = self._origin.ended
                 views = {name: view for name, view in self._views.items() if view.until > now and self.comm}

@@ -71,6 +71,11 @@ class TableWidget(SinkWidget, Table):
         rows = static_table(self._name, answer["page"], Query(**answer["query"])) if "page" in answer else ""
         return trouble_html(self._origin) + escape(answer.get("problem", "")) + rows
 
+    def _go_on_with(self, node: Any) -> None:
+        super()._go_on_with(node)
+        self._costly = {}
+        self.set_trait("last", {})
+
     def _query_of(self, asked: Any) -> Query | None:
         match asked:
             case {"sort": str() | None as sort, "bars": str() | None as bars, "start": int(start), "descending": down}:

@@ -3,7 +3,7 @@
 import "./drawer.css";
 import { MOST_LINES, rateChart } from "../../shared/chart.js";
 import { button, h, type Part, setText, setVisible } from "../dom.js";
-import { findingsAt } from "../findings.js";
+import { editOf, findingsAt } from "../findings.js";
 import { count, counted, rate } from "../format.js";
 import type { Link } from "../link.js";
 import type { Selection } from "../selection.js";
@@ -136,6 +136,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
   const columns = h("p", { class: "sw-drawer-note", "data-note": "columns" });
   const outside = h("p", { class: "sw-drawer-note", "data-note": "server" });
   const found = h("p", { class: "sw-drawer-found" });
+  const edited = h("p", { class: "sw-drawer-edited" });
   const head = h(
     "div",
     { class: "sw-drawer-head" },
@@ -147,6 +148,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
     columns,
     outside,
     found,
+    edited,
   );
   const update = () => {
     setText(facts, factsOf(store, subject, ports));
@@ -158,6 +160,9 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
     setText(outside, end);
     setVisible(outside, end !== "");
     const sentences = subject.kind === "node" ? findingsAt(store.summary, node.name) : [];
+    const edit = subject.kind === "node" ? editOf(store.summary, node.name) : "";
+    setText(edited, edit);
+    setVisible(edited, edit !== "");
     setText(found, sentences.join(" "));
     setVisible(found, sentences.length > 0);
     body.update();

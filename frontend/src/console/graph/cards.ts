@@ -1,7 +1,7 @@
 // The card of a node, or of collapsed branches.
 
 import { setAttribute, setText, svg } from "../dom.js";
-import { findingsAt } from "../findings.js";
+import { editOf, findingsAt } from "../findings.js";
 import { count, counted, percent, rate } from "../format.js";
 import { sum } from "../frames.js";
 import type { NodeState, Store } from "../store.js";
@@ -13,6 +13,7 @@ import type { Group } from "./shape.js";
 
 const PADDING = 10;
 const [NARROWEST, WIDEST] = [140, 176];
+const EDITED = "edited since the start"; // as in jupyter/findings.py
 
 export interface CardFigure extends Figure {
   trouble: "low" | "high" | null;
@@ -46,6 +47,7 @@ export function cardFigure(
     right("sw-word", 47),
   ];
   const tag = svg("rect", { class: "sw-tag", x: PADDING - 4, y: top + 21.5, height: 14, rx: 4 });
+  const label = editedLabel(box, lettering);
   const element = svg(
     "g",
     {
@@ -63,6 +65,7 @@ export function cardFigure(
     speed,
     word,
   );
+  const edits = () => nodes.map((node) => editOf(store.summary, named(node))).filter(Boolean);
   const worst = () => nodes.map((node) => store.node(node)).reduce((a, b) => (urgency(b) > urgency(a) ? b : a));
   const refusedBy = (some: number[]) => sum(some.map((node) => store.last?.errors[node] ?? 0));
   const unguarded = nodes.filter((node) => !store.isConnected(`${named(node)}.error`));
@@ -99,13 +102,16 @@ export function cardFigure(
       const state = worst();
       const numbers = `${flow.long(amount())}, ${workOf(state)}, ${percent(state.blocked)} blocked`;
       const found = nodes.flatMap((node) => findingsAt(store.summary, named(node)));
-      return [`${what}: ${numbers}${group ? ". Click to expand." : ""}`, ...found].join("\n");
+      return [`${what}: ${numbers}${group ? ". Click to expand." : ""}`, ...found, ...new Set(edits())].join("\n");
     },
     update(numbers) {
       const state = worst();
       const { tone, word: said } = toneOf(state);
       const mark = tone === "failed" ? "" : state.mark;
       figure.trouble = tone === "failed" ? "high" : mark || refusedBy(unguarded) > 0 ? "low" : null;
+      const edited = edits().length ? EDITED : "";
+      if (!edited) label.remove();
+      else if (!label.parentNode) element.append(label);
       setAttribute(element, "data-marked", mark !== "");
       setAttribute(element, "data-tone", tone);
       setAttribute(element, "data-trouble", figure.trouble);
@@ -114,12 +120,23 @@ export function cardFigure(
         "data-step",
         nodes.some((node) => flow.way.has(named(node))),
       );
-      setAttribute(element, "aria-description", numbers && [kind, mark, said].filter(Boolean).join(", "));
+      setAttribute(element, "aria-description", numbers && [kind, mark, said, edited].filter(Boolean).join(", "));
       if (!group) setAttribute(element, "aria-pressed", String(selection.is("node", name)));
       if (numbers) write(said, mark);
     },
   };
   return figure;
+}
+
+/** It lies on the lower rim, so that it hides neither a mark nor a number, and moves no card. */
+function editedLabel({ width, height }: Size, lettering: Lettering): SVGGElement {
+  const length = Math.min(width - 12, lettering.width(EDITED, NOTE));
+  return svg(
+    "g",
+    { class: "sw-edited", transform: `translate(${width / 2} ${height})` },
+    svg("rect", { x: -length / 2 - 6, y: -4, width: length + 12, height: 15, rx: 7.5 }),
+    svg("text", { y: 7.5, "text-anchor": "middle", textLength: length, lengthAdjust: "spacingAndGlyphs" }, EDITED),
+  );
 }
 
 /** The handle on the first card of parallel branches. Keyboards have the key C instead. */

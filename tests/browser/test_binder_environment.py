@@ -1,0 +1,118 @@
+"""Lesson 1 in the environment that repo2docker builds from the folder `binder`.
+
+The steps of repo2docker's Dockerfile are followed in a folder, with its lock file, and with micromamba in place of
+mamba. Left out are the Ubuntu image, `apt.txt`, the user jovyan and JupyterHub.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import subprocess
+from importlib.resources import files
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+from playwright.sync_api import expect
+
+from streamweave_lab.cli.quickstart import TAG
+from tests.browser.lab import REPOSITORY, Lab
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from playwright.sync_api import Browser
+
+    from tests.browser.notebook import Notebook
+
+BUILDPACK = Path(str(files("repo2docker")), "buildpacks", "conda")
+LESSON = "notebooks/teach/01_quickstart.ipynb"
+
+pytestmark = [
+    pytest.mark.browser,
+    pytest.mark.long,
+    pytest.mark.skipif(shutil.which("micromamba") is None, reason="micromamba is not installed"),
+]
+
+
+class Binder(Lab):
+    """The server of a built environment, which has nothing of the Python that runs the tests."""
+
+    def __init__(self, folder: Path, browser: Browser) -> None:
+        super().__init__(folder, Path(REPOSITORY, "artifacts"), browser)
+        self.root = folder / "repository"
+        self.prefix = folder / "notebook"
+
+    def build(self) -> None:
+        self._copy_the_repository()
+        python = re.findall(r"python=([\d.]+)", (self.root / "binder" / "environment.yml").read_text())[0]
+        self._create_from((BUILDPACK / f"environment.py-{python}-linux-64.lock").read_text().splitlines())
+        (self.prefix / "conda-meta" / "history").write_text("\n")
+        self._step("micromamba", "env", "update", "-y", "-p", self.prefix, "--file", "binder/environment.yml")
+        self._step("./binder/postBuild")
+
+    def visit(self) -> Notebook:
+        """Open the server's own address, as the link of Binder does."""
+        context = self.browser.new_context(viewport={"width": 1360, "height": 1900})
+        context.set_default_timeout(120_000)
+        page = context.new_page()
+        page.goto(f"{self.url}/?token={self._token}")
+        return self._opened(page, LESSON)
+
+    def _copy_the_repository(self) -> None:
+        for name in subprocess.check_output(["git", "ls-files"], cwd=REPOSITORY, text=True).splitlines():
+            (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(REPOSITORY / name, self.root / name)
+
+    def _create_from(self, locked: list[str]) -> None:
+        """Install the locked packages. One that a mirror of conda-forge lacks comes from PyPI, in the same version."""
+        lock = self._folder / "environment.lock"
+        lock.write_text("\n".join(locked))
+        try:
+            self._step("micromamba", "create", "-y", "-p", self.prefix, "--file", lock)
+        except AssertionError as failure:
+            if (lacking := re.search(r"status: 404 \[(\S+/noarch/(\S+)-(\S+)-\S+)\]", str(failure))) is None:
+                raise
+            address, name, version = lacking.groups()
+            print(f"{name} {version} comes from PyPI")
+            shutil.rmtree(self.prefix, ignore_errors=True)
+            self._create_from([line for line in locked if not line.startswith(address)])
+            self._step("python", "-m", "pip", "install", "--no-deps", f"{name}=={version}")
+
+    def _step(self, *command: str | Path) -> None:
+        done = subprocess.run(command, cwd=self.root, env=self._surroundings(), capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout + done.stderr
+
+    def _command(self) -> list[str]:
+        return [str(self.prefix / "bin" / "python"), *super()._command()[1:]]
+
+    def _surroundings(self) -> dict[str, str]:
+        found = super()._surroundings()
+        for name in ("PYTHONPATH", "JUPYTER_PATH", "JUPYTER_CONFIG_PATH", "VIRTUAL_ENV"):
+            found.pop(name, None)
+        path = os.pathsep.join([str(self.prefix / "bin"), found["PATH"]])
+        return found | {"PATH": path, "NB_PYTHON_PREFIX": str(self.prefix)}
+
+
+@pytest.fixture
+def binder(tmp_path: Path, browser: Browser) -> Iterator[Binder]:
+    built = Binder(tmp_path, browser)
+    built.build()
+    with built:
+        yield built
+    shutil.rmtree(built.prefix)  # it has more than a gigabyte
+
+
+def test_lesson_1_opens_by_itself_and_its_chart_moves_and_drain_ends_a_waiting_cell(binder: Binder) -> None:
+    book = binder.visit()
+    cells = json.loads((binder.root / LESSON).read_text(encoding="utf-8"))["cells"]
+    pause = next(index for index, each in enumerate(cells) if TAG in each["metadata"].get("tags", ()))
+    code = [index for index in range(pause) if cells[index]["cell_type"] == "code"]
+    for index in code:
+        book.run(index)
+        assert "error" not in [output["output_type"] for output in book.outputs(index)], book.text(index)
+    book.screenshot("binder")
+    assert book.problems == []
