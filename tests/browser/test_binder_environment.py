@@ -24,7 +24,7 @@ from tests.browser.lab import REPOSITORY, Lab
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from playwright.sync_api import Browser
+    from playwright.sync_api import Browser, Locator
 
     from tests.browser.notebook import Notebook
 
@@ -114,5 +114,29 @@ def test_lesson_1_opens_by_itself_and_its_chart_moves_and_drain_ends_a_waiting_c
     for index in code:
         book.run(index)
         assert "error" not in [output["output_type"] for output in book.outputs(index)], book.text(index)
-    book.screenshot("binder")
+        if ".plot(" in "".join(cells[index]["source"]):
+            book.show(index)
+            watch_it_move(book, book.cell(index).locator(".sw-chart"))
+
+    book.show(code[-1])
+    console, ranking = book.cell(code[-1]).locator(".sw-console"), book.cell(code[-1]).locator(".sw-sink")
+    expect(ranking).to_contain_text("Airlines Inc.")
+    expect(console.locator(".sw-pill")).to_contain_text("Ready")
+    expect(book.page.locator("#jp-main-statusbar")).to_contain_text("running")  # the light of the extension
+    book.screenshot("binder-console")
+
+    waiting = book.add("await run.done()", wait=False)
+    book.show(code[-1])
+    book.page.locator(".sw-console[aria-label$=flights] button[data-do='drain']").click()
+    book.page.locator("button[data-do='drain-now']").click()
+    book.wait(waiting)
+    expect(book.page.locator(".sw-console[aria-label$=flights] .sw-pill")).to_contain_text("Drained")
     assert book.problems == []
+
+
+def watch_it_move(book: Notebook, chart: Locator) -> None:
+    expect(chart.locator(".bk-Legend").last).to_contain_text("fridge")
+    before = book.screenshot("binder-chart-before", of=chart).read_bytes()
+    for _ in range(3):
+        expect(top := chart.locator(".sw-sink-top")).not_to_have_text(top.text_content() or "")
+    assert book.screenshot("binder-chart-after", of=chart).read_bytes() != before
