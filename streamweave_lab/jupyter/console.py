@@ -11,6 +11,7 @@ import traitlets
 
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.edits import edited_nodes
 from streamweave_lab.engine.losses import RUNS_WITH_CONSOLES
 from streamweave_lab.engine.numbers import NumberReader, Numbers
 from streamweave_lab.engine.run import LocalRun
@@ -36,11 +37,12 @@ from streamweave_lab.status.losses import (
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
-    from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
+    from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
     from concurrent.futures import Future
 
     from streamweave_lab.config.diff import Change, Plan
     from streamweave_lab.engine.counters import Counters
+    from streamweave_lab.engine.execution import Execution
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.status.document import Status
 
@@ -94,6 +96,7 @@ class Console(HearingWidget):
         self._fetching: asyncio.Task[None] | None = None
         self._past_for: tuple[float, bool] | None = None
         """When the past was last asked for: the start of the run, and whether it knew the run before."""
+        self._edits: Mapping[str, str] = {}
         self._has_moved_on = False
         """Whether it shows a successor of the run that it was made for."""
         self._timer: asyncio.TimerHandle | None = None
@@ -187,12 +190,20 @@ class Console(HearingWidget):
         now = SYSTEM_CLOCK.now()
         with self._report_errors():
             local = self._reader
-            seen = self._run.status() if local is None else read_counters(local.run, each=False)
+            if local is None or self._has_other_edits(local.run):
+                seen: Status | Counters = self._run.status()
+            else:
+                seen = read_counters(local.run, each=False)
             if seen.state in ENDED:
                 return  # `_show_end` sends the last state
             self._send_changes(seen, now, None if local is None else local.read())
             self._ask_for_past(self._run, seen)
         self._timer = self._loop.call_later(self._feed.interval(now), self._read)
+
+    def _has_other_edits(self, run: Execution) -> bool:
+        """Return whether other code is edited than at the last call. Only a whole Status tells of that."""
+        before, self._edits = self._edits, edited_nodes(run.lifecycle)
+        return self._edits != before
 
     def _ask_for_past(self, run: Run, seen: Status | Counters) -> None:
         """Ask once for each run, and again if it learns only later how the run before ended."""

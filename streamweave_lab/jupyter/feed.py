@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.counters import Counters
 from streamweave_lab.jupyter.earlier import KeptRun, ShownEnd, add_past, within_limits
+from streamweave_lab.jupyter.findings import edit_findings
 from streamweave_lab.jupyter.frames import (
     EVENTS_KEPT,
     behind,
@@ -123,6 +124,8 @@ class Feed:
         """The uptime at which the run was last resumed."""
         self._slots: list[tuple[str, int]] = []
         """Of the last whole Status. They change only when shards come or go."""
+        self._edited: dict[str, str] = {}
+        """Of the last whole Status too."""
         self._is_over = False
 
     def interval(self, now: float) -> float:
@@ -234,7 +237,7 @@ class Feed:
         self._edition += 1
 
     def _note_run(self, status: Status | Counters) -> None:
-        """Notice a new run, and note the slots of this one and when it is resumed.
+        """Notice a new run, and note the slots and edits of this one and when it is resumed.
 
         That moment is noted as an uptime, as in frames, because the wall clock of events may be set back.
         """
@@ -244,6 +247,7 @@ class Feed:
         if not isinstance(status, Counters):
             self._heard = status if status.stale_seconds is None else self._heard
             self._slots = [(node.name, node.slots) for node in status.nodes if node.slots]
+            self._edited = edit_findings(status)
         resumed = next((event for event in status.events if event.event == "run.resumed"), None)
         if resumed != self._resumed:
             self._resumed, self._resumed_at = resumed, None if resumed is None else status.uptime
@@ -265,6 +269,7 @@ class Feed:
             status.bottleneck_node,
             status.standstill,
             status.frontier_split,
+            self._edited,
             ends(status),
             behind(status),
             waiting_in(status),
@@ -274,7 +279,7 @@ class Feed:
             self._last_change, self._changed_at = change, now
 
     def _summary_of(self, status: Status | Counters) -> dict[str, Any]:
-        return {**summary(status), "resumed": self._resumed_at, "slots": self._slots}
+        return {**summary(status), "resumed": self._resumed_at, "slots": self._slots, "edited": self._edited}
 
     def _news(self, status: Status | Counters) -> dict[str, Any]:
         """Return everything besides numbers that has changed since the last frame."""

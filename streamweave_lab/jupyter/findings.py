@@ -6,6 +6,7 @@ from math import ceil
 from typing import TYPE_CHECKING
 
 from streamweave_lab.showing import duration, how_many
+from streamweave_lab.status.explain import explain
 from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.status.lag import is_behind, lag_sentence
 
@@ -14,6 +15,9 @@ if TYPE_CHECKING:
 
 USUAL_TIMEOUT = 30.0
 """The seconds that a drain has unless it is given a limit."""
+
+EDITED = "edited since the start"
+"""The label of a node whose code was defined again."""
 
 _RESERVE = 1.5
 """A time limit that is offered is so many times the estimate, because speeds vary."""
@@ -50,6 +54,13 @@ def guarantee_findings(status: Status) -> list[str]:
         if node.role == "sink" and node.delivery is not None:
             sinks.setdefault(str(node.delivery), []).append(node.name)
     return [f"{', '.join(names)}: {delivery}" for delivery, names in sinks.items()]
+
+
+def edit_findings(status: Status) -> dict[str, str]:
+    """Return for each node whose code was edited the sentence of `explain`, which has the remedy."""
+    if not any(node.edited for node in status.nodes):
+        return {}
+    return {node: f"{each.sentence}." for each in explain(status).of("edited") for node in each.facts["nodes"]}
 
 
 def marks(status: Status) -> dict[str, str]:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from html import escape
 from typing import TYPE_CHECKING
 
 from streamweave_lab.graph.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.svg import GraphLook, NodeLook, Tone, draw_html_image
-from streamweave_lab.jupyter.findings import findings, guarantee_findings, marks, server_findings
+from streamweave_lab.jupyter.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ENDED, KILLED, ending
@@ -64,6 +65,7 @@ def _view(status: Status, title: str, image: str, *, numbers: bool) -> str:
     if status.shards:
         parts.insert(1, f'<div style="{_QUIET}">{shards_text(status, states=numbers)}</div>')
     parts += [f'<div style="{_QUIET}">Guarantee of {escape(said)}</div>' for said in guarantee_findings(status)]
+    parts += [f"<div>{escape(said)}</div>" for said in dict.fromkeys(edit_findings(status).values())]
     if numbers:
         parts.append(f'<div style="{_TABLES}">{_ports(status)}{_edges(status)}</div>')
     return f'<div style="{_BOX}">{"".join(parts)}</div>'
@@ -72,14 +74,20 @@ def _view(status: Status, title: str, image: str, *, numbers: bool) -> str:
 def drawing(status: Status, *, counts: bool = True) -> str:
     """Return the graph of a run as an HTML image, with the number of items at each node if `counts`."""
     looks = {node.name: NodeLook(_tone(node, status), _caption(node)) for node in status.nodes} if counts else {}
-    return draw_html_image(_shape(status), GraphLook(nodes=looks))
+    return draw_html_image(_shape(status), GraphLook(nodes=_with_edits(looks, status)))
 
 
 def calm_drawing(status: Status) -> str:
     """Return the graph with its counts as an HTML image in which, as in the console, only trouble has a colour."""
     marked = marks(status)
     looks = {node.name: _calm_look(node, marked.get(node.name)) for node in status.nodes}
-    return draw_html_image(_shape(status), GraphLook(looks, calm=True))
+    return draw_html_image(_shape(status), GraphLook(_with_edits(looks, status), calm=True))
+
+
+def _with_edits(looks: dict[str, NodeLook], status: Status) -> dict[str, NodeLook]:
+    """Label the nodes whose code was edited. A caption has no room for more, and the table has their counts."""
+    edited = [node.name for node in status.nodes if node.edited]
+    return looks | {name: replace(looks.get(name, NodeLook()), caption=EDITED) for name in edited}
 
 
 def _calm_look(node: NodeStatus, mark: str | None) -> NodeLook:

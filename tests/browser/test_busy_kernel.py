@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import pytest
+from playwright.sync_api import expect
 
+from tests.browser.bare import BarePage
 from tests.browser.cells import open_tab
 from tests.browser.lab import Lab
+from tests.browser.test_any_status import seen
 
 STEADY = """
 import asyncio, time
@@ -68,3 +71,13 @@ def test_a_cell_that_blocks_is_told_of_and_named_afterwards(lab: Lab) -> None:
     assert book.text(2) == "a cell True"
     assert book.problems == []
     book.shut_down()
+
+
+@pytest.mark.long
+def test_a_click_that_a_kernel_holds_back_although_it_sends_frames_is_explained(page: BarePage) -> None:
+    page.open(seen())
+    page.find("button[data-do='pause']").click()
+    page.page.wait_for_timeout(2200)
+    page.show(seen(8, 200))
+    expect(page.find(".sw-outcome")).to_contain_text("Pause must wait: this kernel takes no clicks while a cell awaits")
+    page.screenshot("click-held-back")

@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 import base64
 import re
+from html import escape
 
 from streamweave_lab.engine.snapshot import read_counters
 from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.findings import drain_warning
 from streamweave_lab.jupyter.lab import runs
 from streamweave_lab.jupyter.magics import StatusTable, WeaveMagics
-from streamweave_lab.jupyter.static_view import picture
+from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.testing.loop import run_virtual
 from tests.jupyter.slow import shop, silent, slow
 
@@ -86,3 +87,14 @@ def test_weave_drain_says_first_that_it_will_drop_items() -> None:
         await run.done()
 
     run_virtual(main())
+
+
+def test_static_views_label_an_edited_node_and_name_the_remedy() -> None:
+    status, said = slow()[-1], "<b>f</b> was edited since the start; this run still uses the old code"
+    nodes = [node.model_copy(update={"edited": said}) if node.name == "api" else node for node in status.nodes]
+    for view in (static_view, picture):
+        assert "edited" not in view(status)
+        page = view(status.model_copy(update={"nodes": tuple(nodes)}))
+        svg = base64.b64decode(re.findall(r'base64,([^"]+)', page)[0]).decode()
+        assert re.findall(r"<title>(\w+), a .*>edited since the start<", svg) == ["api"]
+        assert f"api: {escape(said)}; to continue with the new code, draw the graph again" in page
