@@ -77,7 +77,6 @@ class Binder(Lab):
             if (lacking := re.search(r"status: 404 \[(\S+/noarch/(\S+)-(\S+)-\S+)\]", str(failure))) is None:
                 raise
             address, name, version = lacking.groups()
-            print(f"{name} {version} comes from PyPI")
             shutil.rmtree(self.prefix, ignore_errors=True)
             self._create_from([line for line in locked if not line.startswith(address)])
             self._step("python", "-m", "pip", "install", "--no-deps", f"{name}=={version}")
