@@ -50,7 +50,7 @@ def test_a_paused_run_shows_an_edit_and_its_views_go_on_with_the_new_code(lab: L
     table = book.cell(2).locator(".sw-sink:not(.sw-chart)")
     expect(chart).to_contain_text("live")
     console.locator("button[data-do='pause']").click()
-    expect(console.locator(".sw-pill")).to_contain_text("Paused")
+    expect(console.locator(".sw-pill")).to_have_attribute("data-tone", "paused")
     book.page.wait_for_timeout(4000)  # until the kernel sends no more frames
 
     book.run(3)

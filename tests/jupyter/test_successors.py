@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import gc
-from pathlib import Path
 from typing import Any
 from weakref import ref
 
@@ -90,10 +89,8 @@ def _short_rests(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.parametrize(("has_store", "host"), [(False, "loop"), (True, "loop"), (False, "thread")])
 @on_a_loop
-async def test_a_chart_and_a_table_keep_their_rows_and_get_those_of_each_later_run(
-    has_store: bool, host: str, tmp_path: Path
-) -> None:
-    options = {"resume": True, "host": host, "store": tmp_path if has_store else None}
+async def test_a_chart_and_a_table_keep_their_rows_and_get_those_of_each_later_run(has_store: bool, host: str) -> None:
+    options = {"resume": True, "host": host, "store": sw.MemoryStore() if has_store else None}
     views = Views(first := await start(2, 1, **options))
     await views.show([0, 1], ended=False)
     await start(4, 10, **options)
@@ -101,8 +98,8 @@ async def test_a_chart_and_a_table_keep_their_rows_and_get_those_of_each_later_r
 
     released = ref(first["out"])
     del first
-    await until(lambda: gc.collect() >= 0 and released() is None)
     last = await start(5, 100, **options)
+    await until(lambda: gc.collect() >= 0 and released() is None)
     await views.show([0, 1, 20, 30, 400], ended=False)
     await last.drain()
     await views.show([0, 1, 20, 30, 400], ended=True)
@@ -111,12 +108,13 @@ async def test_a_chart_and_a_table_keep_their_rows_and_get_those_of_each_later_r
 
 
 @on_a_loop
-async def test_views_of_a_suspended_run_wake_up_when_it_is_resumed_later(tmp_path: Path) -> None:
-    views = Views(first := await start(2, 1, store=tmp_path))
+async def test_views_of_a_suspended_run_wake_up_when_it_is_resumed_later() -> None:
+    store = sw.MemoryStore()
+    views = Views(first := await start(2, 1, store=store))
     await first.suspend()
     await views.show([0, 1], ended=True)
     await until(views.rest)
-    second = await start(3, 10, store=tmp_path, resume=True)
+    second = await start(3, 10, store=store, resume=True)
     await views.show([0, 1, 20], ended=False)
     assert views.table.widget.last == {}
     await second.stop()
