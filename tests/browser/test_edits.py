@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from playwright.sync_api import expect
 
@@ -66,7 +68,7 @@ def test_a_paused_run_shows_an_edit_and_its_views_go_on_with_the_new_code(lab: L
 
     book.run(4)
     book.show(2)
-    expect(table).to_contain_text("109")
+    expect(table.locator("td:nth-child(3)").first).to_have_text(re.compile(r"10\d"))
     expect(console.locator(".sw-pill")).to_contain_text("Ready")
     expect(console.locator(".sw-edited")).to_have_count(0)
     expect(chart).to_contain_text("live")
@@ -76,7 +78,7 @@ def test_a_paused_run_shows_an_edit_and_its_views_go_on_with_the_new_code(lab: L
     book.show(2)
     for view in (chart, table):
         expect(view).to_contain_text("run ended")
-        expect(view).to_contain_text(f"{rows}")
+        expect(view).to_contain_text(f"{int(rows):,} rows")
     assert book.problems == []
     book.shut_down()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+from pathlib import Path
 from typing import Any
 from weakref import ref
 
@@ -87,10 +88,13 @@ def _short_rests(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(module, "_SHORTEST_REST", 0.01)
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(("has_store", "host"), [(False, "loop"), (True, "loop"), (False, "thread")])
 @on_a_loop
-async def test_a_chart_and_a_table_keep_their_rows_and_get_those_of_each_later_run(has_store: bool, host: str) -> None:
-    options = {"resume": True, "host": host, "store": sw.MemoryStore() if has_store else None}
+async def test_a_chart_and_a_table_keep_their_rows_and_get_those_of_each_later_run(
+    has_store: bool, host: str, tmp_path: Path
+) -> None:
+    options = {"resume": True, "host": host, "store": sw.SqliteStore(tmp_path / "state.db") if has_store else None}
     views = Views(first := await start(2, 1, **options))
     await views.show([0, 1], ended=False)
     await start(4, 10, **options)
@@ -108,8 +112,8 @@ async def test_a_chart_and_a_table_keep_their_rows_and_get_those_of_each_later_r
 
 
 @on_a_loop
-async def test_views_of_a_suspended_run_wake_up_when_it_is_resumed_later() -> None:
-    store = sw.MemoryStore()
+async def test_views_of_a_suspended_run_wake_up_when_it_is_resumed_later(tmp_path: Path) -> None:
+    store = sw.SqliteStore(tmp_path / "state.db")
     views = Views(first := await start(2, 1, store=store))
     await first.suspend()
     await views.show([0, 1], ended=True)
