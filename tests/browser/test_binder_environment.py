@@ -11,7 +11,7 @@ import os
 import re
 import shutil
 import subprocess
-from importlib.resources import files
+from importlib.metadata import distribution
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
 
     from tests.browser.notebook import Notebook
 
-BUILDPACK = Path(str(files("repo2docker")), "buildpacks", "conda")
 LESSON = "notebooks/teach/01_quickstart.ipynb"
 
 pytestmark = [
@@ -49,7 +48,8 @@ class Binder(Lab):
     def build(self) -> None:
         self._copy_the_repository()
         python = re.findall(r"python=([\d.]+)", (self.root / "binder" / "environment.yml").read_text())[0]
-        self._create_from((BUILDPACK / f"environment.py-{python}-linux-64.lock").read_text().splitlines())
+        lock = f"repo2docker/buildpacks/conda/environment.py-{python}-linux-64.lock"
+        self._create_from(distribution("jupyter-repo2docker").locate_file(lock).read_text().splitlines())
         (self.prefix / "conda-meta" / "history").write_text("\n")
         self._step("micromamba", "env", "update", "-y", "-p", self.prefix, "--file", "binder/environment.yml")
         self._step("./binder/postBuild")
