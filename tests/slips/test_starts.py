@@ -13,6 +13,7 @@ from streamweave_lab.connectors import CSVFile, JSONLinesFile, Lines, ParquetFil
 from streamweave_lab.errors import RunFailedError, StateError
 from tests.ledger import Ledger, To, numbered
 from tests.slips.operating import Site
+from tests.systems.shared.handing_over import copy_with_hand_overs
 
 
 @pytest.fixture
@@ -269,3 +270,11 @@ def test_a_drain_that_cannot_save_its_end_says_so_and_counts_the_rows_that_waite
 
     path = tmp_path / "rows.out"
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("kind", ["postgres", "own"])
+def test_hand_overs_without_a_store_write_each_row_once(request, tmp_path, kind):
+    (tmp_path / "out").mkdir()
+    site = Site(kind, "new", "queue", 0, tmp_path, request.getfixturevalue("postgres") if kind == "postgres" else "")
+    copy_with_hand_overs(tmp_path.name, lambda: sw.Replay("n", numbered(40), every=0.01), site.drawn_sink, 40)
+    assert site.rows() == list(range(40))

@@ -15,6 +15,7 @@ from streamweave_lab.connectors.kafka.writing.rows import Rules
 from streamweave_lab.errors import GraphError, RunFailedError, ServerError
 from tests.ledger import numbered
 from tests.systems.servers.kafka import KafkaBroker
+from tests.systems.shared.handing_over import copy_with_hand_overs
 
 GUARANTEES = ["at least once", "effectively once"]
 both = pytest.mark.parametrize("guarantee", GUARANTEES)
@@ -305,3 +306,17 @@ def test_a_dead_broker_holds_up_senders_and_a_stop_does_not_wait_for_it(monkeypa
     monkeypatch.setattr(driver, "MOST_KEPT", 100)
     with KafkaBroker() as kafka:
         asyncio.run(main(kafka))
+
+
+@pytest.mark.long
+@both
+def test_hand_overs_without_a_store_copy_each_message_once(kafka, guarantee):
+    source, target, rows = kafka.create_topic(partitions=2), kafka.create_topic(), numbered(80)
+    kafka.produce(source, rows)
+    copy_with_hand_overs(
+        source,
+        lambda: c.Kafka("in", kafka.address, source, start="earliest"),
+        lambda: c.KafkaTopic("out", kafka.address, target, guarantee=guarantee),
+        len(rows),
+    )
+    assert sorted(kafka.read(target), key=lambda row: row["n"]) == rows

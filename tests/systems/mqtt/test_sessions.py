@@ -252,3 +252,11 @@ def test_a_look_on_workers_has_a_session_of_its_own(broker, topic):
 
     asyncio.run(main())
     assert broker.subscribers(topic) != [topic]
+
+
+def test_a_hand_over_without_a_store_is_refused_because_the_session_would_end(broker, topic):
+    graph = sw.Graph(topic, c.MQTT("in", broker.address, topic) >> sw.Collect("got"))
+    with running(graph) as run:
+        with pytest.raises(sw.errors.StateError, match="give both runs the same store="):
+            graph.start(host="thread", resume=True)
+        assert run.status().state == "running"

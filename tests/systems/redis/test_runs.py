@@ -14,6 +14,7 @@ from streamweave_lab.errors import RunFailedError, StreamweaveError
 from tests.systems.redis.runs import numbers, read, texts, write
 from tests.systems.servers.redis import RedisProcess
 from tests.systems.shared.board import until
+from tests.systems.shared.handing_over import copy_with_hand_overs
 
 PASSWORD = "p4ss-w0rd-7391"
 
@@ -278,3 +279,14 @@ def test_streams_are_copied_on_real_workers(guarded, tmp_path):
 
     asyncio.run(main())
     assert sorted(guarded.read("copy"), key=lambda entry: int(entry["n"])) == numbers(2_000)
+
+
+def test_hand_overs_without_a_store_copy_each_entry_once(server, stream):
+    server.add(stream, numbers(80))
+    copy_with_hand_overs(
+        stream,
+        lambda: c.Redis("in", server.address, stream, start="earliest"),
+        lambda: c.RedisStream("out", server.address, f"{stream}-copy"),
+        80,
+    )
+    assert server.read(f"{stream}-copy") == numbers(80)
