@@ -11,11 +11,13 @@ from streamweave_lab.clock import Clock
 from streamweave_lab.engine.core.error_kinds import ErrorKind
 from streamweave_lab.engine.item_texts import ItemTexts
 from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.generated import GENERATED
 from streamweave_lab.status.document import RefusalStatus, RefusedItem
 from streamweave_lab.status.refusals import EXAMPLES, merged
 
 _CALLERS = (
     "<chain>",
+    GENERATED,
     *(str(PurePath(__file__).parents[1] / package) for package in ("engine", "operators", "graph/names")),
 )
 """A built-in function such as `int` has no line, so its errors seem to come from whichever loop here has called it."""

@@ -6,6 +6,9 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+GENERATED = str(Path(__file__).with_name("<"))
+"""How the file names of these functions begin."""
+
 
 def generated_function(name: str, source: str, names: Mapping[str, Any]) -> Callable[..., Any]:
     """Return the function `name` that `source` defines, in which `names` are known. No text of the user's may be in it.
@@ -13,7 +16,7 @@ def generated_function(name: str, source: str, names: Mapping[str, Any]) -> Call
     Its file and its module are of this package, so profiles, tracebacks and messages do not take it for the user's.
     """
     known = {**names, "__name__": __name__}
-    file = str(Path(__file__).with_name(f"<{name}>"))
+    file = f"{GENERATED}{name}>"
     exec(compile(source, file, "exec"), known)  # noqa: S102 - the callers write it from numbers alone
     function: Callable[..., Any] = known.pop(name)
     return function

@@ -139,3 +139,10 @@ def test_an_error_in_a_cell_is_not_located_by_the_number_of_its_file():
 
     in_cell.__code__ = in_cell.__code__.replace(co_filename="ipykernel_7/2916583980.py", co_firstlineno=1)
     assert "in a cell, line 2" in graph_of([0], in_cell).run_to_end().status().node("parse").why_refused()
+
+
+def test_code_that_the_package_has_generated_is_not_named_as_the_place_of_an_error():
+    both = sw.Window("w", {"median": sw.quantiles(int, 0.5), "n": sw.count()}, sw.Tumbling("10s"))
+    texts = sw.Replay("texts", ["1", "x"], time=len)
+    run = sw.Graph("g", texts >> both >> sw.Count("out"), both.error >> sw.Count("bad")).run_to_end()
+    assert [(each.kind, each.place) for each in run.status().node("w").refusals] == [("ValueError", "")]
