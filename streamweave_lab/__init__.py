@@ -331,7 +331,7 @@ def log_to(
 
 def rehearse(
     graph: Graph, checkpoint: Checkpoint | str | None = None, *, items: int = 0, config: Config | None = None,
-    allow_changed: bool = False, store: Store | None = None, shards: int | None = None,
+    allow_changed: bool = False, store: Store | str | os.PathLike[str] | None = None, shards: int | None = None,
 ) -> Rehearsal:  # fmt: skip
     """Check for each node whether `graph` can resume from `checkpoint`. Nothing outside is changed.
 
@@ -345,8 +345,10 @@ def rehearse(
     Without `checkpoint`, the newest state in `store` is taken, also that of workers. `shards` is the number of shards
     to resume on: 0 for one loop, and by default as many as the state has.
     """
+    from streamweave_lab.engine.given_store import given_store
     from streamweave_lab.engine.rehearsal import rehearse
 
+    store = given_store(store)
     return rehearse(
         graph, checkpoint, items=items, config=config, allow_changed=allow_changed, store=store, shards=shards
     )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import sqlite3
 from collections.abc import Iterable
@@ -13,37 +12,26 @@ from urllib.parse import urlsplit
 import click
 
 from streamweave_lab.errors import StateError
+from streamweave_lab.state import places
+from streamweave_lab.state.places import KEEP, PLACES
 from streamweave_lab.state.store import Store
-
-PLACES = (
-    "a SQLite file (state.db), a folder (state/), a database (postgresql://user@host/name) or a URL of a filesystem "
-    "that fsspec knows (s3://bucket/state)"
-)
-KEEP = 10
-"""How many checkpoints of a graph are kept by default."""
 
 
 def store_at(path: str, keep: int = KEEP) -> Store:
     """Return the store at `path`, which may still be missing. It keeps the newest `keep` checkpoints of a graph.
 
-    A path with a suffix is a SQLite file, and one without is a folder.
-
-    Raises: StateError for a file that is not a SQLite file, or a path that cannot be a store; MissingExtraError.
+    Raises: StateError for a file that is not a SQLite file, a path that cannot be a store, or a URL with a password;
+    MissingExtraError.
     """
-    if path.startswith(("postgresql://", "postgres://")):
-        return _database_at(path, keep)
-    if "://" in path or _is_folder(Path(path), path.endswith(("/", os.sep))):
-        from streamweave_lab.state.folder_store import FolderStore
-
-        try:
-            return FolderStore(path, keep)
-        except ValueError as error:
-            raise StateError(f"{path} cannot be a store: {error}; name {PLACES}") from None
-    from streamweave_lab.state.sqlite_store import SqliteStore
-
-    if Path(path).is_file():
+    store = places.store_at(path, keep)
+    if path.startswith(("postgresql://", "postgres://")) and (urlsplit(path).password or "password=" in path):
+        raise StateError(
+            "the URL of the store has a password, which everybody on this machine could read in the list of processes; "
+            "set PGPASSWORD instead, or write it to ~/.pgpass"
+        )
+    if "://" not in path and Path(path).is_file():
         _has_checkpoints(Path(path))  # finds a damaged file now, and not when the first checkpoint is written
-    return SqliteStore(path, keep)
+    return store
 
 
 def existing_store(path: str) -> Store:
@@ -76,25 +64,6 @@ def only_graph(store: Store, path: str, *, whole: bool = False) -> str:
         names = ", ".join(map(repr, graphs))
         raise click.UsageError(f"{path} has checkpoints of several graphs; add --graph with one of {names}")
     return graphs[0]
-
-
-def _database_at(url: str, keep: int) -> Store:
-    from streamweave_lab.state.postgres_store import PostgresStore
-
-    try:
-        store = PostgresStore(url, keep)
-    except ValueError as error:
-        raise StateError(f"the URL of the store cannot be used: {error}") from None
-    if urlsplit(url).password or "password=" in url:
-        raise StateError(
-            "the URL of the store has a password, which everybody on this machine could read in the list of processes; "
-            "set PGPASSWORD instead, or write it to ~/.pgpass"
-        )
-    return store
-
-
-def _is_folder(path: Path, slash: bool) -> bool:
-    return slash or path.is_dir() or (not path.exists() and not path.suffix)
 
 
 def _has_checkpoints(path: Path) -> bool:

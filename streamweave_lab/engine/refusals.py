@@ -16,7 +16,6 @@ from streamweave_lab.status.document import RefusalStatus, RefusedItem
 from streamweave_lab.status.refusals import EXAMPLES, merged
 
 _CALLERS = (
-    "<chain>",
     GENERATED,
     *(str(PurePath(__file__).parents[1] / package) for package in ("engine", "operators", "graph/names")),
 )

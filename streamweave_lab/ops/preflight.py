@@ -22,10 +22,12 @@ from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
+from streamweave_lab.engine.given_store import given_store
 from streamweave_lab.errors import ConfigError, NotRunningError, StateError, user_failure
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.folder_store import FolderStore
 from streamweave_lab.state.outages import impatiently, is_locked_or_away
+from streamweave_lab.state.places import StoreOrPlace
 from streamweave_lab.state.returns import has_gone_back
 from streamweave_lab.state.savepoints import read_savepoint
 from streamweave_lab.state.sqlite_store import SqliteStore
@@ -100,7 +102,7 @@ def validate(
     path: str | PathLike[str] | None = None,
     *,
     environ: Mapping[str, str] | None = None,
-    store: Store | None = None,
+    store: StoreOrPlace | None = None,
     resume: bool | int | str = False,
     listen: tuple[str, int] | None = None,
 ) -> Validation:
@@ -113,6 +115,7 @@ def validate(
     A node of your own can define `check_outside()`, which returns a sentence for everything that the node would miss
     outside the graph. It must not open or change anything.
     """
+    store = given_store(store)
     found: list[str] = []
     read = None
     try:

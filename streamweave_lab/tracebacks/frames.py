@@ -20,7 +20,6 @@ _CHECKS = f"{_PACKAGE}.testing"
 """These assert something about the user's nodes. Any other assertion that fails is a bug."""
 _JUDGES_OF_VALUES = (f"{_PACKAGE}.graph.names", "pydantic")
 """These calculate a `sw.col` with the user's values, and check the values of a Config."""
-_GENERATED = ("<chain>", "<aggregates>")
 _TYPICAL_OF_BUGS = (AssertionError, AttributeError, LookupError, NameError, TypeError)
 
 
@@ -105,7 +104,7 @@ def _owner(entry: TracebackType) -> _Owner:
     package = module.partition(".")[0]
     if module.startswith(_PROGRAMS):
         return _Owner.USER
-    if package == _PACKAGE or file in _GENERATED or (package == "pydantic" and _is_method_of_config(entry)):
+    if package == _PACKAGE or (package == "pydantic" and _is_method_of_config(entry)):
         return _Owner.PACKAGE
     if package in sys.stdlib_module_names:
         return _Owner.PYTHON

@@ -7,6 +7,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError, StreamweaveError
+from streamweave_lab.ops.preflight import validate
 from streamweave_lab.state.places import as_store
 from streamweave_lab.testing.loop import run_virtual
 
@@ -48,6 +49,8 @@ def test_a_start_and_savepoints_take_a_path() -> None:
 
     run_virtual(main())
     assert [each.name for each in sw.list_savepoints("state.db", "counting")] == ["before"]
+    assert sw.rehearse(counting(100, every=1), "before", store="state.db").ready
+    assert validate(counting(1), store="state.db", resume="before").ok
     sw.delete_savepoint(Path("state.db"), "counting", "before")
     assert sw.list_savepoints("state.db", "counting") == ()
 

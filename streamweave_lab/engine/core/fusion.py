@@ -21,6 +21,7 @@ from streamweave_lab.engine.core.columns.plan import ColumnsChannel
 from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE, Turns
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.generated import generated_function
 from streamweave_lab.operators.map import Filter, Map
 from streamweave_lab.operators.route import Route
 
@@ -68,9 +69,7 @@ class Program:
             "    for item, time in zip(items, times):" if timed else "    for item in items:",
         ]
         self._write(first, "item", 2)
-        made: dict[str, Any] = {}
-        exec(compile("\n".join(self._lines), "<chain>", "exec"), made)  # noqa: S102 - the text is of this file alone
-        self.run: Callable[..., None] = made["chain"]
+        self.run: Callable[..., None] = generated_function("chain", "\n".join(self._lines), {})
 
     def member(self, line: int) -> int | None:
         """The member whose function a line of the loop calls, if it calls one."""

@@ -18,7 +18,7 @@ from streamweave_lab.engine.profiling.stacks import CALLER, LIBRARY, PACKAGE, US
 from streamweave_lab.graph.node import Node
 
 _PACKAGE = Path(__file__).parents[2]
-_GENERATED = ("<chain>", "<string>", "<annotation>", "<attrs ", "<cattrs ", "<decorator-gen-", "<makefun-gen-")
+_GENERATED = ("<string>", "<annotation>", "<attrs ", "<cattrs ", "<decorator-gen-", "<makefun-gen-")
 """Code whose names would tell the user nothing."""
 
 
