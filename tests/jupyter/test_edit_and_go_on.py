@@ -140,7 +140,8 @@ class Person:
         self.edit_the_function()
 
     def interrupt_a_cell_that_waits(self) -> None:
-        self.cell("print('waits', flush=True)\nawait asyncio.sleep(100)", interrupt_after="waits")
+        # Short sleeps, because ipykernel notices an interrupt only when something wakes its loop.
+        self.cell("print('waits', flush=True)\nwhile True: await asyncio.sleep(0.02)", interrupt_after="waits")
 
     def start_with_resume(self) -> None:
         self.start("resume=True")
