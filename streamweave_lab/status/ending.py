@@ -99,6 +99,8 @@ def ended_text(status: Status) -> str:
         return (
             f"ended before all items were finished; dropped: {', '.join(map(str, losses))}{unsaved and '; '}{unsaved}"
         )
+    if how == "suspended" and status.checkpoint is None:
+        return f"has handed its state over to a newer run{lost}"
     if how == "suspended" and status.checkpoint is not None:
         return f"was suspended; its state is in checkpoint {status.checkpoint.last_id}{lost}"
     if how == "not_suspended":
@@ -163,8 +165,9 @@ def _console_words(status: Status, how: End) -> tuple[str, Tone, str]:
         case "finished":
             return "Finished", "ok", ""
         case "suspended":
-            name = f"checkpoint {kept.last_id}" if kept is not None else "a checkpoint"
-            return f"Suspended: {name}", "paused", "to continue, start the graph with resume=True"
+            if kept is None:
+                return "Handed over", "ok", "a newer run continues from its state"
+            return f"Suspended: checkpoint {kept.last_id}", "paused", "to continue, start the graph with resume=True"
         case "not_suspended":
             why = (kept and kept.problem) or "it was stopped before its checkpoint was written"
             return "Not suspended", "short", why

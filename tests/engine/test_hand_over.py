@@ -18,6 +18,7 @@ import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.engine import registry
 from streamweave_lab.errors import RunFailedError, StateError
+from streamweave_lab.status.ending import ended_text
 from streamweave_lab.testing.interleave import run_interleaved
 from streamweave_lab.testing.loop import run_virtual
 from streamweave_lab.testing.random_nodes import Version
@@ -61,6 +62,7 @@ def test_an_edited_function_acts_from_the_item_that_the_event_names():
         assert said(new, "run.changed") == [f"{line}; earlier results are from the old code"]
         assert new["out"].items == list(accumulate(n if n < 11 else -n for n in range(100)))
         assert (old.status().losses, old.execution.successor) == ((), new)
+        assert ended_text(old.status()) == "has handed its state over to a newer run"
 
     run_virtual(main())
 
