@@ -9,7 +9,7 @@ from os import PathLike
 from typing import TYPE_CHECKING, Any, Literal, overload
 
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.errors import GraphError
+from streamweave_lab.errors import GraphError, StreamweaveError
 from streamweave_lab.graph.checks import check_drawing, check_start
 from streamweave_lab.graph.functions import check_callback
 from streamweave_lab.graph.node import Node
@@ -18,6 +18,7 @@ from streamweave_lab.graph.port import ClosedPath
 from streamweave_lab.graph.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.shape import plain_text, shape_of, size_text
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
+from streamweave_lab.tracebacks.frames import without_own_frames
 
 if TYPE_CHECKING:
     from streamweave_lab.cluster.run import ClusterRun
@@ -225,7 +226,10 @@ class Graph(OwnNames):
             "store": store, "every": checkpoint_every, "resume": resume, "allow_changed": allow_changed,
             "at_end": at_end, "record": record,
         }  # fmt: skip
-        return start(self, config, host=host, replace=replace, keeping=keeping)
+        try:
+            return start(self, config, host=host, replace=replace, keeping=keeping)
+        except StreamweaveError as error:
+            raise without_own_frames(error) from error.__cause__
 
     @overload
     def run_to_end(
@@ -283,12 +287,18 @@ class Graph(OwnNames):
 
             if not deterministic or store is not None or resume or allow_changed or at_end != "close":
                 raise ValueError(f"graph {self.name!r}: shards= cannot be used with the other options of run_to_end")
-            sharded = run_shards_to_end(self, config, shards)
+            try:
+                sharded = run_shards_to_end(self, config, shards)
+            except StreamweaveError as error:
+                raise without_own_frames(error) from error.__cause__
             warn_of_losses(self.name, sharded.status().losses)
             sharded._has_warned = True
             return sharded
         keeping = {"store": store, "resume": resume, "allow_changed": allow_changed, "at_end": at_end, "record": record}
-        run = run_to_end(self, config, deterministic=deterministic, keeping=keeping)
+        try:
+            run = run_to_end(self, config, deterministic=deterministic, keeping=keeping)
+        except StreamweaveError as error:
+            raise without_own_frames(error) from error.__cause__
         warn_of_losses(self.name, run.execution.losses)
         run._has_warned = True
         return run
