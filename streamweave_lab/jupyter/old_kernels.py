@@ -21,7 +21,8 @@ def let_this_thread_send() -> None:
     except LookupError:
         from ipykernel.kernelbase import Kernel
 
-        Kernel.set_parent(kernel, b"", {})  # the method of the subclass would also redirect what is printed
+        # The method of the subclass would also redirect what is printed.
+        Kernel.set_parent(kernel, b"", {})  # type: ignore[no-untyped-call]
 
 
 @cache
@@ -62,7 +63,7 @@ def _old_kernel() -> Any:
     """Return the kernel of this process if its version is before 7.4, and otherwise None."""
     if not in_kernel():
         return None
-    from ipykernel import version_info
+    from ipykernel._version import version_info
     from ipykernel.kernelapp import IPKernelApp
 
     return IPKernelApp.instance().kernel if version_info[:2] < _HEARS_DURING_AWAIT else None

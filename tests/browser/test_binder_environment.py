@@ -115,10 +115,12 @@ def test_lesson_1_opens_by_itself_and_its_chart_moves_and_drain_ends_a_waiting_c
         assert "error" not in [output["output_type"] for output in book.outputs(index)], book.text(index)
         if ".plot(" in "".join(cells[index]["source"]):
             book.show(index)
-            watch_it_move(book, book.cell(index).locator(".sw-chart"))
+            watch_it_move(book, book.page.locator(".sw-chart"))
 
     book.show(code[-1])
-    console, ranking = book.cell(code[-1]).locator(".sw-console"), book.cell(code[-1]).locator(".sw-sink")
+    # This JupyterLab has only the cells in sight in its page, so `book.cell` would find another one.
+    console = book.page.locator(".sw-console[aria-label$=flights]")
+    ranking = book.page.locator(".sw-sink:not(.sw-chart)")
     expect(ranking).to_contain_text("Airlines Inc.")
     expect(console.locator(".sw-pill")).to_contain_text("Ready")
     expect(book.page.locator("#jp-main-statusbar")).to_contain_text("running")  # the light of the extension
@@ -126,10 +128,10 @@ def test_lesson_1_opens_by_itself_and_its_chart_moves_and_drain_ends_a_waiting_c
 
     waiting = book.add("await run.done()", wait=False)
     book.show(code[-1])
-    book.page.locator(".sw-console[aria-label$=flights] button[data-do='drain']").click()
-    book.page.locator("button[data-do='drain-now']").click()
+    console.locator("button[data-do='drain']").click()
+    console.locator("button[data-do='drain-now']").click()
     book.wait(waiting)
-    expect(book.page.locator(".sw-console[aria-label$=flights] .sw-pill")).to_contain_text("Drained")
+    expect(console.locator(".sw-pill")).to_contain_text("Drained")
     assert book.problems == []
 
 
