@@ -46,4 +46,4 @@ def test_a_lesson_and_its_consoles_say_the_same(lesson: Path) -> None:
     ],
 )
 def test_other_tests_pass_there_too(tests: str) -> None:
-    passes("-m", "not long and not systems", ROOT / "tests" / tests)
+    passes("-m", "not long and not systems", ROOT / "tests" / tests, plugins=("xdist.plugin",))
