@@ -21,7 +21,7 @@ from streamweave_lab.engine import registry
 from streamweave_lab.engine.config_changes import Changes
 from streamweave_lab.engine.events import Observing
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.own_run import OwnRun, on_own_loop
+from streamweave_lab.engine.own_run import REPLACED_SECONDS, OwnRun, on_own_loop
 from streamweave_lab.engine.protocol import Verb, check_verb
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
 from streamweave_lab.engine.step import Stepped
@@ -289,9 +289,9 @@ class ClusterRun(OwnRun):
     def _waits_for(self) -> OwnRun | None:
         return self._earlier
 
-    async def _give_way(self, verb: str | None = None) -> tuple[Loss, ...]:
+    async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:
         # A drain would wait for the start, and then close the windows of the state that it has resumed.
-        return await super()._give_way("stop" if self.lifecycle.state is State.STARTING else verb)
+        return await super()._give_way("stop" if self.lifecycle.state is State.STARTING else verb, seconds)
 
     def _all_earlier(self) -> Iterator[OwnRun]:
         earlier = self._earlier

@@ -15,7 +15,9 @@ from streamweave_lab.status.document import EventStatus
 
 OLD_RESULTS = "earlier results are from the old code"
 _MOST_NAMES = 8
-_WARNINGS_UNDER_THE_CELL = frozenset(("node.state_lost", "source.used_before"))
+_OF_ANY_RUN = frozenset(("node.state_lost", "source.used_before"))
+_OF_A_RESUME = frozenset(("config.differs", "run.began_anew", "source.not_replayed", "source.other_items"))
+_OF_A_LIVE_RUN = _OF_ANY_RUN | _OF_A_RESUME | {"sink.file_changed", "sink.rows_kept", "source.items_left"}
 
 
 def what_changed(graph: Graph, kept: Mapping[str, NodeSnapshot], gone: Iterable[str] = ()) -> str:
@@ -51,7 +53,8 @@ def say_under_the_cell(run: str, line: str, *, is_warning: bool = False) -> None
         print(printable(f"run {run!r}: {line}"), file=sys.stderr if is_warning else sys.stdout, flush=True)
 
 
-def warn_under_the_cell(run: str, happened: EventStatus) -> None:
+def warn_under_the_cell(run: str, happened: EventStatus, *, is_live: bool) -> None:
     """Observe a run, and print the warnings that running a cell again can cause."""
-    if happened.event in _WARNINGS_UNDER_THE_CELL:
+    is_warning = happened.level == "warning" and happened.event in (_OF_A_LIVE_RUN if is_live else _OF_ANY_RUN)
+    if is_warning or (is_live and happened.event == "run.windows_closed"):
         say_under_the_cell(run, happened.message, is_warning=True)

@@ -105,6 +105,8 @@ class Execution:
         self.waits_for: Any = None
         """The run that this one replaces, until that has ended."""
         self.succession = Succession()
+        self.is_live = False
+        """Whether `start` has made it, and not `run_to_end` or a cluster."""
         self.is_handed_over = False
         """Whether it has ended in a suspend without a store, so that a newer run has its state."""
         self.waits_to_begin = ""
@@ -259,7 +261,7 @@ class Execution:
             return
         line = resume.changed or what_changed(self.graph, resume.kept, resume.gone)
         self.events.add("run.changed", line)
-        if not resume.changed and line.endswith(OLD_RESULTS):
+        if not resume.changed and (self.is_live or line.endswith(OLD_RESULTS)):
             say_under_the_cell(self.name, line)
 
     @property

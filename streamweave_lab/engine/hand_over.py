@@ -18,15 +18,20 @@ from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.live_state import check_sources, resume_from_memory, state_now, suspend_into
 from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.parts import Resume
-from streamweave_lab.engine.replacing import PATIENCE_SECONDS, NotKnownYetError, Replacing, is_at_work, on_loop_of
+from streamweave_lab.engine.replacing import (
+    PATIENCE_SECONDS,
+    NotKnownYetError,
+    Replacing,
+    is_at_work,
+    on_loop_of,
+    until_begun,
+)
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.succession import LeftState, Succession
-from streamweave_lab.errors import RunFailedError, StateError
+from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.outcome import outcome_of
-
-_SAY_AFTER_SECONDS = 2.0
 
 
 class HandOver(Replacing):
@@ -61,6 +66,7 @@ class HandOver(Replacing):
     def resumed(self, with_store: Callable[[], Resume | None]) -> Resume | None:
         """Return the state that an earlier run has left, if there is any. Raises: StateError."""
         if self._left.cut is None:
+            self._say(f"begins anew, because {self._why_anew()}")  # now, because a sink may refuse to begin anew
             return None
         resume = self._resume_from(self._left.cut) if self._found is None else self._found.result()
         return replace(resume, changed=self._said or what_changed(self.graph, resume.kept, resume.gone))
@@ -71,11 +77,10 @@ class HandOver(Replacing):
         if run.failure is not None:
             return
         if resume is None:
-            said = f"begins anew, because {self._why_anew()}"
-            run.execution.events.add("run.began_anew", said)
-            self._say(said)
+            run.execution.events.add("run.began_anew", self._said)
             return
         self._say(resume.changed)
+        self._warn_of_other_items(run, resume)
         cut, succession = left.take()
         succession.continued_by(run, run.execution.events.blame)
         if not run.core.sources_open:  # a sink may still refuse to begin
@@ -115,14 +120,12 @@ class HandOver(Replacing):
         if not self._start_has_returned.done():
             await asyncio.wrap_future(self._start_has_returned)
         for earlier in self.earlier:
-            if isinstance(earlier, LocalRun):
-                with suppress(RunFailedError):
-                    await earlier.started()
+            await until_begun(earlier)
             if run.lifecycle.over:
                 break
             if is_at_work(earlier):
                 await self._try_and_suspend(self._checked(earlier))
-            await self._wait_for_end(run, earlier)
+            await self._saying_why(run, earlier, earlier._until_over())
         if (cut := self._left.cut) is None:
             return "which has left no state"
         find = partial(outcome_of, partial(self._resume_from, cut))
@@ -138,17 +141,6 @@ class HandOver(Replacing):
     def _suspend(self, earlier: OwnRun) -> Future[dict[str, int] | None]:
         assert isinstance(earlier, LocalRun)  # noqa: S101 - it was checked
         return on_loop_of(earlier, lambda: suspend_into(self._left, earlier) if is_at_work(earlier) else None)
-
-    async def _wait_for_end(self, run: LocalRun, earlier: OwnRun) -> None:
-        ended = asyncio.ensure_future(earlier._until_over())
-        await asyncio.wait([ended], timeout=_SAY_AFTER_SECONDS)
-        if not ended.done() and isinstance(earlier, LocalRun) and not run.lifecycle.over:
-            awaited = earlier.execution.awaited
-            who = f"{', '.join(awaited.nodes)} of the earlier run" if awaited and awaited.nodes else "the earlier run"
-            said = f"waits until {who} has finished the items in flight; to give these up, start without resume="
-            run.execution.events.add("run.waiting", said)
-            say_under_the_cell(run.name, said)
-        await ended
 
     def _resume_from(self, cut: Cut) -> Resume:
         check_sources(self.graph, cut.snapshots)

@@ -15,6 +15,7 @@ from math import inf
 from typing import Any
 
 from streamweave_lab.config.model import Config
+from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.engine.checkpoint_writer import Cut, UnkeptError, encode_snapshot
 from streamweave_lab.engine.core.destination_node import DestinationRunner
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -36,6 +37,7 @@ from streamweave_lab.operators.copies import at_once, copying_snapshot
 from streamweave_lab.state.store import EncodedState
 
 EARLIER = "the earlier run"
+_PLACE = "place"
 
 _SIMPLE = IMMUTABLE_TYPES | {datetime, date, timedelta, Decimal, type}  # a named tuple refers to its type
 _CONTAINERS = frozenset((list, tuple, dict, set, frozenset, deque))
@@ -61,6 +63,7 @@ def state_now(run: LocalRun) -> Cut:
         name = state.node.name
         try:
             snapshots[name] = run.core.final.get(name) or with_marks(state, _logic_now(state))
+            _note_place(state, snapshots[name])
         except user_failure() as error:
             raise StateError(
                 f"{name}: its snapshot() fails in {EARLIER} ({run.execution.error_shown(error)}); correct "
@@ -90,8 +93,9 @@ def suspend_into(left: LeftState, run: LocalRun) -> dict[str, int]:
 
     def leave() -> None:
         if execution.is_handed_over:
-            for state in filter(_has_finished, core.states):
-                snapshots[state.node.name].marks[FINISHED] = True
+            for state in core.states:
+                snapshots[state.node.name].marks[FINISHED] = _has_finished(state)
+                _note_place(state, snapshots[state.node.name])
             left.keep(Cut(run.name, core.epoch, "suspend", snapshots, run.config), execution.succession)
 
     core.keeping = True
@@ -99,6 +103,16 @@ def suspend_into(left: LeftState, run: LocalRun) -> dict[str, int]:
     run.on_end(leave)
     run._suspend = Suspend(execution, inf, at_once=True)
     return {state.node.name: state.source.position for state in core.sources}
+
+
+def _note_place(state: NodeRunner, snapshot: NodeSnapshot) -> None:
+    if isinstance(state, DestinationRunner):
+        snapshot.marks[_PLACE] = state.node._place_written_to()
+
+
+def _writes_elsewhere(node: Node, kept: NodeSnapshot) -> bool:
+    """Return whether a cell has given a sink another file or table. There it must begin as its `mode` says."""
+    return isinstance(node, DestinationSink) and kept.marks.get(_PLACE) not in (None, node._place_written_to())
 
 
 def _has_finished(state: NodeRunner) -> bool:
@@ -118,7 +132,8 @@ def resume_from_memory(cut: Cut, graph: Graph, config: Config | None, *, allow_c
     except StateError as error:
         raise StateError(_of_earlier_run(str(error))) from error.__cause__
     told = _of_earlier_run(resume.told.replace(f" of epoch {cut.epoch}", "", 1))
-    return replace(resume, told=told, differs=_of_earlier_run(config_differs(checkpoint, config)))
+    kept = {name: each for name, each in resume.kept.items() if not _writes_elsewhere(graph[name], each)}
+    return replace(resume, kept=kept, told=told, differs=_of_earlier_run(config_differs(checkpoint, config)))
 
 
 def _of_earlier_run(sentence: str) -> str:
@@ -141,7 +156,7 @@ def _encoded_or_live(name: str, kept: NodeSnapshot, node: Node | None) -> Encode
     if node is None:  # its state is dropped
         return live
     # Encoding takes ten times as long as the rest. A user's hook gets its own copy, because it may take that apart.
-    if users_hook(node, ("restore", "migrate")) is None and _is_plain(kept.state):
+    if users_hook(node, ("restore", "migrate")) is None and is_plain(kept.state):
         return live
     try:
         return encode_snapshot(name, replace(kept, pickled=kept.pickled and node.pickled_state))
@@ -149,7 +164,7 @@ def _encoded_or_live(name: str, kept: NodeSnapshot, node: Node | None) -> Encode
         return live
 
 
-def _is_plain(state: object) -> bool:
+def is_plain(state: object) -> bool:
     """Return whether a state has only values that the codec would give back as they are."""
     level = [state]
     for _ in range(_DEEPEST):

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 else:
     Run = object  # type checkers ask subclasses for every verb; at run time its empty methods would hide a missing one
 
-_REPLACED_SECONDS = 10.0
+REPLACED_SECONDS = 10.0
 """The time that a run gets to end when a newer one of its name has been started."""
 
 P = ParamSpec("P")
@@ -385,7 +385,7 @@ class OwnRun(Asking, Run):
     def _waits_for(self) -> OwnRun | None:
         """The earlier run of its name that has to end before this one begins."""
 
-    async def _give_way(self, verb: str | None = None) -> tuple[Loss, ...]:
+    async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:
         """End for a newer run, and return what was dropped. By default it is suspended if it can be, or drained."""
         if not self.settled:
             self._parts.events.replaced_by = f"replaced by a newer run of {self.name!r}"
@@ -393,8 +393,8 @@ class OwnRun(Asking, Run):
             return (await self.stop()).losses
         if verb != "drain" and self._has_store and self.lifecycle.state in (State.RUNNING, State.PAUSED):
             with suppress(IllegalMoveError):  # on another loop, it has begun to end meanwhile
-                return (await self.suspend(_REPLACED_SECONDS)).losses
-        return (await self.drain(_REPLACED_SECONDS)).losses
+                return (await self.suspend(seconds)).losses
+        return (await self.drain(seconds)).losses
 
     def _write_record(self, shown: Callable[[RunFailedError], str]) -> None:
         """Note in the record how the run ended. `shown` returns the text of its error."""

@@ -19,7 +19,7 @@ from streamweave_lab.graph.batch import Barrier
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, time_function
 from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_after
-from streamweave_lab.showing import show
+from streamweave_lab.showing import how_many, show
 
 T = TypeVar("T")
 
@@ -145,8 +145,13 @@ class QueueRunner(SourceRunner):
         with queue._inbox.lock:
             if could_not_start:
                 queue._inbox.take(queue._lane, len(queue._saved))  # these are still in the checkpoint
+            left = len(queue._lane.items) if could_not_start else 0
             queue._inbox.leave(queue._lane, hand_back=could_not_start)
+            has_no_run = queue._inbox.newest.run is None
         queue._wake = None
+        if left and has_no_run:
+            said = f"{queue.name} keeps {how_many(left, 'item')} for its next run; a Queue that is made anew lacks them"
+            self.tell("source.items_left", said, "warning")
 
     def inject(self, barrier: Barrier) -> None:
         """Send a barrier. Waiting items are saved with it, or sent before it if they cannot stay."""

@@ -4,38 +4,41 @@ from __future__ import annotations
 
 import asyncio
 import errno
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, wait
 from contextlib import suppress
 from functools import partial
+from math import inf
 from threading import Thread
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.engine import registry
+from streamweave_lab.engine.changed import say_under_the_cell
 from streamweave_lab.engine.checkpoint_writer import Cut, StoreWriter
 from streamweave_lab.engine.core.interfaces import NO_ITEM
 from streamweave_lab.engine.core.opening import close_early, open_early
 from streamweave_lab.engine.early_results import EarlyResults
-from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.lifecycle import State, busy_nodes
 from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.engine.run import LocalRun
-from streamweave_lab.errors import StateError, StoreHeldError, user_failure
+from streamweave_lab.errors import RunFailedError, StateError, StoreHeldError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import show_text
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
 from streamweave_lab.state.outcome import outcome_of
-from streamweave_lab.status.losses import Loss, losses_text
+from streamweave_lab.status.losses import Loss, by_the_end, losses_text
 
 T = TypeVar("T")
 
 PATIENCE_SECONDS = 1.0
 """How long `start` waits for another thread or a server. What answers later fails the new run instead of raising."""
+_SAY_AFTER_SECONDS = 2.0
 
 
 class NotKnownYetError(Exception):
@@ -97,6 +100,7 @@ class Replacing:
         """End the earlier runs. Return whether `run` may begin."""
         try:
             await self._wait_for_sink_checks(run)
+            run.core.opening = None
             said = await self._end_earlier(run)
         except user_failure() as error:
             self._put_back(run, error)
@@ -114,13 +118,33 @@ class Replacing:
         return with_store()
 
     def begun(self, run: LocalRun) -> None:
-        """Let the views of the last run follow `run`, if that has continued from its last checkpoint."""
+        """Say where `run` has begun. Let the views of the last run follow it, if it continues from that one's end."""
         last, resume = self.last, run.execution.resume_from
-        if resume is None or run.failure is not None or not isinstance(last, LocalRun) or not self._shares_store(last):
+        if run.failure is not None or run.execution.started_at is None:
             return
-        saved = last.execution.last_checkpoint
-        if saved is not None and saved.id == resume.id:
+        if resume is None:
+            if self.keeping.resume is True:
+                self._say_that_the_store_is_empty(run)
+            return
+        self._warn_of_other_items(run, resume)
+        saved = last.execution.last_checkpoint if isinstance(last, LocalRun) and self._shares_store(last) else None
+        if last is not None and saved is not None and saved.id == resume.id:
             last.execution.succession.continued_by(run, run.execution.events.blame)
+
+    def _say_that_the_store_is_empty(self, run: LocalRun) -> None:
+        said = "begins anew, because the store has no checkpoint of it"
+        if not self.earlier:
+            say_under_the_cell(run.name, said)
+            return
+        said += "; the earlier run did not save its state there, so what it has sent or written comes again"
+        run.execution.events.add("run.began_anew", said, level="warning")
+
+    def _warn_of_other_items(self, run: LocalRun, resume: Resume) -> None:
+        if self.last is not None:
+            from streamweave_lab.engine.other_items import other_items
+
+            for source, said in other_items(self.last.graph, self.graph, resume.kept):
+                run.execution.events.add("source.other_items", said, level="warning", node=source)
 
     # --- Before the earlier run ends ---
 
@@ -160,8 +184,9 @@ class Replacing:
         return resume
 
     def _restore_in_copies(self, resume: Resume) -> None:
-        from streamweave_lab.engine.restore_trial import check_restorable
+        from streamweave_lab.engine.restore_trial import check_configurable, check_restorable
 
+        check_configurable(self.graph, self.config)
         check_restorable(self.graph, resume.kept)
 
     def _open_early(self, run: LocalRun) -> None:
@@ -222,9 +247,43 @@ class Replacing:
         verb = self._verb or ("suspend" if self.earlier[0]._has_store else "drain")
         losses: list[Loss] = []
         for earlier in self.earlier:
-            losses += await earlier._give_way(verb)
+            losses += await self._end(run, earlier, verb)
         how = {"drain": "drained", "suspend": "suspended", "stop": "stopped"}[verb]
-        return f"which was {how}; {losses_text(losses, 'nothing was dropped')}"
+        said = f"which was {how}; {losses_text(losses, 'nothing was dropped')}"
+        if by_the_end(losses):
+            say_under_the_cell(run.name, f"replaced an earlier run, {said}", is_warning=True)
+        return said
+
+    async def _end(self, run: LocalRun, earlier: OwnRun, verb: str) -> tuple[Loss, ...]:
+        if not isinstance(earlier, LocalRun) or not self._must_lose_nothing(earlier):
+            return await self._saying_why(run, earlier, earlier._give_way(verb))
+        await until_begun(earlier)  # it may have items in a Queue already
+        return await self._saying_why(run, earlier, earlier._give_way(verb, inf))
+
+    def _must_lose_nothing(self, earlier: LocalRun) -> bool:
+        """Return whether items would be gone for good if the suspend of `earlier` ran out of time."""
+        continues = self._verb is None and self.keeping.resume is True and self._shares_store(earlier)
+        return continues and not all(state.source._goes_back() for state in earlier.core.sources)
+
+    async def _saying_why(self, run: LocalRun, earlier: OwnRun, ending: Coroutine[Any, Any, T]) -> T:
+        """Wait for the end of an earlier run, and say so if that takes long."""
+        ended = asyncio.ensure_future(ending)
+        await asyncio.wait([ended], timeout=_SAY_AFTER_SECONDS)
+        if not ended.done() and isinstance(earlier, LocalRun) and not run.lifecycle.over:
+            busy = busy_nodes([state for state in earlier.core.states if not state.finished])
+            who = f"{', '.join(busy)} of the earlier run" if busy else "the earlier run"
+            options = 'replace="stop" and without resume=' if self.keeping.hands_over else 'replace="stop"'
+            said = f"waits until {who} has finished the items in flight; to give these up, start with {options}"
+            run.execution.events.add("run.waiting", said)
+            say_under_the_cell(run.name, said)
+        return await ended
+
+
+async def until_begun(run: OwnRun) -> None:
+    """Wait until a run that waits for a still earlier one has begun, or has failed to."""
+    if isinstance(run, LocalRun) and run._waits_for is not None:
+        with suppress(RunFailedError):
+            await run.started()
 
 
 def is_at_work(run: OwnRun) -> bool:

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
+from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.node_snapshot import migrated, restore_logic, seek_source
 from streamweave_lab.engine.core.own_state import throwaway_copy
@@ -15,6 +16,7 @@ from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
+from streamweave_lab.operators.function import FunctionNode
 from streamweave_lab.operators.sinks import Collect, Count, Latest
 from streamweave_lab.state.committing import Committing
 
@@ -37,6 +39,13 @@ def check_restorable(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> None:
             raise
         except user_failure():  # it cannot be opened: the run reports that, or opens it when the earlier one has ended
             continue
+
+
+def check_configurable(graph: Graph, config: Config | None) -> None:
+    """Raise ConfigError if a function of `graph` takes a configuration, and `config` is not of its class."""
+    for drawn in graph:
+        if isinstance(drawn, FunctionNode):
+            drawn._check_config(config)
 
 
 def _try(drawn: Node, kept: NodeSnapshot) -> None:

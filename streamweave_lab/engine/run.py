@@ -18,7 +18,7 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.former_names import former_attribute
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.losses import read_losses
-from streamweave_lab.engine.own_run import OwnRun, on_own_loop
+from streamweave_lab.engine.own_run import REPLACED_SECONDS, OwnRun, on_own_loop
 from streamweave_lab.engine.protocol import Verb, check_verb
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
 from streamweave_lab.engine.saving import save
@@ -307,7 +307,7 @@ class LocalRun(OwnRun):
         return state and state.node
 
     async def _until_started(self) -> None:
-        # Only the earlier run is waited for. Its end has a time limit, and a store may stay away for ever.
+        # Only the earlier run is waited for, because a store may stay away for ever.
         if self.replacing is not None and self._waits_for is not None and not self.settled:
             await asyncio.wait([self.replacing])
 
@@ -319,11 +319,11 @@ class LocalRun(OwnRun):
         earlier: OwnRun | None = self.execution.waits_for
         return earlier
 
-    async def _give_way(self, verb: str | None = None) -> tuple[Loss, ...]:
+    async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:
         if not self.settled and self.execution.started_at is None:
             self.execution.events.replaced_by = f"replaced by a newer run of {self.name!r}"
             self.execution.events.add("run.stopped", "it had not begun", cause="not_begun")
-        return await super()._give_way(verb)
+        return await super()._give_way(verb, seconds)
 
     def _leave(self) -> None:
         """Record how the run ended, and release what only a working run needs."""

@@ -128,7 +128,8 @@ class Asked:
         run = LocalRun(execution, self.keeping.checkpoints(in_real_time=clock is SYSTEM_CLOCK))
         execution.queues = join_queues(run.core.sources, run.name, loop, replaces=self.replaces)
         run.observe(partial(warn_if_unwatched, run.name))
-        run.observe(partial(warn_under_the_cell, run.name))
+        run.observe(partial(warn_under_the_cell, run.name, is_live=self.replaces))
+        execution.is_live = self.replaces
         run.core.may_hand_over = self.replaces and self.keeping.store is None
         run.core.keeps_open = self.keeping.at_end == "suspend"
         if clock is SYSTEM_CLOCK and loop is not None:

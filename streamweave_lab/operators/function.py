@@ -41,10 +41,25 @@ class FunctionNode(Node):
     def configure(self, config: Config) -> None:
         """Use `config` from the next item on. Raises: ConfigError if it is not of the class that was drawn."""
         if self.config_type is not None:
-            if not isinstance(config, self.config_type):
-                problem = _wrong_config(self.config_type, f"the run has a {type(config).__name__}")
-                raise ConfigError(self.name, (problem,))
+            self._check_config(config)
             self._set_logic(self._bind(config))
+
+    def _check_config(self, config: Config | None) -> None:
+        """Raise ConfigError if the function takes a configuration, and this one is not of its class."""
+        wanted = self.config_type
+        if wanted is None or isinstance(config, wanted):
+            return
+        name = wanted.__name__
+        if config is None:
+            problem = _wrong_config(wanted, "the run has no configuration")
+        elif type(config).__name__ == name:
+            problem = (
+                f"the class {name} was defined again, and its function and the configuration have different versions; "
+                f"draw the graph again, and start it with {name}(**dict(config))"
+            )
+        else:
+            problem = _wrong_config(wanted, f"the run has a {type(config).__name__}")
+        raise ConfigError(self.name, (problem,))
 
     def _set_function(self, f: Callable[..., Any], config: type[Config] | None) -> None:
         """Check and keep the arguments. Raises: GraphError if `f` cannot be used, or `config` is not a class."""

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.engine import registry
-from streamweave_lab.errors import RunFailedError, StateError
+from streamweave_lab.errors import ConfigError, RunFailedError, StateError
 from streamweave_lab.status.ending import ended_text
 from streamweave_lab.testing.interleave import run_interleaved
 from streamweave_lab.testing.loop import run_virtual
@@ -451,3 +451,95 @@ def test_a_resume_from_a_store_says_what_changed_too(tmp_path):
     totals(count=3).run_to_end(store=store)
     run = totals(lambda n: -n, count=5).run_to_end(store=store, resume=True)
     assert said(run, "run.changed")[0].startswith("continues at item 3 of rows; new code: gross;")
+
+
+def test_with_a_store_a_live_source_loses_nothing_to_a_slow_call_or_to_a_cell_that_runs_twice(tmp_path):
+    async def slow(word):
+        await asyncio.sleep(100)
+        return word
+
+    arriving = list("abcdef")
+
+    class Live(sw.Source):
+        def poll(self, limit):
+            return [arriving.pop(0)] if arriving else sw.END
+
+    def start():
+        graph = sw.Graph("g", Live("words") >> sw.MapAsync("slow", slow, concurrency=1) >> sw.Collect("out"))
+        return graph.start(store=sw.FolderStore(tmp_path), resume=True)
+
+    async def main():
+        runs = [start()]
+        await asyncio.sleep(150)
+        runs += [start(), start()]
+        await runs[-1].done()
+        assert (runs[-1]["out"].items, [run.dropped for run in runs]) == ([*"abcdef"], [{}] * 3)
+        assert [len(said(run, "run.changed")) for run in runs] == [0, 1, 1]
+
+    run_virtual(main())
+
+
+def test_a_run_that_gets_a_store_warns_that_it_begins_anew(tmp_path):
+    async def main():
+        totals().start()
+        await asyncio.sleep(5.5)
+        new = totals().start(store=sw.FolderStore(tmp_path), resume=True)
+        await new.done()
+        assert "the earlier run did not save its state there" in said(new, "run.began_anew")[0]
+
+    run_virtual(main())
+
+
+@pytest.mark.parametrize(("rows", "warnings"), [(list(range(100)), 0), (list(range(5, 105)), 1)])
+def test_a_list_that_was_changed_before_the_position_is_warned_of(rows, warnings):
+    async def main():
+        windows().start()
+        await asyncio.sleep(15.5)
+        new = windows(rows=rows).start(resume=True)
+        await new.done()
+        assert len(said(new, "source.other_items")) == warnings
+
+    run_virtual(main())
+
+
+@pytest.mark.parametrize("file", SINKS)
+def test_a_sink_that_gets_another_path_begins_there_as_its_mode_says(tmp_path, file):
+    def graph(folder):
+        (tmp_path / folder).mkdir(exist_ok=True)
+        rows = sw.Replay("rows", [{"n": n} for n in range(9)], every=1)
+        return sw.Graph("g", rows >> SINKS[file](tmp_path / folder / file))
+
+    async def main():
+        graph("first").start()
+        await asyncio.sleep(4.5)
+        with pytest.raises((RunFailedError, StateError), match='mode="append"'):
+            graph("taken").start(resume=True)
+        await graph("second").start(resume=True).done()
+
+    graph("taken").run_to_end()
+    run_virtual(main())
+    found = [numbers_in(tmp_path / folder / file) for folder in ("first", "second", "taken")]
+    assert found == [[0, 1, 2, 3, 4], [5, 6, 7, 8], list(range(9))]
+
+
+def rules_class():
+    class Rules(sw.Config):
+        factor: int = 2
+
+    return Rules
+
+
+@pytest.mark.parametrize(("config", "message"), [(None, "has no configuration"), (rules_class()(), "defined again")])
+def test_a_configuration_that_does_not_fit_is_refused_while_the_earlier_run_works(config, message):
+    rules = rules_class()
+    scaled = sw.Map("scaled", lambda n, rules: n * rules.factor, config=rules)
+    graph = sw.Graph("g", sw.Replay("rows", range(3), every=1) >> scaled >> sw.Collect("out"))
+
+    async def main():
+        old = graph.start(rules())
+        with pytest.raises(ConfigError, match=message):
+            graph.start(config, resume=True)
+        await old.done()
+        assert old["out"].items == [0, 2, 4]
+
+    run_virtual(main())

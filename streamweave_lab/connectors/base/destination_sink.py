@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from copy import copy
+from os import PathLike
 from threading import get_ident
 from typing import Any, ClassVar, Self
 
@@ -160,6 +161,11 @@ class DestinationSink(Sink[Any], Committing):
 
         This is called in a thread, on a sink that is not open, before that run is ended.
         """
+
+    def _place_written_to(self) -> str:
+        """Return a text that differs if this sink is given another file, table, topic or stream."""
+        places = (getattr(self, name, None) for name in ("path", "table", "topic", "stream"))
+        return repr([self.kind, *(str(place) for place in places if isinstance(place, str | PathLike))])
 
     def _adds_rows(self) -> bool:
         """Return whether a run that is not resumed adds its rows to those of an earlier one."""

@@ -144,6 +144,8 @@ def restore_logic(node: Node, state: Any, kept: NodeSnapshot) -> None:
         node.restore(state)
     except StateError:
         raise
+    except NotImplementedError as error:
+        raise StateError(f"{node.name}: {error}") from error
     except user_failure() as error:
         raise StateError(
             f"{node.name}: this {node.kind} cannot restore the state that a {kind} saved under its name "

@@ -150,6 +150,8 @@ def _read_node(node: Node) -> Definition:
     picking = (each for each in vars(node).values() if type(each) is FunctionType and expression_of(each) is not None)
     found.shape += filter(None, (_code_in(each, found.held) for each in given))
     found.shape += sorted({str(_code_in(each, found.held)) for each in picking})
+    if origin_of(type(node).__module__) == "user":  # not texts, which may be passwords
+        found.shape += [repr(each) for each in given if type(each) in (bool, int, float)]
     return found
 
 
