@@ -8,6 +8,7 @@ import re
 from html import escape
 
 from streamweave_lab.engine.snapshot import read_counters
+from streamweave_lab.jupyter.earlier import _summary_then
 from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.findings import drain_warning
 from streamweave_lab.jupyter.lab import runs
@@ -98,3 +99,8 @@ def test_static_views_label_an_edited_node_and_name_the_remedy() -> None:
         svg = base64.b64decode(re.findall(r'base64,([^"]+)', page)[0]).decode()
         assert re.findall(r"<title>(\w+), a .*>edited since the start<", svg) == ["api"]
         assert f"api: {escape(said)}; to continue with the new code, draw the graph again" in page
+
+
+def test_a_moment_before_the_console_has_each_field_of_those_that_it_has_seen() -> None:
+    status = slow()[-1]
+    assert _summary_then(status).keys() == Feed().everything(status)["present"]["summary"].keys()
