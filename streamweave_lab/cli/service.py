@@ -6,6 +6,7 @@ import asyncio
 import os
 import secrets
 import stat
+import sys
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
@@ -302,8 +303,9 @@ class Serving:
         if len(server.token) < SHORT_TOKEN:
             yield f"the token has fewer than {SHORT_TOKEN} characters and is easy to guess; delete its file to renew it"
         named = self.token_file or os.environ.get("STREAMWEAVE_TOKEN_FILE")
+        has_modes = sys.platform != "win32"  # there every file seems readable by all
         with suppress(OSError):
-            if named is not None and Path(named).stat().st_mode & stat.S_IROTH:
+            if has_modes and named is not None and Path(named).stat().st_mode & stat.S_IROTH:
                 yield f"all users of this machine can read {named}; run chmod 600 {named}"
 
 
