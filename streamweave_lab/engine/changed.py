@@ -42,6 +42,12 @@ def what_changed(graph: Graph, kept: Mapping[str, NodeSnapshot], gone: Iterable[
     return "; ".join(parts)
 
 
+def what_is_new(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> str:
+    """Return only the part of that line about new code; "" if there is none."""
+    new_code = nodes_with_new_code(graph, kept)
+    return f"new code: {_listed(new_code)}; {OLD_RESULTS}" if new_code else ""
+
+
 def _listed(names: list[str]) -> str:
     more = len(names) - _MOST_NAMES
     return ", ".join(names[:_MOST_NAMES]) + (f" and {more:,} more" if more > 0 else "")

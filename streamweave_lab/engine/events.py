@@ -109,6 +109,7 @@ _ENDS = {"run.stopped", "run.drained", "run.drain_timed_out"}
 _FEW = {"checkpoint.committed": 1, "node.item_refused": 10, "node.item_skipped": 10}
 """How many events of these kinds are kept for each node. More would push out others, and the Status has their counts.
 """
+_SAID_ONCE = LOSS_WARNINGS | {"node.state_lost", "run.changed"}
 _SECONDS_BETWEEN_REFUSALS = 1.0
 
 
@@ -206,7 +207,7 @@ class Events:
     def adopt(self, happened: EventStatus) -> None:
         """Add an event that is already redacted, such as one from a worker."""
         before, event, node = self.newest, happened.event, happened.node
-        if event in LOSS_WARNINGS:
+        if event in _SAID_ONCE:
             if happened.message in self._warned_of:  # by another shard
                 return
             self._warned_of.add(happened.message)

@@ -14,7 +14,7 @@ from streamweave_lab.clock import Clock
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.abandoned import progress, say, told_where
-from streamweave_lab.engine.changed import OLD_RESULTS, say_under_the_cell, what_changed
+from streamweave_lab.engine.changed import OLD_RESULTS, say_under_the_cell, what_changed, what_is_new
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.error_kinds import kind_of_error
 from streamweave_lab.engine.core.interfaces import (
@@ -105,8 +105,6 @@ class Execution:
         self.waits_for: Any = None
         """The run that this one replaces, until that has ended."""
         self.succession = Succession()
-        self.is_live = False
-        """Whether `start` has made it, and not `run_to_end` or a cluster."""
         self.is_handed_over = False
         """Whether it has ended in a suspend without a store, so that a newer run has its state."""
         self.waits_to_begin = ""
@@ -257,11 +255,13 @@ class Execution:
             shared = self._used_before.get(name, [])
             if warning := lost_state_warning(self.graph[name], kept.marks.get(UNSAVED, []), shared):
                 self.events.add("node.state_lost", warning, level="warning", node=name)
-        if self.graph.cluster_run is not None:
+        if self.graph.cluster_run is not None:  # each shard has positions of its own, and all must say the same
+            if line := what_is_new(self.graph, resume.kept):
+                self.events.add("run.changed", line)
             return
         line = resume.changed or what_changed(self.graph, resume.kept, resume.gone)
         self.events.add("run.changed", line)
-        if not resume.changed and (self.is_live or line.endswith(OLD_RESULTS)):
+        if not resume.changed and line.endswith(OLD_RESULTS):
             say_under_the_cell(self.name, line)
 
     @property

@@ -118,26 +118,19 @@ class Replacing:
         return with_store()
 
     def begun(self, run: LocalRun) -> None:
-        """Say where `run` has begun. Let the views of the last run follow it, if it continues from that one's end."""
+        """Let the views of the last run follow `run` if it continues from that one's end, and warn of surprises."""
         last, resume = self.last, run.execution.resume_from
         if run.failure is not None or run.execution.started_at is None:
             return
         if resume is None:
-            if self.keeping.resume is True:
-                self._say_that_the_store_is_empty(run)
+            if self.keeping.resume is True and self.earlier:
+                said = "begins anew, because the earlier run did not save its state in this store; its items come again"
+                run.execution.events.add("run.began_anew", said, level="warning")
             return
         self._warn_of_other_items(run, resume)
         saved = last.execution.last_checkpoint if isinstance(last, LocalRun) and self._shares_store(last) else None
         if last is not None and saved is not None and saved.id == resume.id:
             last.execution.succession.continued_by(run, run.execution.events.blame)
-
-    def _say_that_the_store_is_empty(self, run: LocalRun) -> None:
-        said = "begins anew, because the store has no checkpoint of it"
-        if not self.earlier:
-            say_under_the_cell(run.name, said)
-            return
-        said += "; the earlier run did not save its state there, so what it has sent or written comes again"
-        run.execution.events.add("run.began_anew", said, level="warning")
 
     def _warn_of_other_items(self, run: LocalRun, resume: Resume) -> None:
         if self.last is not None:

@@ -129,7 +129,6 @@ class Asked:
         execution.queues = join_queues(run.core.sources, run.name, loop, replaces=self.replaces)
         run.observe(partial(warn_if_unwatched, run.name))
         run.observe(partial(warn_under_the_cell, run.name, is_live=self.replaces))
-        execution.is_live = self.replaces
         run.core.may_hand_over = self.replaces and self.keeping.store is None
         run.core.keeps_open = self.keeping.at_end == "suspend"
         if clock is SYSTEM_CLOCK and loop is not None:

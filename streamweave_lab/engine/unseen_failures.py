@@ -44,7 +44,7 @@ class _Notebook:
 
 def show_failure_if_unseen(run: R) -> R:
     """Return `run`. Call this when its start can no longer raise. Outside a kernel it does nothing."""
-    if not in_kernel():
+    if not in_kernel() or running_shell() is None:
         return run
     if _Notebook.cell is None:
         _note_cell()

@@ -485,7 +485,7 @@ def test_a_run_that_gets_a_store_warns_that_it_begins_anew(tmp_path):
         await asyncio.sleep(5.5)
         new = totals().start(store=sw.FolderStore(tmp_path), resume=True)
         await new.done()
-        assert "the earlier run did not save its state there" in said(new, "run.began_anew")[0]
+        assert "the earlier run did not save its state in this store" in said(new, "run.began_anew")[0]
 
     run_virtual(main())
 
@@ -543,3 +543,17 @@ def test_a_configuration_that_does_not_fit_is_refused_while_the_earlier_run_work
         assert old["out"].items == [0, 2, 4]
 
     run_virtual(main())
+
+
+@pytest.mark.systems
+@pytest.mark.long
+def test_a_resume_on_workers_names_new_code_once(tmp_path):
+    async def changes(f, count):
+        graph = sw.Graph("g", sw.Replay("rows", range(count)) >> sw.Map("gross", f) >> sw.Collect("out"))
+        run = graph.start(workers=2, shards=4, store=tmp_path / "state.db", resume=True)
+        await run.done()
+        return said(run, "run.changed")
+
+    assert asyncio.run(changes(lambda n: n * 2, 3)) == []
+    assert asyncio.run(changes(lambda n: n * 2, 5)) == []
+    assert asyncio.run(changes(lambda n: n * 3, 7)) == ["new code: gross; earlier results are from the old code"]

@@ -19,7 +19,8 @@ def tagged(lesson, tag):
 
 
 def verdicts(lesson):
-    return ["".join(output.get("text", "") for output in cell.outputs) for cell in tagged(lesson, "check")]
+    said = ["".join(output.get("text", "") for output in cell.outputs) for cell in tagged(lesson, "check")]
+    return [re.sub(r"(?m)^run '\w+': continues at .*\n", "", each) for each in said]
 
 
 @each_lesson

@@ -17,11 +17,15 @@ from streamweave_lab.graph.node import Node
 _CONTAINERS = (list, tuple, dict, set, frozenset, deque, MethodType)
 _SAMPLE = 1000
 _DEEPEST = 10
+_MODULE, _QUALIFIED_NAME = vars(type)["__module__"], vars(type)["__qualname__"]
 
 
 def name_of(cls: type) -> tuple[str, str]:
-    """Return what all versions of a class have in common."""
-    return cls.__module__, cls.__qualname__
+    """Return what all versions of a class have in common. This calls nothing of its metaclass."""
+    try:
+        return _MODULE.__get__(cls), _QUALIFIED_NAME.__get__(cls)
+    except AttributeError:  # a class of C code may have no module
+        return "builtins", ""
 
 
 def classes_in(values: list[Any]) -> set[type]:
@@ -30,7 +34,7 @@ def classes_in(values: list[Any]) -> set[type]:
     seen: set[int] = set()
     for _ in range(_DEEPEST):
         kinds = set(map(type, values))
-        own = {kind for kind in kinds if origin_of(kind.__module__) == "user"}
+        own = {kind for kind in kinds if origin_of(name_of(kind)[0]) == "user"}
         opened = {kind for kind in kinds if kind in own or _has_data(kind)}
         found |= own
         step = len(values) // _SAMPLE | 1  # odd, because the keys and values of a dict alternate
@@ -51,7 +55,7 @@ def has_other_versions(cls: type) -> bool:
     derived: list[type] = [foreign]
     for base in derived:
         children: list[type] = type.__subclasses__(base)
-        derived += [each for each in children if origin_of(each.__module__) == "user"]
+        derived += [each for each in children if origin_of(name_of(each)[0]) == "user"]
     return any(each is not cls and name_of(each) == name_of(cls) for each in derived)
 
 
