@@ -68,7 +68,8 @@ class _HostedJob:
     def report(self, event: EventStatus) -> None:
         if event.event.startswith("shard."):
             logging.getLogger("distributed.worker").warning("%s: %s", self.job.plan.graph.name, event.message)
-        is_ours = event.event.startswith(_OF_COORDINATOR) or (event.node or "").endswith((SEND, RECEIVE))
+        is_of_coordinator = event.event.startswith(_OF_COORDINATOR) and event.event != "run.changed"
+        is_ours = is_of_coordinator or (event.node or "").endswith((SEND, RECEIVE))
         last_number, last = self.events[-1] if self.events else (0, event)
         is_echo = last_number and event.event == "loop.stalled" and last.message == event.message  # all share a loop
         if not is_ours and not is_echo:

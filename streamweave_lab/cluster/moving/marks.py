@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from math import inf
 from typing import Any
 
+from streamweave_lab.engine.core.code_marks import CODE
 from streamweave_lab.engine.core.made_with import MARK
 from streamweave_lab.engine.core.node_snapshot import UNREAD
 from streamweave_lab.status.combined import RECEIVE
@@ -19,7 +20,7 @@ def merged_marks(parts: Sequence[Marks], shards: int) -> Marks:
     Event time is that of the shard that was furthest behind, so that the move makes no item late.
     """
     is_whole = len(parts) == shards
-    merged = {name: parts[0][name] for name in ("kind", MARK) if parts and name in parts[0]}
+    merged = {name: parts[0][name] for name in ("kind", MARK, CODE) if parts and name in parts[0]}
     times, counting = ["frontier", "promised"], parts
     if parts and "newest" in parts[0]:  # the parts of a source that were idle or had ended held nothing back
         times.append("newest")
