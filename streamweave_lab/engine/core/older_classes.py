@@ -10,6 +10,7 @@ import warnings
 from collections import Counter
 from collections.abc import Collection, Iterable
 from contextlib import suppress
+from inspect import getattr_static
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
@@ -65,7 +66,7 @@ def warn_of_mixed_classes(runner: NodeRunner, state: Any) -> None:
 
 def warn_of_replaced_classes(runners: Iterable[NodeRunner], replaced: Collection[type]) -> None:
     """Warn if a working node holds objects of a class whose cell has just run again. Call this between two turns."""
-    by_value = {cls for cls in replaced if cls.__hash__ not in (None, object.__hash__)}
+    by_value = {cls for cls in replaced if getattr_static(cls, "__hash__") not in (None, object.__hash__)}
     keys = {cls for cls in by_value if not issubclass(cls, _EQUAL_ANYWAY)}
     for runner in runners if keys else ():
         if runner.finished or runner.long_work or runner.works_apart or not _may_compare(runner.node):
