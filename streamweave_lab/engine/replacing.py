@@ -132,6 +132,10 @@ class Replacing:
         if last is not None and saved is not None and saved.id == resume.id:
             last.execution.succession.continued_by(run, run.execution.events.blame)
 
+    def let_go(self) -> None:
+        """Forget the earlier runs and their state, because the thread of a run refers to this until its end."""
+        self.last, self.earlier, self._tried = None, [], None
+
     def _warn_of_other_items(self, run: LocalRun, resume: Resume) -> None:
         if self.last is not None:
             from streamweave_lab.engine.other_items import other_items

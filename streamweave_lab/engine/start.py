@@ -193,6 +193,7 @@ def _enter(run: LocalRun, asked: Asked, replacing: Replacing) -> None:
     # What the run starts here inherits this context, and must not count as done by the author of the start.
     copy_context().run(_begin_unasked, run, run.loop, partial(replacing.resumed, partial(asked.resumed, run)))
     replacing.begun(run)
+    replacing.let_go()
 
 
 def _begin_unasked(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: Callable[[], Resume | None]) -> None:

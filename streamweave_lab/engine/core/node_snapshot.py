@@ -150,7 +150,7 @@ def restore_logic(node: Node, state: Any, kept: NodeSnapshot) -> None:
         raise StateError(
             f"{node.name}: this {node.kind} cannot restore the state that a {kind} saved under its name "
             f"({show_error(error)}); increase its state_version and define migrate(state, version), "
-            f"or give the node another name to start without state"
+            f"or give the node another name and pass allow_changed=True to start it without state"
         ) from error
 
 

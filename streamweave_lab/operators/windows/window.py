@@ -338,7 +338,7 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         if _with_floats(state["size"]) != _with_floats(self._saved_size):
             raise StateError(
                 f"{self.name}: its saved windows have the size {state['size']} and cannot continue as {self._size!r}; "
-                f"draw the old size again, or give the node another name to start it without windows"
+                f"draw the old size again, or give the node another name and pass allow_changed=True to start it empty"
             )
         self._saved_size = state["size"]
         self._state.restore(copy_state(state["open"]))
