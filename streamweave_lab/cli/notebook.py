@@ -13,6 +13,7 @@ import re
 import symtable
 import sys
 from collections.abc import Iterator
+from copy import deepcopy
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -47,12 +48,38 @@ class Statement:
 
     @cached_property
     def _scope(self) -> symtable.SymbolTable:
-        return symtable.symtable(ast.unparse(self.tree), self.cell, "exec")
+        return symtable.symtable(ast.unparse(_SameNames().visit(deepcopy(self.tree))), self.cell, "exec")
 
     @cached_property
     def changes(self) -> set[str]:
         """The names whose values it visibly changes in place: `x.append(1)`, `x[0] = 1`, `x.y = 1`."""
         return set(_changed_names(self.tree))
+
+
+class _SameNames(ast.NodeTransformer):
+    """Rewrites a statement, keeping its names, so that `symtable` says the same of it on each Python.
+
+    Python 3.14 refuses to await outside a function there, although a cell may. From 3.12 on, the variable of a
+    comprehension counts as assigned by the statement, unless it is that of a generator.
+    """
+
+    def visit(self, node: ast.AST) -> ast.AST:
+        """Return what stands for a node."""
+        self.generic_visit(node)
+        match node:
+            case ast.Await():
+                return node.value
+            case ast.AsyncFor():
+                return ast.For(**vars(node))
+            case ast.AsyncWith():
+                return ast.With(**vars(node))
+            case ast.comprehension():
+                return ast.comprehension(node.target, node.iter, node.ifs, is_async=0)
+            case ast.ListComp() | ast.SetComp():
+                return ast.GeneratorExp(node.elt, node.generators)
+            case ast.DictComp():
+                return ast.GeneratorExp(ast.Tuple([node.key, node.value], ast.Load()), node.generators)
+        return node
 
 
 def run_statements_for(path: Path, *wanted: str) -> ModuleType:

@@ -10,7 +10,6 @@ from dataclasses import dataclass, fields, is_dataclass
 from datetime import date, timedelta
 from enum import Enum
 from functools import lru_cache, partial
-from inspect import signature
 from itertools import islice
 from numbers import Number
 from pathlib import PurePath
@@ -27,6 +26,7 @@ from streamweave_lab.graph.redaction import TELLING_WORDS, is_secret_name
 from streamweave_lab.operators.function import FunctionNode
 from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.showing import LONGEST, show
+from streamweave_lab.typehints import signature_of
 
 _ASSIGNED = re.compile(rf"((?:{TELLING_WORDS})\w*[\"']?\s*[=:]).+", re.IGNORECASE | re.DOTALL)
 _USER = re.compile(r"(?<=://).*@", re.DOTALL)
@@ -82,7 +82,8 @@ def _arguments(node: Node) -> dict[str, Any]:
 def _parameters(kind: type) -> tuple[str, ...]:
     """Return the names of the arguments of a class, and of its bases, to which it may pass some on."""
     makers = [maker for base in kind.__mro__ if isinstance(maker := vars(base).get("__init__"), FunctionType)]
-    return tuple(dict.fromkeys(n for maker in makers for n in signature(maker).parameters if n not in ("self", "name")))
+    names = dict.fromkeys(name for maker in makers for name in signature_of(maker).parameters)
+    return tuple(name for name in names if name not in ("self", "name"))
 
 
 def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:

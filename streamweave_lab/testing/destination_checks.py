@@ -29,6 +29,8 @@ _VISITS = 2
 _HANG_SECONDS = 0.05
 """For how long a stale writer hangs if its successor waits for it."""
 _ATTEMPTS = 5
+_LOOPS_LOSE_HANDLERS = (3, 12) <= sys.version_info < (3, 14)
+"""Whether an exception from a tracer may bypass `with` and `finally` where a loop jumps back within one line."""
 
 
 def check_destination(
@@ -113,9 +115,13 @@ class _Process(Drive):
         members = (each for kind in type(self.node._driver._destination).__mro__ for each in vars(kind).values())
         files = {each.__code__.co_filename for each in members if isinstance(each, FunctionType)}
         visits: Counter[tuple[str, int]] = Counter()
+        last_lines: dict[int, int] = {}
 
         def trace(frame: FrameType, event: str, _: object) -> Any:
-            if event == "line":
+            if event == "call":
+                last_lines.pop(id(frame), None)
+            elif event == "line" and not (_LOOPS_LOSE_HANDLERS and last_lines.get(id(frame)) == frame.f_lineno):
+                last_lines[id(frame)] = frame.f_lineno
                 visits[place := (frame.f_code.co_filename, frame.f_lineno)] += 1
                 at_line(_Line(*place, visits[place]))
             return trace if frame.f_code.co_filename in files else None

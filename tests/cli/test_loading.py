@@ -209,6 +209,23 @@ def test_of_a_notebook_those_statements_run_that_the_graph_is_made_of(folder: Pa
     assert refused(f"{path}:grph") == wording("no grph in the notebook")
 
 
+@pytest.mark.parametrize(
+    "other",
+    [
+        "[open(limit, 'w').close() for limit in 'a']",
+        "{limit: open(limit, 'w').close() for limit in 'a'}",
+        "seen = [item async for item in run.items() if await item]",
+        "async for item in run.items(): print(item)",
+        "async with serving() as server: print(server)",
+    ],
+)
+def test_a_statement_that_the_graph_does_not_need_may_await_and_borrow_its_names(folder: Path, other: str) -> None:
+    drawn = "graph = sw.Graph('g', sw.Replay('r', range(limit)) >> sw.Count('n'))"
+    path = notebook(folder, "import streamweave_lab as sw\nlimit = 3", other, drawn)
+    assert load(f"{path}:graph").graph().run_to_end()["n"].count == 3
+    assert [each.name for each in folder.iterdir()] == ["lab.ipynb"]
+
+
 def test_a_graph_that_is_made_of_a_run_cannot_be_had_and_the_cell_is_named(folder: Path) -> None:
     path = notebook(folder, "import streamweave_lab as sw", "x = 1\nn = await other()\ngraph = sw.Graph(str(n))")
     assert mentions(refused(f"{path}:graph"), "await outside of a function")

@@ -1,5 +1,6 @@
 """The settings of a node say what it was made with, and give away nothing."""
 
+import sys
 from types import SimpleNamespace
 
 import pytest
@@ -19,6 +20,16 @@ class Upload(sw.Sink):
 
 def settings(node):
     return settings_of(node, ("speed", "least_delay"), Secrets(), redacts=False)
+
+
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="older versions evaluate these annotations at once")
+def test_the_class_of_an_argument_may_be_one_that_only_type_checkers_know():
+    class Priced(sw.Sink):
+        def __init__(self, name, limit: Money):  # noqa: F821
+            super().__init__(name)
+            self.limit = limit
+
+    assert settings(Priced("priced", 3)).arguments == {"limit": "3"}
 
 
 def test_nodes_name_their_arguments_and_the_fields_that_they_read():

@@ -24,6 +24,7 @@ from streamweave_lab.graph.names.expressions import Expression
 from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.redaction import is_secret_name
+from streamweave_lab.typehints import annotations_of
 
 _MOST_ELEMENTS = 100
 """A larger container has data, and is not searched for functions."""
@@ -205,7 +206,7 @@ def _read_class(cls: type) -> Definition:
     found = Definition(cls)
     found.shape += [_code_in(base, found.held) for base in cls.__bases__]
     with suppress(Exception):  # from Python 3.14 on, annotations are evaluated here
-        found.shape += list(cls.__annotations__)
+        found.shape += list(annotations_of(cls))
     if isinstance(cls, EnumType):
         members: dict[str, Any] = dict(cls.__members__)
         found.shape += [(name, _given(name, member._value_, found.held)) for name, member in members.items()]
