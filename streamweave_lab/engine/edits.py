@@ -15,9 +15,6 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.lifecycle import Lifecycle
     from streamweave_lab.engine.own_run import OwnRun
 
-_EVENTS = ("pre_run_cell", "post_run_cell")
-"""A button or a task may start a run between two cells."""
-
 _WATCHED: dict[Lifecycle, Edits] = {}
 
 
@@ -30,12 +27,13 @@ def edited_nodes(run: Lifecycle) -> Mapping[str, str]:
 def watch_cells(shell: Any = None) -> None:
     """Look for edits from now on, if this process has IPython's shell. Safe to call twice."""
     if (shell := shell or running_shell()) is not None:
-        for event in _EVENTS:
-            if _look not in shell.events.callbacks[event]:
-                shell.events.register(event, _look)
+        for event, callback in (("pre_run_cell", _watch_new_runs), ("post_run_cell", _look)):
+            if callback not in shell.events.callbacks[event]:
+                shell.events.register(event, callback)
 
 
-def _look(_cell: object) -> None:
+def _watch_new_runs(_cell: object = None) -> list[OwnRun]:
+    """Note the code of the runs that work, and return them. A button or a task may start one between two cells."""
     from streamweave_lab.engine.registry import working  # the registry needs the runs, and they need this file
 
     runs = {run.lifecycle: run for run in working()}
@@ -44,8 +42,13 @@ def _look(_cell: object) -> None:
     for lifecycle, run in runs.items():
         if lifecycle not in _WATCHED:
             _WATCHED[lifecycle] = Edits(run.graph, _in_other_processes(run))
-        _WATCHED[lifecycle].compare()
-        _look_at_classes(run, _WATCHED[lifecycle])
+    return list(runs.values())
+
+
+def _look(_cell: object) -> None:
+    for run in _watch_new_runs():
+        _WATCHED[run.lifecycle].compare()
+        _look_at_classes(run, _WATCHED[run.lifecycle])
 
 
 def _look_at_classes(run: OwnRun, edits: Edits) -> None:

@@ -168,11 +168,13 @@ def is_plain(state: object) -> bool:
     """Return whether a state has only values that the codec would give back as they are."""
     level = [state]
     for _ in range(_DEEPEST):
-        kinds = set(map(type, level)) - _SIMPLE
-        if not all(kind in _CONTAINERS or _is_our_tuple(kind) for kind in kinds):
+        kinds = set(map(type, level))
+        containers = kinds - _SIMPLE
+        if not all(kind in _CONTAINERS or _is_our_tuple(kind) for kind in containers):
             return False
-        containers = {id(each): each for each in level if type(each) in kinds}
-        if not (level := gc.get_referents(*containers.values())):
+        if type in kinds or containers - {tuple}:  # each only once, because these may contain themselves
+            level = list({id(each): each for each in level if type(each) in containers}.values())
+        if not (level := gc.get_referents(*level)):
             return True
     return False
 

@@ -286,8 +286,10 @@ def test_an_interrupt_in_a_running_loop_also_ends_a_graph_that_needs_no_loop() -
 @every_way
 def test_after_an_interrupt_the_other_calls_clean_up_and_none_goes_on(how: Any) -> None:
     cleaned: list[int] = []
+    second_has_begun = asyncio.Event()
 
     async def spin(item: int) -> None:
+        await second_has_begun.wait()
         await asyncio.sleep(0)
         endless(item)
 
@@ -299,6 +301,7 @@ def test_after_an_interrupt_the_other_calls_clean_up_and_none_goes_on(how: Any) 
             cleaned.append(item)
 
     async def later(item: int) -> None:
+        second_has_begun.set()
         await asyncio.sleep(0)
         await spin(item)
 
