@@ -102,6 +102,8 @@ class Replacing:
             await self._wait_for_sink_checks(run)
             run.core.opening = None
             said = await self._end_earlier(run)
+        except asyncio.CancelledError:
+            raise
         except user_failure() as error:
             self._put_back(run, error)
             run.execution.failed(run.core.opening or "", NO_ITEM, error)
