@@ -19,7 +19,9 @@ def tagged(lesson, tag):
 
 
 def verdicts(lesson):
-    said = ["".join(output.get("text", "") for output in cell.outputs) for cell in tagged(lesson, "check")]
+    """Return what the checks say, without what their runs print of failures and resumes."""
+    printed = [[each for each in cell.outputs if each.get("name") == "stdout"] for cell in tagged(lesson, "check")]
+    said = ["".join(each.text for each in outputs) for outputs in printed]
     return [re.sub(r"(?m)^run '\w+': continues at .*\n", "", each) for each in said]
 
 
