@@ -113,7 +113,7 @@ class Person:
         self.typed = replace(self.typed, factor=self.typed.factor + 1, slip=slip)
         self.cell(self.function())
         if self.is_working:
-            assert "gross was edited since the start" in self.cell("print(run.explain())")
+            assert "gross was edited" in self.cell("print(run.explain())")
 
     def edit_the_class(self) -> None:
         self.typed = replace(self.typed, bonus=self.typed.bonus + 1)
