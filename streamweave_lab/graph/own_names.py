@@ -220,7 +220,8 @@ class _TwoMeanings:
                     return value
         if self.doubt is not None and module != __name__:
             said, self.doubt, code = self.doubt, None, self.theirs[0].__code__
-            warnings.warn_explicit(said, RuntimeWarning, code.co_filename, code.co_firstlineno)
+            with suppress(RuntimeWarning):  # where warnings are errors, a class that has worked must go on working
+                warnings.warn_explicit(said, RuntimeWarning, code.co_filename, code.co_firstlineno)
         return self._find(self.ours, self.our_key, node, kind)
 
     def __set__(self, node: Any, value: Any) -> None:
