@@ -101,7 +101,7 @@ def _raise(error: BaseException) -> None:
 
 @contextmanager
 def _running_loop_set_aside() -> Iterator[None]:
-    """Let asyncio see no loop and no task in this thread. It exports these functions for the authors of loops."""
+    """Hide this thread's running loop and task from asyncio, with the functions that it exports for other loops."""
     loop, task = asyncio._get_running_loop(), clean_ups.current_task()
     if loop is None:
         yield

@@ -20,7 +20,7 @@ _OF_A_RESUME = frozenset(("config.differs", "run.began_anew", "source.not_replay
 _OF_A_LIVE_RUN = _OF_ANY_RUN | _OF_A_RESUME | {"sink.file_changed", "sink.rows_kept", "source.items_left"}
 
 
-def what_changed(graph: Graph, kept: Mapping[str, NodeSnapshot], gone: Iterable[str] = ()) -> str:
+def what_changed(graph: Graph, kept: Mapping[str, NodeSnapshot], gone: Iterable[str]) -> str:
     """Return one line: where the sources continue, which code is new, and whose state is kept."""
     places = [f"item {each.position:,} of {name}" for name, each in kept.items() if each.position is not None]
     new_code = nodes_with_new_code(graph, kept)

@@ -76,7 +76,7 @@ def _logic_now(state: NodeRunner) -> Any:
     if isinstance(state, DestinationRunner):
         return {}  # asking it would begin a commit
     if state.long_work:
-        return None  # half-done work is no state
+        return None  # its state is in the middle of a change
     return at_once(copying_snapshot(state.node))
 
 

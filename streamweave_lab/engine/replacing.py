@@ -1,4 +1,4 @@
-"""Let a new run take the place of the earlier one of its name. If the new one is refused, the earlier one goes on."""
+"""Replace the run of a name by a new one. If the new run is refused, the earlier one goes on."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ class Replacing:
         self._sink_checks: dict[str, Future[None]] = {}
 
     def check(self) -> None:
-        """Try the state that the new run will resume from. Call this in the thread of whoever starts the run.
+        """Try the state that the new run will resume from. Call this in the thread that called `start`.
 
         Raises: StateError if it does not fit.
         """
@@ -94,7 +94,7 @@ class Replacing:
             run.execution.refuse_start(error)
 
     def after_start(self, run: LocalRun) -> None:
-        """Do what is left for the thread of whoever has started the run."""
+        """Finish the start in the thread that called `start`."""
 
     async def wait(self, run: LocalRun) -> bool:
         """End the earlier runs. Return whether `run` may begin."""
@@ -120,7 +120,7 @@ class Replacing:
         return with_store()
 
     def begun(self, run: LocalRun) -> None:
-        """Let the views of the last run follow `run` if it continues from that one's end, and warn of surprises."""
+        """Warn of lost state or changed items. If `run` continues the last run, move that run's views to it."""
         last, resume = self.last, run.execution.resume_from
         if run.failure is not None or run.execution.started_at is None:
             return

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.engine.core.destination_node import DestinationRunner
+from streamweave_lab.engine.core.senders import with_senders
 from streamweave_lab.engine.core.source import SourceRunner
 
 if TYPE_CHECKING:
@@ -106,8 +107,4 @@ def _comes_again(source: SourceRunner, resume: Resume) -> bool:
 
 
 def _sources_of(core: Core, sink: NodeRunner) -> list[SourceRunner]:
-    before = {sink.index}
-    for state in reversed(core.states):  # from the sinks upstream
-        if state.index in before:
-            before.update(channel.sender for channel in state.ins)
-    return [source for source in core.sources if source.index in before]
+    return [state for state in with_senders(core.states, sink) if isinstance(state, SourceRunner)]

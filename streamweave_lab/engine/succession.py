@@ -1,4 +1,4 @@
-"""What passes from a run to the one that continues it: its views, and without a store its state."""
+"""Pass a run's views, and its state if it has no store, to the run that continues it."""
 
 from __future__ import annotations
 

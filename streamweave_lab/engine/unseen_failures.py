@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sys
 import threading
 from contextvars import Context, copy_context
@@ -15,7 +14,7 @@ from streamweave_lab.engine.loop import in_kernel
 from streamweave_lab.engine.losses import has_no_viewer
 from streamweave_lab.engine.profiling.sources import own_sources
 from streamweave_lab.showing import printable
-from streamweave_lab.status.ending import failure_of
+from streamweave_lab.status.ending import failed_at
 from streamweave_lab.tracebacks.debugger import can_debug, running_shell
 from streamweave_lab.tracebacks.frames import failing_call
 
@@ -27,7 +26,6 @@ R = TypeVar("R", bound="OwnRun")
 
 _GRACE_SECONDS = 0.5
 """How long a failure waits for a console or `done()`, which the next line or the next cell of Run All may bring."""
-_PLACE = re.compile(r'File "([^"]+)", line (\d+), in (.+)')
 _MOST_PLACES = 5
 
 
@@ -105,8 +103,7 @@ def _places(run: OwnRun, failure: RunFailedError) -> list[tuple[str, int, str]]:
     if can_debug(failure):
         frames = walk_tb(failing_call(failure.error))
         return [(frame.f_code.co_filename, number, frame.f_code.co_name) for frame, number in frames]
-    event = failure_of(run.status())
-    return [(file, int(number), name) for file, number, name in _PLACE.findall((event and event.traceback) or "")]
+    return failed_at(run.status())
 
 
 def _how_to_debug(run: OwnRun) -> str:

@@ -17,7 +17,7 @@ from streamweave_lab.tracebacks.debugger import running_shell
 
 _NODE_AND_DOT = re.compile(r"""(?<![\w.])(?P<variable>\w+)\[(["'])(?P<node>[^"']+)\2\]\.(?P<begun>\w*)$""")
 _FOR_USERS = frozenset({"name", "holds"})
-"""What every node has, and is no hook for subclasses or the engine."""
+"""The names of `Node` that completion offers. The others are hooks."""
 
 
 @cache  # `%reload_ext` runs the package's __init__ again

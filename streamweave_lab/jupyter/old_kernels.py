@@ -22,7 +22,7 @@ def let_this_thread_send() -> None:
         from ipykernel.kernelbase import Kernel
 
         # The method of the subclass would also redirect what is printed.
-        Kernel.set_parent(kernel, b"", {})  # type: ignore[no-untyped-call]
+        Kernel.set_parent(kernel, b"", {})  # type: ignore[no-untyped-call] # ipykernel has not annotated it
 
 
 @cache

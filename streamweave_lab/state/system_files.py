@@ -69,7 +69,7 @@ if sys.platform == "win32":
         wintypes.HANDLE,
     ]
 
-    def lock(descriptor: int, *, shared: bool = False, wait: bool = False) -> None:  # noqa: ARG001
+    def lock(descriptor: int, *, shared: bool = False, wait: bool = False) -> None:  # noqa: ARG001 - one kind of lock
         """Lock a file until it is closed. No lock is shared here. Raises: BlockingIOError, unless it may `wait`."""
         position = os.lseek(descriptor, 0, os.SEEK_CUR)
         os.lseek(descriptor, _FAR, os.SEEK_SET)

@@ -73,6 +73,12 @@ def failure_of(status: Status) -> EventStatus | None:
     return newest.get(KILLED) or newest.get("node.failed") or newest.get("run.failed")
 
 
+def failed_at(status: Status) -> list[tuple[str, int, str]]:
+    """Return the file, line and function of each frame in the traceback of a run's failure."""
+    failed = failure_of(status)
+    return [(file, int(line), name) for file, line, name in _PLACE.findall((failed and failed.traceback) or "")]
+
+
 def _newest(status: Status) -> dict[str, EventStatus]:
     """Return the newest event of each name."""
     return {event.event: event for event in reversed(status.events)}
@@ -112,9 +118,7 @@ def ended_text(status: Status) -> str:
 
 def _raised_at(status: Status) -> str:
     """Return the last line of the user's own code before the error."""
-    failed = failure_of(status)
-    places = _PLACE.findall((failed and failed.traceback) or "")
-    own = [place for place in places if "streamweave_lab/" not in place[0].replace("\\", "/")]
+    own = [place for place in failed_at(status) if "streamweave_lab/" not in place[0].replace("\\", "/")]
     return "" if not own else "; raised in {}, line {}, in {}".format(*own[-1])
 
 

@@ -1,4 +1,4 @@
-"""Shorten tracebacks where Python and IPython show them, so that no method of this package has to.
+"""Shorten tracebacks where Python and IPython show them, whichever method of this package has raised the error.
 
 IPython's own means do not suffice: `__tracebackhide__` never hides the frame that raised and would hide bugs too, and a
 plain ValueError has no `_render_traceback_`.

@@ -463,7 +463,7 @@ def test_without_a_store_there_is_nothing_to_keep_and_the_verbs_say_so() -> None
         with pytest.raises(StateError, match="checkpoint_every= needs a store="):
             Graph("g", ticks() >> Count("n")).start(checkpoint_every=1.0)
         with pytest.raises(StateError, match=wording("store= needs a store")):
-            Graph("g", ticks() >> Count("n")).start(store=7)  # type: ignore[arg-type]
+            Graph("g", ticks() >> Count("n")).start(store=7)  # type: ignore[arg-type] # wrong on purpose
         with pytest.raises(StateError, match="resume= needs a store="):
             Graph("g", ticks() >> Count("n")).start(resume=3)
 

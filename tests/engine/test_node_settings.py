@@ -25,7 +25,7 @@ def settings(node):
 @pytest.mark.skipif(sys.version_info < (3, 14), reason="older versions evaluate these annotations at once")
 def test_the_class_of_an_argument_may_be_one_that_only_type_checkers_know():
     class Priced(sw.Sink):
-        def __init__(self, name, limit: Money):  # noqa: F821
+        def __init__(self, name, limit: Money):  # noqa: F821 - only a type checker would know it
             super().__init__(name)
             self.limit = limit
 

@@ -1,4 +1,4 @@
-"""Let an interrupt of a Jupyter kernel end code of a run that blocks the kernel's event loop.
+"""Interrupt a run's code when it blocks the event loop of a Jupyter kernel.
 
 A kernel ignores SIGINT between cells. While a cell awaits, it passes the signal to the loop, which is blocked. So the
 signal's handler is borrowed for as long as code of a run works on that loop: for a slice, or for one step of a task.

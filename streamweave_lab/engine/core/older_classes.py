@@ -14,6 +14,7 @@ from inspect import getattr_static
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
+from streamweave_lab.engine.core.senders import with_senders
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.code.versions import classes_in, classes_used_by, has_other_versions, name_of
@@ -42,7 +43,8 @@ def fitted_to_the_items(runner: NodeRunner, state: Any) -> Any:
     saved = {cls for cls in classes_in([state]) if has_other_versions(cls)}
     if not saved:
         return state
-    used = classes_used_by(_with_senders(runner))
+    core = runner.core
+    used = classes_used_by(core.graph[each.node.name] for each in with_senders(core.states, runner))
     versions = {cls: [each for each in used if name_of(each) == name_of(cls)] for cls in saved}
     fitting = {found[0] if len(found) == 1 else cls for cls, found in versions.items()}
     if fitting != saved and not runner.node.pickled_state:
@@ -82,15 +84,6 @@ def warn_of_replaced_classes(runners: Iterable[NodeRunner], replaced: Collection
 
 def _may_compare(node: Node) -> bool:
     return not isinstance(node, Sink) or node.key_for("in") is not None
-
-
-def _with_senders(runner: NodeRunner) -> list[Node]:
-    """Return a node and all nodes before it, as they were drawn."""
-    core, before = runner.core, {runner.index}
-    for each in reversed(core.states):  # from the sinks upstream
-        if each.index in before:
-            before.update(channel.sender for channel in each.ins)
-    return [core.graph[core.states[index].node.name] for index in sorted(before)]
 
 
 def _watch(runner: NodeRunner, saved: Collection[type]) -> None:

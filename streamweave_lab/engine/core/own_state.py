@@ -50,7 +50,7 @@ def note_first_values(drawn: Node) -> list[str]:
         if _will_change(drawn, name) and _references(own, name) <= _ONLY_THE_NODE:
             try:
                 noted[name] = _FirstValue(deepcopy(own[name]), own[name])
-            except Exception:  # noqa: S112 - it holds a lock or a connection, so it is no plain state
+            except Exception:  # noqa: S112 - a lock or a connection cannot be copied, so the runs share it
                 continue
     if noted or before:
         own[_FIRST_VALUES] = noted

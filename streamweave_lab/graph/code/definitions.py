@@ -238,7 +238,7 @@ def _given(name: str, value: object, held: list[Any], depth: int = _DEEPEST) -> 
 
 
 def _unless_secret(name: str, value: object) -> str | None:
-    """A short password could be guessed from its digest, and a new one is no new code."""
+    """Leave secrets out: a short one could be guessed from its digest, and changing one does not change the code."""
     return None if type(value) in (str, bytes) and is_secret_name(name) else plain_text(value)
 
 

@@ -22,7 +22,7 @@ _NAMES_OF_LAMBDAS: WeakKeyDictionary[FunctionType, str] = WeakKeyDictionary()
 
 
 def warn_of_old_code(graph: str, nodes: Sequence[Node]) -> None:
-    """Warn if a graph was drawn before a cell edited its code. In a program, using a name again is no edit."""
+    """Warn if a graph was drawn before a cell edited its code. Outside IPython this does nothing."""
     if running_shell() is None:
         return
     outdated = {node: names for node, names in _outdated(Definitions(nodes)).items() if names}
