@@ -275,7 +275,7 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         return fields_needed(self._size, self._options.how, self._key)
 
     def _take_columns(self, columns: Any, times: Any) -> None:
-        from streamweave_lab.operators.windows.on_columns.placing import take_columns
+        from streamweave_lab.operators.windows.on_columns.taking import take_columns
 
         self._expect(columns)
         take_columns(self._state, columns, times)

@@ -1,4 +1,4 @@
-"""Put the rows of a batch of columns into the panes of tumbling or sliding windows."""
+"""Put the rows of a batch of columns into the panes of tumbling windows."""
 
 from __future__ import annotations
 
@@ -16,24 +16,13 @@ from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.folding import folded
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow
-from streamweave_lab.operators.windows.sliding import SlidingState
 from streamweave_lab.operators.windows.tumbling import TumblingState
-from streamweave_lab.operators.windows.window_state import WindowState
 
 
-def take_columns(state: WindowState, columns: Columns, times: Times | None) -> None:
+def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
     """Do what `state.take` does with the rows. Raises: NeedsRows."""
-    if times is not None and isinstance(state, TumblingState):
-        _take_tumbling(state, columns, times)
-    elif times is not None and isinstance(state, SlidingState):
-        _take_sliding(state, columns, times)
-    else:
-        raise NeedsRows("its items have no event time")
-
-
-def _take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
     seconds, windows = times.seconds, state.windows
-    bounds, interval = _intervals(seconds, state.options.size.bounds)
+    bounds, interval = intervals(seconds, state.options.size.bounds)
     is_behind = seconds < windows.on_time
     if times.watermarks is not None and state.node._outbox_for("take").rows_behind:
         is_behind |= np.array([end for _, end in bounds])[interval] <= times.watermarks
@@ -44,42 +33,17 @@ def _take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None
     if len(on_time):
         groups = Groups.of_codes(interval, len(bounds))
         opened = [windows.at(bounds[index][0]) for index in interval[groups.first_rows].tolist()]
-        _add(state, on_time, groups, opened)
+        add_to_panes(state, on_time, groups, opened)
         for window, count in zip(opened, np.bincount(groups.of_row).tolist(), strict=True):
             window.held += count
         state.node.holds += len(on_time)
     if len(behind) and state.options.allowed_lateness:
         state.take_behind(list(columns.at(behind)), seconds[behind].tolist())
     else:
-        _send_late(state, columns, times, behind)
+        send_late(state, columns, times, behind)
 
 
-def _take_sliding(state: SlidingState, columns: Columns, times: Times) -> None:
-    bounds, interval = _intervals(times.seconds, state.options.size.cell)
-    by_cell = Groups.of_codes(interval, len(bounds))
-    cells = [state.cell_of(time) for time in times.seconds[by_cell.first_rows].tolist()]
-    if any(cell.sent for cell in cells):
-        raise NeedsRows("an item within allowed_lateness sends its windows again")
-    # Each row comes once for each of its windows. `places` are the indexes of those in `windows`.
-    windows = [window for cell in cells for window in cell.windows]
-    sizes = np.array([len(cell.windows) for cell in cells])
-    repeats = sizes[by_cell.of_row]
-    rows = np.repeat(np.arange(len(columns)), repeats)
-    if len(rows):
-        places = np.arange(len(rows)) + ((sizes.cumsum() - sizes)[by_cell.of_row] - repeats.cumsum() + repeats)[rows]
-        numbers: dict[int, int] = {}
-        number_of_place = np.array([numbers.setdefault(id(window), len(numbers)) for window in windows])
-        groups = Groups.of_codes(number_of_place[places], len(numbers))
-        _add(state, columns.at(rows), groups, [windows[place] for place in places[groups.first_rows].tolist()])
-    for cell, count in zip(cells, np.bincount(by_cell.of_row).tolist(), strict=True):
-        if cell.last is not None:
-            state.partly_late += cell.partly_late * count
-            cell.last.held += count
-            state.node.holds += count
-    _send_late(state, columns, times, np.flatnonzero(repeats == 0))
-
-
-def _intervals(
+def intervals(
     seconds: Array, around: Callable[[float], tuple[float, float]]
 ) -> tuple[list[tuple[float, float]], Array]:
     """Return the intervals that have some of the times, ascending, and for each time the index of its interval."""
@@ -104,7 +68,7 @@ def _intervals(
     return bounds, np.array([end for _, end in bounds]).searchsorted(seconds, "right")
 
 
-def _add(state: EventTimeState, columns: Columns, by_window: Groups, windows: list[OpenWindow]) -> None:
+def add_to_panes(state: EventTimeState, columns: Columns, by_window: Groups, windows: list[OpenWindow]) -> None:
     """Add each row to the pane of its key. `windows` has the window of each group. Raises: NeedsRows."""
     groups, keys, panes_of = by_window, [None] * len(windows), [window.panes for window in windows]
     indexes: Sequence[int] = range(len(windows))
@@ -122,7 +86,7 @@ def _add(state: EventTimeState, columns: Columns, by_window: Groups, windows: li
         panes[each] = after
 
 
-def _send_late(state: EventTimeState, columns: Columns, times: Times, rows: Array) -> None:
+def send_late(state: EventTimeState, columns: Columns, times: Times, rows: Array) -> None:
     """Send rows by the port `late`. They stay columns, because mostly they are only counted."""
     if len(rows):
         late: Any = columns.at(rows), times.at(rows)

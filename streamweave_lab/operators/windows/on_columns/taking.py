@@ -1,0 +1,22 @@
+"""Give a batch of columns to the code for its kind of window."""
+
+from __future__ import annotations
+
+from streamweave_lab.columns.batch import Columns
+from streamweave_lab.columns.times import Times
+from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.operators.windows.on_columns.placing import take_tumbling
+from streamweave_lab.operators.windows.on_columns.sliding import take_sliding
+from streamweave_lab.operators.windows.sliding import SlidingState
+from streamweave_lab.operators.windows.tumbling import TumblingState
+from streamweave_lab.operators.windows.window_state import WindowState
+
+
+def take_columns(state: WindowState, columns: Columns, times: Times | None) -> None:
+    """Do what `state.take` does with the rows. Raises: NeedsRows."""
+    if times is not None and isinstance(state, TumblingState):
+        take_tumbling(state, columns, times)
+    elif times is not None and isinstance(state, SlidingState):
+        take_sliding(state, columns, times)
+    else:
+        raise NeedsRows("its items have no event time")
