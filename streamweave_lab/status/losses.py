@@ -13,7 +13,7 @@ LOSS_WARNINGS = frozenset({"node.late_dropped", "node.items_dropped"})
 
 def warns_of_data(event: str, level: str) -> bool:
     """Return whether an event is a warning about input, output or the store, such as that rows may be lost."""
-    about_data = ("source.", "sink.", "store.", "node.state_lost", "run.began_anew", "run.going_back")
+    about_data = ("data.", "source.", "sink.", "store.", "node.state_lost", "run.began_anew", "run.going_back")
     return level == "warning" and event.startswith(about_data)
 
 
