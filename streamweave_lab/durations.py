@@ -42,7 +42,10 @@ _PART = rf"{_NUMBER}\s*([^\W\d_]+)\s*"
 _ISO = rf"P(?:{_NUMBER}W)?(?:{_NUMBER}D)?(?:T(?=.)(?:{_NUMBER}H)?(?:{_NUMBER}M)?(?:{_NUMBER}S)?)?"
 
 _EXAMPLES = 'write a number of seconds, or text such as "500ms", "5min", "1h30m" or "2 days"'
-_NO_FIXED_LENGTH = 'months and years have no fixed length, so write days, such as "30d"'
+_NO_FIXED_LENGTH = (
+    'months and years have no fixed length, so write days, such as "30d"; '
+    'for windows, use the size sw.Calendar("month"), "quarter" or "year"'
+)
 
 
 class NotSecondsError(GraphError, ValueError, TypeError):
@@ -136,7 +139,10 @@ def _iso_parts(text: str) -> list[tuple[str, str]]:
 
 def _unit(number: str, name: str) -> Fraction:
     if name == "M":
-        raise ValueError(f'M may mean minutes or months; write "{number}min" for minutes, or days for months')
+        raise ValueError(
+            f'M may mean minutes or months; write "{number}min" for minutes, or days for months; '
+            f'for windows of a month, use the size sw.Calendar("month")'
+        )
     if name in _CALENDAR_OF_PANDAS or name.lower() in _CALENDAR:
         raise ValueError(_NO_FIXED_LENGTH)
     if name.lower() not in _UNITS:

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from math import floor
 from zoneinfo import ZoneInfo
 
@@ -14,18 +14,26 @@ _HOUR, _DAY = 3600, 86_400
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _FIRST, _LAST = -62_000_000_000, 253_000_000_000
 """Instants that a datetime can hold in every zone."""
+_CYCLE_DAYS, _CYCLE_MONTHS = 146_097, 4800
+"""The calendar repeats after 400 years. That gives months also to instants that no date can hold."""
 
 
 class LocalWindows:
     """Windows that begin when the local clock, less `offset`, shows a multiple of `seconds`."""
 
-    def __init__(self, zone: str, seconds: int, offset: int) -> None:
-        self._zone, self._seconds, self._offset = ZoneInfo(zone), seconds, offset
+    def __init__(self, zone: str | tzinfo | None, seconds: int, offset: int) -> None:
+        self._zone = ZoneInfo(zone) if isinstance(zone, str) else zone or UTC
+        self._seconds, self._offset = seconds, offset
+        self._last = 0.0, 0.0
+        """The bounds that were found last. Finding them is slow, and mostly the next instant has the same."""
 
     def bounds(self, instant: float) -> tuple[float, float]:
         """Return the start and the end of the window that a finite instant belongs to."""
-        start, end = (self._short if self._seconds <= _HOUR else self._long)(floor(instant))
-        return float(start), float(end)
+        found = self._last
+        if not found[0] <= instant < found[1]:
+            start, end = (self._short if self._seconds <= _HOUR else self._long)(floor(instant))
+            self._last = found = float(start), float(end)
+        return found
 
     def _short(self, instant: int) -> tuple[int, int]:
         """Return the bounds of a window that begins again if the clock repeats it."""
@@ -49,11 +57,15 @@ class LocalWindows:
 
     def _first_reached(self, number: int) -> int:
         """Return when the clock first shows the start of this window, or jumps over it."""
-        shown = number * self._seconds + self._offset
+        shown = self._shown_at_start(number)
         before, after = self._shift(shown - _DAY), self._shift(shown + _DAY)
         if self._shift(shown - before) == before:
             return shown - before
         return max(self._change(shown - _DAY, shown + _DAY), shown - after)
+
+    def _shown_at_start(self, number: int) -> int:
+        """Return what the clock shows when a window begins, in seconds since it showed 1970-01-01."""
+        return number * self._seconds + self._offset
 
     def _begins_at(self, instant: int) -> bool:
         number, into = self._place(instant)
@@ -72,3 +84,23 @@ class LocalWindows:
         """Return how many seconds the local clock is ahead of UTC."""
         shift = (_EPOCH + timedelta(0, min(max(instant, _FIRST), _LAST))).astimezone(self._zone).utcoffset()
         return int(shift.total_seconds()) if shift else 0
+
+
+class LocalMonths(LocalWindows):
+    """Windows of some `months` each, of which one begins when the local clock shows the first of January."""
+
+    def __init__(self, zone: str | tzinfo | None, months: int) -> None:
+        super().__init__(zone, months * 30 * _DAY, 0)
+        self._months = months
+
+    def _shown_at_start(self, number: int) -> int:
+        cycles, month = divmod(number * self._months, _CYCLE_MONTHS)
+        first = date(1970 + month // 12, 1 + month % 12, 1)
+        return (cycles * _CYCLE_DAYS + (first - _EPOCH.date()).days) * _DAY
+
+    def _place(self, instant: int) -> tuple[int, int]:
+        shown = instant + self._shift(instant)
+        cycles, days = divmod(shown // _DAY, _CYCLE_DAYS)
+        day = _EPOCH + timedelta(days)
+        number = (cycles * _CYCLE_MONTHS + (day.year - 1970) * 12 + day.month - 1) // self._months
+        return number, shown - self._shown_at_start(number)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from streamweave_lab.operators.windows.local_time import LocalWindows
 
-_ZONE_GRAIN = 900
+ZONE_GRAIN = 900
 """Today's zones differ from UTC by whole quarters of an hour, and change their clocks at such instants."""
 
 
@@ -55,7 +55,8 @@ class Tumbling(_WithUnits):
     `offset` moves all starts by so many seconds. With `zone`, windows follow the clocks of that time zone:
     `Tumbling(seconds=86400, zone="Europe/Berlin")` gives local days, which may have 23 or 25 hours, and with
     `offset=6 * 3600` they begin at 06:00. When the clocks go back, windows of an hour or less are repeated, and longer
-    ones grow. `start` and `end` are still seconds since 1970-01-01 UTC.
+    ones grow. `start` and `end` are still seconds since 1970-01-01 UTC. For weeks from Monday, months and years, see
+    `Calendar`.
 
     Raises: ValueError unless `seconds` is a finite number and more than 0, and `offset` is finite; if the zone is
     unknown, or is given with fractions of a second.
@@ -94,7 +95,7 @@ class Tumbling(_WithUnits):
     @property
     def grain(self) -> float:
         """A length in seconds of which the start and the end of every window are multiples."""
-        return _grain(self.seconds, self.offset, _ZONE_GRAIN if self.zone else 0)
+        return _grain(self.seconds, self.offset, ZONE_GRAIN if self.zone else 0)
 
     def bounds(self, instant: float) -> tuple[float, float]:
         """Return the start and the end, in seconds, of the window that `instant` belongs to.
@@ -103,7 +104,7 @@ class Tumbling(_WithUnits):
         """
         if not math.isfinite(instant):
             raise _not_finite(instant)
-        if self.zone:
+        if self._local is not None:
             return self._local.bounds(instant)
         grid = self._grid
         n = grid.passed(instant)
@@ -118,10 +119,12 @@ class Tumbling(_WithUnits):
         return _grid_of(exact(self.seconds), self.offset)
 
     @cached_property
-    def _local(self) -> LocalWindows:
+    def _local(self) -> LocalWindows | None:
+        if self.zone is None:
+            return None
         from streamweave_lab.operators.windows.local_time import LocalWindows
 
-        return LocalWindows(str(self.zone), int(self.seconds), int(self.offset))
+        return LocalWindows(self.zone, int(self.seconds), int(self.offset))
 
 
 @dataclass(frozen=True, repr=False)

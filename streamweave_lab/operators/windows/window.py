@@ -25,6 +25,7 @@ from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, Table
 from streamweave_lab.operators.looking.shelves import Shelf, Shelved
 from streamweave_lab.operators.reduce import no_key
+from streamweave_lab.operators.windows.calendar import Calendar
 from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds import Fold, WindowResult, fields_ordered
 from streamweave_lab.operators.windows.late_rule import LateRule
@@ -46,6 +47,7 @@ J = TypeVar("J", bound=Any, default=Any)
 
 _STATES: dict[type, type[WindowState]] = {
     Tumbling: TumblingState,
+    Calendar: TumblingState,
     Sliding: SlidingState,
     Session: SessionState,
     Counting: CountingState,
@@ -66,8 +68,8 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
     `key` is a field name, a list of names or a function; the column of a function is `key`. Without it there is one
     pane for each window, with the key None.
 
-    `size` says which items belong together. `Tumbling(seconds=60)`, `Sliding(seconds=3600, every=60)` and
-    `Session(gap=600)` go by event time; `Counting(100)` and `ProcessingTime(5)` do not need it.
+    `size` says which items belong together. `Tumbling("1min")`, `Calendar("month")`, `Sliding("1h", every="1min")` and
+    `Session("10min")` go by event time; `Counting(100)` and `ProcessingTime(5)` do not need it.
 
     By event time, a pane is sent when the frontier reaches the end of its window, or when all inputs have ended.
     Earlier windows come first, and then keys in the order in which they arrived. The event time of a result is the last
