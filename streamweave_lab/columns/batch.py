@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any, overload
 
 import numpy as np
@@ -20,12 +20,17 @@ class Block:
     `column(name)` returns an Arrow array of the values that the rows have in that field; None, or NeedsRows, if it
     cannot. `rows(indexes)` returns these rows exactly as the source would have given them without columns. The indexes
     are a range or a list, ascending. Both may be called after the source has gone on or was closed.
+    `names` are all fields of the rows, if they are known without making a row.
     """
 
     def __init__(
-        self, length: int, column: Callable[[str], Any | None], rows: Callable[[Sequence[int]], list[Any]]
+        self,
+        length: int,
+        column: Callable[[str], Any | None],
+        rows: Callable[[Sequence[int]], list[Any]],
+        names: Collection[str] | None = None,
     ) -> None:
-        self.length, self.rows, self._column = length, rows, column
+        self.length, self.rows, self._column, self.names = length, rows, column, names
         self._vectors: dict[str, Vector | str] = {}
         """The columns that were asked for, or why they cannot be given."""
         self.seconds: Array | None = None

@@ -18,7 +18,9 @@ class JoinedBlock(Block):
 
     def __init__(self, parts: Sequence[Columns], on_rows: Callable[[int], None]) -> None:
         joined = _Joined(parts, on_rows)  # an object of its own, so that no cycle keeps the columns alive
-        super().__init__(sum(map(len, parts)), joined.column, joined.rows)
+        names = parts[0].block.names
+        have_same_names = all(part.block.names == names for part in parts)
+        super().__init__(sum(map(len, parts)), joined.column, joined.rows, names if have_same_names else None)
         known = [part.block.seconds[part.places] for part in parts if part.block.seconds is not None]
         if len(known) == len(parts):
             self.seconds = np.concatenate(known)

@@ -91,7 +91,8 @@ class CSVBlocks:
             return None
         self._check(data, starts, line)
         arrays = self._arrays(data, starts, self._wanted)
-        return Columns(Block(length, partial(self._column, data, starts, arrays), partial(self._rows, data, starts)))
+        column = partial(self._column, data, starts, arrays)
+        return Columns(Block(length, column, partial(self._rows, data, starts), tuple(self._fields)))
 
     # --- The proof ---
 

@@ -101,7 +101,8 @@ def _is_quick(values: Any) -> bool:
 
 def _columns_of(columns: list[Column], at: int, count: int) -> Columns:
     by_name = {each.name: each for each in columns}
-    return Columns(Block(count, partial(_column, by_name, slice(at, at + count)), partial(_rows, columns, at)))
+    column = partial(_column, by_name, slice(at, at + count))
+    return Columns(Block(count, column, partial(_rows, columns, at), tuple(by_name)))
 
 
 def _column(columns: Mapping[str, Column], rows: slice, name: str) -> Any | None:
