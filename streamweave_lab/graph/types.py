@@ -158,6 +158,7 @@ def _classes(node: Node) -> Iterator[tuple[type, Bound]]:
         bound, names = known.setdefault(owner, {}), _globals(owner)
         if type(node).__init__ is owner.__dict__.get("__init__"):
             bound |= {var: kind for var, kind in _learn_from_functions(owner, node).items() if var not in bound}
+            bound |= _tuples_by_default(owner, bound)
         for base in owner.__dict__.get("__orig_bases__", ()):
             origin = get_origin(base)
             if isinstance(origin, type):
@@ -169,7 +170,16 @@ def _classes(node: Node) -> Iterator[tuple[type, Bound]]:
 
 def _bind(owner: type, arguments: Iterable[Any]) -> Bound:
     """Return the type variables of a class with the type arguments that it was given."""
-    return {v: a for v, a in zip(getattr(owner, "__parameters__", ()), arguments, strict=False) if a is not Any}
+    given = dict(zip(getattr(owner, "__parameters__", ()), arguments, strict=False))
+    return {v: a for v, a in given.items() if a is not Any and a != getattr(v, "__default__", Any)}
+
+
+def _tuples_by_default(owner: type, bound: Bound) -> Bound:
+    """Return the unknown type variables whose default is a tuple, as for the pairs of a join. Others are a guess."""
+    defaults = {var: getattr(var, "__default__", None) for var in getattr(owner, "__parameters__", ())}
+    return {
+        var: _filled(kind, bound) for var, kind in defaults.items() if var not in bound and get_origin(kind) is tuple
+    }
 
 
 def _filled(kind: Any, bound: Bound) -> Any:
@@ -220,6 +230,8 @@ def _agrees(wanted: Any, value: Any, bound: Bound) -> bool:
         if get_origin(kind) is abc.Callable:
             return is_named(value) or (callable(value) and _unify_function(kind, value, bound))
     origin = get_origin(wanted)
+    if origin is Literal and isinstance(get_args(wanted)[0], bool):
+        return bool(value) in get_args(wanted)
     return not isinstance(origin, type) or origin in (type, types.UnionType) or isinstance(value, origin)
 
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
-from typing import Any
+from typing import Any, Literal, overload
+
+from typing_extensions import TypeVar
 
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, HoldFullError, user_failure
@@ -15,14 +17,19 @@ from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.holding import WAITING, HoldingNode, do_in_turns, warn_of_no_effect
+from streamweave_lab.operators.joining.flat_rows import FlatRows, Row, fields_of_all, saved_fields
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.looking.facts import Held, Item, Parts
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.waiting import with_times
 
+P = TypeVar("P", default=tuple[Any, ...])
+"""What the node sends: tuples, or with `flat=True` rows."""
+_Key = Callable[[Any], Hashable] | Names
 
-class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
+
+class CombineLatest(ExpiringNode, HoldingNode, Outlet[P]):
     """Sends a tuple with the latest item of each input whenever an item arrives, once every input has had one.
 
         climate = sw.CombineLatest("climate", "heat", "damp")
@@ -37,24 +44,52 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
     sorted by event time, as by a `Merge` with the same `every` and `hold`, and late ones leave by `late`. Items with
     equal times are used in the order of the inputs.
 
+    With `flat=True` it sends dicts with the fields of all these items. A key field is one column. Any other field whose
+    name an earlier input has gets the name of its own input as a suffix, as in `at_damp`.
+
     An item leaves by `error` if `key` raises, or if its key is new while `hold` keys are kept.
 
     Raises: GraphError without two different inputs, if `key` does not match them, or if a number is out of range.
     """
 
-    out: Out[tuple[Any, ...]]
+    out: Out[P]
     late: Out[Any]
     error: Out[Failure[Any]]
 
+    @overload
     def __init__(
         self,
         name: str,
         *inputs: str,
-        key: Callable[[Any], Hashable] | Names | Mapping[str, Callable[[Any], Hashable] | Names] | None = None,
+        key: _Key | Mapping[str, _Key] | None = None,
         in_order: bool = False,
         expire_after: Duration | None = None,
         every: Duration = 1.0,
         hold: int = 1_000_000,
+        flat: Literal[False] = False,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: CombineLatest[Row],
+        name: str,
+        *inputs: str,
+        key: _Key | Mapping[str, _Key] | None = None,
+        in_order: bool = False,
+        expire_after: Duration | None = None,
+        every: Duration = 1.0,
+        hold: int = 1_000_000,
+        flat: Literal[True],
+    ) -> None: ...
+    def __init__(
+        self,
+        name: str,
+        *inputs: str,
+        key: _Key | Mapping[str, _Key] | None = None,
+        in_order: bool = False,
+        expire_after: Duration | None = None,
+        every: Duration = 1.0,
+        hold: int = 1_000_000,
+        flat: bool = False,
     ) -> None:
         super().__init__(name)
         for port in inputs:
@@ -71,7 +106,7 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
         if not in_order:
             self.window_granularity = None
             warn_of_no_effect(self, "add in_order=True", every=self._every.seconds != 1)
-        self._ports, self._in_order = inputs, in_order
+        self._ports, self._in_order, self._flat = inputs, in_order, flat
         self.inputs = {port: In(self, port) for port in inputs}
 
     def __getitem__(self, port: str) -> In[Any]:
@@ -80,7 +115,7 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
             raise GraphError(f"{self!r} has no input {port!r}; it has {', '.join(self.inputs)}")
         return self.inputs[port]
 
-    def _tail(self) -> Out[tuple[Any, ...]]:
+    def _tail(self) -> Out[P]:
         return self.out
 
     def opened(self) -> None:
@@ -90,9 +125,13 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
         """The items of each key by input."""
         self._waiting: list[tuple[float, int, int, Any]] = []
         self._number = 0
+        suffixes = {port: f"_{port}" for port in self._ports}
+        self._flat_rows = FlatRows(self, suffixes, self._keys) if self._flat else None
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Use the items, or with `in_order` keep them until the frontier has passed them."""
+        if self._flat_rows:
+            batch = self._flat_rows.with_fields(port, batch)
         if not self._in_order:
             for timed in with_times(batch):
                 self._use(port, *timed)
@@ -126,17 +165,17 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
     @returns_copy
     def snapshot(self) -> Any:
         """Return the latest and the waiting items, and how far the frontier has advanced."""
-        latest = self._table_with_ages()
-        return {"latest": latest, "waiting": self._waiting, "number": self._number, "reached": self._reached}
+        waiting = {"waiting": self._waiting, "number": self._number, "reached": self._reached}
+        return {"latest": self._table_with_ages(), **waiting, **saved_fields(self._flat_rows)}
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         def key_of(entry: tuple[float, int, int, Any]) -> Any:
             return (self._keys[self._ports[entry[1]]] or no_key)(entry[3])
 
         latest = super()._dealt([state["latest"] for state in states], deal)
-        reached = min(state["reached"] for state in states)
+        common = {"reached": min(state["reached"] for state in states), **fields_of_all(states)}
         return {
-            shard: {"latest": latest[shard], "waiting": waiting, "number": len(waiting), "reached": reached}
+            shard: {"latest": latest[shard], "waiting": waiting, "number": len(waiting), **common}
             for shard, waiting in deal.heaps([state["waiting"] for state in states], key_of, number_at=2).items()
         }
 
@@ -145,6 +184,14 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
         self._latest = self._keep_by_key(self._load_key_ages(state["latest"]).copy())
         self._waiting, self._number, self._reached = state["waiting"][:], state["number"], state["reached"]
         self.holds = len(self._waiting)
+        if self._flat_rows:
+            self._flat_rows.restore(state, self._kept())
+
+    def _kept(self) -> Iterator[tuple[str, Any]]:
+        """Yield each item that the node has, after its port."""
+        for latest in self._latest.values():
+            yield from latest.items()
+        yield from ((self._ports[index], item) for _, index, _, item in self._waiting)
 
     def _advance_to(self, reached: float) -> None:
         if self._waiting and self._waiting[0][0] < reached:
@@ -178,5 +225,6 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[tuple[Any, ...]]):
             self._key_expiry.touch(key)
         if len(latest) == len(self._ports):
             items, times = self._emitted.setdefault("out", ([], []))
-            items.append(tuple(map(latest.get, self._ports)))
+            combined = tuple(map(latest.get, self._ports))
+            items.append(self._flat_rows.row(*combined) if self._flat_rows else combined)
             times.append(time)

@@ -22,6 +22,7 @@ from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import HoldingNode, do_in_turns, warn_of_no_effect
+from streamweave_lab.operators.joining.flat_rows import FlatRows, fields_of_all, saved_fields
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.looking.facts import Held, Item
@@ -42,6 +43,9 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         sw.Enrich("priced", lambda sale, rate: sale.amount * rate.value, key="currency", table_key="currency")
 
     Draw the items to the node itself, and the rows to its port `table`. Results have the event times of their items.
+
+    With `flat=True` in the place of `how` it sends dicts with the fields of the item and of its row, as an
+    `IntervalJoin` does. An item without a row then has None in the table's columns, unless you give `otherwise`.
 
     By default the last row goes by event time: it is the latest one that is not after the item, and with `within` not
     more than that many seconds before it. To find it, an item waits until the frontier of both inputs has passed it. So
@@ -69,7 +73,7 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
     def __init__(
         self,
         name: str,
-        how: Callable[[I_contra, R_contra], O_co],
+        how: Callable[[I_contra, R_contra], O_co] | None = None,
         *,
         key: Callable[[I_contra], K] | Names,
         table_key: Callable[[R_contra], K] | Names,
@@ -79,9 +83,14 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         every: Duration = 1.0,
         hold: int = 1_000_000,
         expire_after: Duration | None = None,
+        flat: bool = False,
     ) -> None:
         super().__init__(name)
-        check_function(self, "how", how, needed=True)
+        if flat and how is not None:
+            raise GraphError(f"{self!r}: flat=True makes the rows itself; leave out either that or the function")
+        if how is None and not flat:
+            raise GraphError(f"{self!r}: how= needs a function of an item and its row; for rows, give flat=True")
+        check_function(self, "how", how)
         check_function(self, "otherwise", otherwise)
         self._key = picker(self, "key", key, needed=True)
         self._table_key = picker(self, "table_key", table_key, needed=True)
@@ -97,7 +106,8 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
             warn_of_no_effect(
                 self, "let items wait with as_of=True", every=self._every.seconds != 1, hold=hold != HoldingNode._hold
             )
-        self._how, self._otherwise = how, otherwise or self._unmatched
+        self._how, self._flat = how, flat
+        self._otherwise = otherwise if flat else otherwise or self._unmatched
         self._as_of = as_of
         self._set_key_expiry(expire_after)
         self._within = math.inf if within is None else within
@@ -109,9 +119,14 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         self._items: list[Entry] = []
         self._rows: list[Entry] = []
         self._number = 0
+        keys = {"in": self._key, "table": self._table_key}
+        self._flat_rows = FlatRows(self, {"in": "", "table": "_right"}, keys) if self._flat else None
+        self._combine: Callable[..., Any] = self._flat_rows.row if self._flat_rows else self._how  # type: ignore[assignment]
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep rows and items until the frontier has passed them, or with `as_of=False` use them at once."""
+        if self._flat_rows:
+            batch = self._flat_rows.with_fields(port, batch)
         if not self._as_of:
             self._use_rows(batch) if port == "table" else self._send_items(batch)
         elif port == "table":
@@ -264,7 +279,12 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         return find
 
     def _combined(self, item: Any, found: tuple[float, Any] | None) -> Any:
-        result = self._otherwise(item) if found is None else self._how(item, found[1])
+        if found is not None:
+            result = self._combine(item, found[1])
+        elif self._otherwise is not None:
+            result = self._otherwise(item)
+        else:
+            result = self._combine(item, None)
         if type(result) is CoroutineType:
             check_value(self, "otherwise" if found is None else "how", result)
         return result
@@ -284,19 +304,27 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
     def snapshot(self) -> Any:
         """Return the last row of every key, the waiting items and rows, and how far the frontier has advanced."""
         waiting = {"items": self._items, "rows": self._rows, "number": self._number}
-        return {"reached": self._reached, "current": self._table_with_ages(), **waiting}
+        return {
+            "reached": self._reached,
+            "current": self._table_with_ages(),
+            **waiting,
+            **saved_fields(self._flat_rows),
+        }
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         current = super()._dealt([state["current"] for state in states], deal)
         items, rows = (deal.heaps([state[name] for state in states], itemgetter(2)) for name in ("items", "rows"))
-        reached = min(state["reached"] for state in states)
+        common = {"reached": min(state["reached"] for state in states), **fields_of_all(states)}
         return {
             shard: {
-                "reached": reached, "current": current[shard], "items": items[shard], "rows": rows[shard],
+                **common,
+                "current": current[shard],
+                "items": items[shard],
+                "rows": rows[shard],
                 "number": max(len(items[shard]), len(rows[shard])) + 1,
             }
             for shard in deal.shards
-        }  # fmt: skip
+        }
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
@@ -304,3 +332,10 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         self._current.update(self._load_key_ages(state["current"]))
         self._items, self._rows = state["items"][:], state["rows"][:]
         self.holds = len(self._items) + len(self._rows)
+        if self._flat_rows:
+            self._flat_rows.restore(state, self._kept())
+
+    def _kept(self) -> Iterator[tuple[str, Any]]:
+        """Yield each item and row that the node has, after its port."""
+        yield from (("in", entry[-1]) for entry in self._items)
+        yield from (("table", entry[-1]) for entry in (*self._current.values(), *self._rows))

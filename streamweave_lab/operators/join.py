@@ -6,9 +6,9 @@ import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict
-from itertools import islice
+from itertools import chain, islice
 from operator import itemgetter
-from typing import Any, Generic
+from typing import Any, Generic, Literal, overload
 
 from typing_extensions import TypeVar
 
@@ -21,6 +21,7 @@ from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.exact_time import TimeBound, last_instant, plus
 from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import HoldingNode, do_in_turns
+from streamweave_lab.operators.joining.flat_rows import FlatRows, Row, fields_of_all, saved_fields
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.join_buffer import JoinBuffer
 from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
@@ -32,30 +33,47 @@ from streamweave_lab.operators.windows.sizes import Tumbling
 L = TypeVar("L", bound=Any, default=Any)
 R = TypeVar("R", bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
+P = TypeVar("P", default=tuple[L, R])
+"""What a join sends: pairs, or with `flat=True` rows."""
 
 
-class _Join(HoldingNode, Outlet[tuple[L, R]], HasTables, Divisible, Shelved, Generic[L, R]):
+class _Join(HoldingNode, Outlet[P], HasTables, Divisible, Shelved, Generic[L, R, P]):
     """The ports and keys that both joins have."""
 
     left: In[L]
     right: In[R]
-    out: Out[tuple[L, R]]
+    out: Out[P]
     left_only: Out[L]
     right_only: Out[R]
     error: Out[Failure[Any]]
     late: Out[L | R]
 
-    def __init__(self, name: str, left_key: Callable[[L], K] | Names, right_key: Callable[[R], K] | Names) -> None:
+    def __init__(
+        self, name: str, left_key: Callable[[L], K] | Names, right_key: Callable[[R], K] | Names, *, flat: bool
+    ) -> None:
         super().__init__(name)
+        self._flat = flat
         left_key = picker(self, "left_key", left_key, needed=True)
         right_key = picker(self, "right_key", right_key, needed=True)
         self._keys: dict[str, Callable[[Any], Any]] = {"left": left_key, "right": right_key}
+
+    def opened(self) -> None:
+        """Start without items."""
+        super().opened()
+        self._flat_rows = FlatRows(self, {"left": "", "right": "_right"}, self._keys) if self._flat else None
+
+    def _send_pairs(self, pairs: list[tuple[Any, Any]], times: list[float]) -> None:
+        self.send("out", pairs if self._flat_rows is None else self._flat_rows.rows(pairs), times)
+
+    def _send_unmatched(self, port: str, items: list[Any], times: list[float]) -> None:
+        if items:
+            self.send(f"{port}_only", items if self._flat_rows is None else self._flat_rows.alone(port, items), times)
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
         return {f"{side}_key": key for side, key in self._keys.items()}
 
-    def _tail(self) -> Out[tuple[L, R]]:
+    def _tail(self) -> Out[P]:
         return self.out
 
     def key_for(self, port: str) -> Callable[[Any], Any]:
@@ -63,7 +81,7 @@ class _Join(HoldingNode, Outlet[tuple[L, R]], HasTables, Divisible, Shelved, Gen
         return self._keys[port]
 
 
-class IntervalJoin(_Join[L, R]):
+class IntervalJoin(_Join[L, R, P]):
     """Sends a pair `(left, right)` for every two items with the same key whose event times are near each other.
 
         sw.IntervalJoin("paid", lambda order: order.id, lambda payment: payment.order, within=(0, 3600))
@@ -80,6 +98,11 @@ class IntervalJoin(_Join[L, R]):
     `right_only`, with the last event time at which a match could have come. Which side is faster changes only the order
     of the pairs.
 
+    With `flat=True` it sends rows instead of pairs: dicts with the fields of both items. A key that has the same name
+    on both sides is one column, and other fields of the right item get the suffix `_right` if the left has their name.
+    `left_only` and `right_only` then send such rows too, with None for the other side. For an outer join, draw them to
+    the same node as `out`.
+
     An item is late, and leaves by `late`, if it is earlier than the last multiple of `every` seconds that the frontier
     has passed. The frontier promised downstream advances in the same steps. A greater `every` is less work if a stream
     is replayed fast. An item leaves by `error` if it has no event time, if its key function raises, or if it arrives
@@ -88,6 +111,7 @@ class IntervalJoin(_Join[L, R]):
     Raises: GraphError if the interval is empty or not finite, or `every` or `hold` is out of range.
     """
 
+    @overload
     def __init__(
         self,
         name: str,
@@ -97,8 +121,32 @@ class IntervalJoin(_Join[L, R]):
         within: tuple[Duration, Duration],
         every: Duration = 1.0,
         hold: int = 1_000_000,
+        flat: Literal[False] = False,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: IntervalJoin[Any, Any, Row],
+        name: str,
+        left_key: Callable[[Any], K] | Names,
+        right_key: Callable[[Any], K] | Names,
+        *,
+        within: tuple[Duration, Duration],
+        every: Duration = 1.0,
+        hold: int = 1_000_000,
+        flat: Literal[True],
+    ) -> None: ...
+    def __init__(
+        self,
+        name: str,
+        left_key: Callable[[L], K] | Names,
+        right_key: Callable[[R], K] | Names,
+        *,
+        within: tuple[Duration, Duration],
+        every: Duration = 1.0,
+        hold: int = 1_000_000,
+        flat: bool = False,
     ) -> None:
-        super().__init__(name, left_key, right_key)
+        super().__init__(name, left_key, right_key, flat=flat)
         is_pair = isinstance(within, Sequence) and not isinstance(within, str)
         match [seconds_if_duration(self, "within", each) for each in within] if is_pair else within:
             case (int() | float() as before, int() | float() as after) if -math.inf < -before <= after < math.inf:
@@ -118,6 +166,8 @@ class IntervalJoin(_Join[L, R]):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Pair each item with those of the other side, and keep it for those that are still to come."""
+        if self._flat_rows:
+            batch = self._flat_rows.with_fields(port, batch)
         key, (before, after) = self._keys[port], self._bounds[port]
         mine, other = self._buffers[port], self._buffers["right" if port == "left" else "left"]
         pairs: list[tuple[Any, Any]] = []
@@ -146,7 +196,7 @@ class IntervalJoin(_Join[L, R]):
         if pairs:
             mine.note_matches(my_matches)
             other.note_matches(other_matches)
-            self.send("out", pairs, times)
+            self._send_pairs(pairs, times)
 
     def _advance_to(self, reached: float) -> None:
         for port in ("left", "right"):
@@ -167,8 +217,7 @@ class IntervalJoin(_Join[L, R]):
                 unmatched.append(item)
                 times.append(max(time, plus(time, seconds)))
         self.holds -= before - len(self._buffers[port])
-        if unmatched:
-            self.send(f"{port}_only", unmatched, times)
+        self._send_unmatched(port, unmatched, times)
 
     def _shelves(self) -> Iterable[Shelf]:
         return [SideShelf(side, buffer) for side, buffer in self._buffers.items()]
@@ -180,17 +229,20 @@ class IntervalJoin(_Join[L, R]):
     def snapshot(self) -> Any:
         """Return the items of both sides, and how far the frontier has advanced."""
         sides = {port: buffer.tables for port, buffer in self._buffers.items()}
-        return {"reached": self._reached, "number": self._number, **sides}
+        return {"reached": self._reached, "number": self._number, **sides, **saved_fields(self._flat_rows)}
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
         self._reached, self._number = state["reached"], state["number"]
         self._buffers = {port: JoinBuffer.restored(state[port]) for port in ("left", "right")}
         self.holds = sum(map(len, self._buffers.values()))
+        if self._flat_rows:
+            kept = ((port, row[2]) for port, buffer in self._buffers.items() for row in buffer.rows.values())
+            self._flat_rows.restore(state, kept)
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         numbers = renumbered([*state["left"][0], *state["right"][0]] for state in states)
-        common = {"reached": _earliest_reached(states), "number": sum(map(len, numbers))}
+        common = {"reached": _earliest_reached(states), "number": sum(map(len, numbers)), **fields_of_all(states)}
         dealt: dict[int, Any] = {shard: {**common, "left": ({}, set()), "right": ({}, set())} for shard in deal.shards}
         for state, new in zip(states, numbers, strict=True):
             for port in ("left", "right"):
@@ -215,7 +267,7 @@ _PIECE = 100
 """Pairs to send at a time: 1,000 items on each side with one key make a million pairs."""
 
 
-class WindowJoin(_Join[L, R]):
+class WindowJoin(_Join[L, R, P]):
     """Sends a pair `(left, right)` for every two items with the same key in the same window of event time.
 
         sw.WindowJoin("hourly", lambda sale: sale.city, lambda weather: weather.city, sw.Tumbling(seconds=3600))
@@ -229,6 +281,8 @@ class WindowJoin(_Join[L, R]):
     order of the right ones. Items whose key the other side does not have in that window then leave by `left_only` and
     `right_only`. All of these have the last instant of the window as their event time.
 
+    With `flat=True` all three ports send rows with named columns, as those of an `IntervalJoin` do.
+
     An item is late, and leaves by `late`, if the frontier has reached the end of its window. An item leaves by `error`
     if it has no event time, if its key function raises, or if it arrives while `hold` items are kept.
 
@@ -237,6 +291,7 @@ class WindowJoin(_Join[L, R]):
 
     cut_short_at_end = True
 
+    @overload
     def __init__(
         self,
         name: str,
@@ -245,8 +300,30 @@ class WindowJoin(_Join[L, R]):
         size: Tumbling,
         *,
         hold: int = 1_000_000,
+        flat: Literal[False] = False,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: WindowJoin[Any, Any, Row],
+        name: str,
+        left_key: Callable[[Any], K] | Names,
+        right_key: Callable[[Any], K] | Names,
+        size: Tumbling,
+        *,
+        hold: int = 1_000_000,
+        flat: Literal[True],
+    ) -> None: ...
+    def __init__(
+        self,
+        name: str,
+        left_key: Callable[[L], K] | Names,
+        right_key: Callable[[R], K] | Names,
+        size: Tumbling,
+        *,
+        hold: int = 1_000_000,
+        flat: bool = False,
     ) -> None:
-        super().__init__(name, left_key, right_key)
+        super().__init__(name, left_key, right_key, flat=flat)
         if not isinstance(size, Tumbling):
             raise GraphError(f"{self!r} needs a size such as Tumbling(seconds=60), not {size!r}")
         self._advance_by_windows(size, hold)
@@ -259,6 +336,8 @@ class WindowJoin(_Join[L, R]):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Put each item into its window."""
+        if self._flat_rows:
+            batch = self._flat_rows.with_fields(port, batch)
         key, left = self._keys[port], port == "left"
         start = end = -math.inf
         items: _WindowItems = []
@@ -306,13 +385,12 @@ class WindowJoin(_Join[L, R]):
         lefts = {key for left, key, _ in items if left}
         pairs = ((item, other) for left, key, item in items if left for other in rights.get(key, ()))
         while some := list(islice(pairs, _PIECE)):
-            self.send("out", some, [time] * len(some))
+            self._send_pairs(some, [time] * len(some))
             yield
         left_only = [item for left, key, item in items if left and key not in rights]
         right_only = [item for left, key, item in items if not left and key not in lefts]
-        for port, unmatched in (("left_only", left_only), ("right_only", right_only)):
-            if unmatched:
-                self.send(port, unmatched, [time] * len(unmatched))
+        for port, unmatched in (("left", left_only), ("right", right_only)):
+            self._send_unmatched(port, unmatched, [time] * len(unmatched))
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
@@ -329,7 +407,8 @@ class WindowJoin(_Join[L, R]):
     @returns_copy
     def snapshot(self) -> Any:
         """Return the items of the open windows, and how far the frontier has advanced."""
-        return {"reached": self._reached, "windows": self._windows, "size": asdict(self._every)}
+        fields = saved_fields(self._flat_rows)
+        return {"reached": self._reached, "windows": self._windows, "size": asdict(self._every), **fields}
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot. Raises: StateError if its open windows are not windows of this size."""
@@ -345,6 +424,9 @@ class WindowJoin(_Join[L, R]):
         self._reached = state["reached"]
         self._windows = {start: GrowingList(items[:]) for start, items in state["windows"].items()}
         self.holds = sum(map(len, self._windows.values()))
+        if self._flat_rows:
+            entries = chain.from_iterable(state["windows"].values())
+            self._flat_rows.restore(state, (("left" if left else "right", item) for left, _, item in entries))
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         windows: dict[int, dict[float, _WindowItems]] = {shard: {} for shard in deal.shards}
@@ -353,4 +435,5 @@ class WindowJoin(_Join[L, R]):
                 if items:
                     windows[shard][start] = items
         size = next(({"size": state["size"]} for state in states if "size" in state), {})  # for `restore` to check
-        return {shard: {"reached": _earliest_reached(states), "windows": own, **size} for shard, own in windows.items()}
+        common = {"reached": _earliest_reached(states), **size, **fields_of_all(states)}
+        return {shard: {**common, "windows": own} for shard, own in windows.items()}

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from heapq import heappop, heappush
 from itertools import accumulate
-from typing import Any, Generic
+from typing import Any, Generic, Literal, overload
 
 from typing_extensions import TypeVar
 
@@ -17,9 +17,12 @@ from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, In, Out, Outlet, T
 from streamweave_lab.operators.holding import WAITING, HoldingNode, check_at_least_one, do_in_turns
+from streamweave_lab.operators.joining.flat_rows import FlatRows, Row, saved_fields
 
 L = TypeVar("L", bound=Any, default=Any)
 R = TypeVar("R", bound=Any, default=Any)
+P = TypeVar("P", default=tuple[L, R])
+"""What a Zip sends: pairs, or with `flat=True` rows."""
 
 _PIECE = 100
 """Items to send at a time, so that the loop can do other work in between."""
@@ -97,7 +100,7 @@ class Merge(Step[T, T], HoldingNode):
         self.holds = len(self._waiting)
 
 
-class Zip(Node, Outlet[tuple[L, R]], Generic[L, R]):
+class Zip(Node, Outlet[P], Generic[L, R, P]):
     """Sends pairs `(left, right)`: the first item of each input, then the second of each, and so on.
 
         both = sw.Zip("both")
@@ -110,6 +113,8 @@ class Zip(Node, Outlet[tuple[L, R]], Generic[L, R]):
     the items has none. When both inputs have ended, items without a partner leave by `left_only` or `right_only`, with
     their own event times. An item that waits for a partner holds the frontier back.
 
+    With `flat=True` all three ports send rows with named columns, as those of an `IntervalJoin` do.
+
     Once `hold` items of one side wait for a partner, further items of that side wait on their edge, and then their
     sender waits. The batch that reaches this limit is still accepted as a whole, and at a checkpoint so are the items
     on the edge. If both sides come from one source and one of them receives nothing, the run may get stuck; it is then
@@ -120,29 +125,36 @@ class Zip(Node, Outlet[tuple[L, R]], Generic[L, R]):
 
     left: In[L]
     right: In[R]
-    out: Out[tuple[L, R]]
+    out: Out[P]
     choosy = True
     state_version = 2
     left_only: Out[L]
     right_only: Out[R]
     error: Out[Failure[Any]]
 
-    def __init__(self, name: str, *, hold: int = DEFAULT_CAPACITY) -> None:
+    @overload
+    def __init__(self, name: str, *, hold: int = DEFAULT_CAPACITY, flat: Literal[False] = False) -> None: ...
+    @overload
+    def __init__(self: Zip[Any, Any, Row], name: str, *, hold: int = DEFAULT_CAPACITY, flat: Literal[True]) -> None: ...
+    def __init__(self, name: str, *, hold: int = DEFAULT_CAPACITY, flat: bool = False) -> None:
         super().__init__(name)
         check_at_least_one(self, "hold", hold)
-        self._hold = hold
+        self._hold, self._flat = hold, flat
 
-    def _tail(self) -> Out[tuple[L, R]]:
+    def _tail(self) -> Out[P]:
         return self.out
 
     def opened(self) -> None:
         """Start without items."""
         self._waiting = {"left": TimedQueue(), "right": TimedQueue()}
         self._ended: set[str] = set()
+        self._flat_rows = FlatRows(self, {"left": "", "right": "_right"}, {}) if self._flat else None
         self.holds = 0
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Pair the items with waiting ones of the other side. The rest of them wait."""
+        if self._flat_rows:
+            batch = self._flat_rows.with_fields(port, batch)
         other = "right" if port == "left" else "left"
         mine, theirs = self._waiting[port], self._waiting[other]
         n = min(len(batch), len(theirs))
@@ -165,7 +177,8 @@ class Zip(Node, Outlet[tuple[L, R]], Generic[L, R]):
         self.holds = sum(map(len, self._waiting.values()))
 
     def _send_pairs(self, left: Batch, right: Batch) -> None:
-        self.send("out", list(zip(left.items, right.items, strict=True)), _later(left.times, right.times))
+        pairs, flat = zip(left.items, right.items, strict=True), self._flat_rows
+        self.send("out", flat.rows(pairs) if flat else list(pairs), _later(left.times, right.times))
 
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier, or the earliest event time of a waiting item if that is before it."""
@@ -180,16 +193,19 @@ class Zip(Node, Outlet[tuple[L, R]], Generic[L, R]):
     def _send_unpaired(self, port: str) -> None:
         waiting = self._waiting[port]
         batch = waiting.take(len(waiting))
-        self.send(f"{port}_only", batch.items, None if None in (batch.times or ()) else batch.times)
+        items = self._flat_rows.alone(port, batch.items) if self._flat_rows else batch.items
+        self.send(f"{port}_only", items, None if None in (batch.times or ()) else batch.times)
 
     def snapshot(self) -> Any:
         """Return the items that wait for a partner."""
-        return {port: waiting.rows() for port, waiting in self._waiting.items()}
+        return {port: waiting.rows() for port, waiting in self._waiting.items()} | saved_fields(self._flat_rows)
 
     def restore(self, state: Any) -> None:
         """Continue with these items."""
         self._waiting = {port: TimedQueue(state[port]) for port in ("left", "right")}
         self.holds = sum(map(len, self._waiting.values()))
+        if self._flat_rows:
+            self._flat_rows.restore(state, ((port, item) for port in self._waiting for item, _ in state[port]))
 
     def migrate(self, state: Any, version: int) -> Any:
         """Leave out the frontier, which version 1 also saved."""

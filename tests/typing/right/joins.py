@@ -55,3 +55,7 @@ assert_type(both >> sw.Collect[tuple[Order, Payment]]("zipped"), ClosedPath)
 
 assert_type(orders >> Merge[Order]("merged"), Path[Order])
 assert_type(orders >> TopK("best", 3, lambda order: order.time, key=number), Path[Ranking[int, Order]])
+
+rows = IntervalJoin("rows", "number", "order", within=(0.0, 3600.0), flat=True)
+assert_type(rows >> sw.Collect[dict[str, object]]("flat"), ClosedPath)
+assert_type(Zip("side_by_side", flat=True) >> sw.Collect[dict[str, object]]("zipped_rows"), ClosedPath)

@@ -1,0 +1,1 @@
+"""What all joins share: how keys match, and how matched items become flat rows."""
