@@ -435,7 +435,7 @@ def _node_status(
         resting_seconds=None if due is None else max(0.0, due - now),
         oldest_seconds=state.oldest(now) if isinstance(state, AsyncRunner) and timed else None,
         workers_lost=node.workers_lost if isinstance(node, Map) and node.workers else None,
-        partly_late=node.partly_late if isinstance(node, Window) else None,
+        partly_late=_partly_late(state),
         advice=None,
         refusals=run.events.examples.status(node.name, state.error_kinds) if state.error_kinds else (),
         detected_format=node.detected_format,
@@ -458,6 +458,12 @@ def _node_status(
         lateness=state.gauge and state.gauge.figures(),
         edited=edited_nodes(run.lifecycle).get(node.name, ""),
     )
+
+
+def _partly_late(state: NodeRunner) -> int | None:
+    if state.gauge is not None:
+        return state.gauge.partly_late_items
+    return 0 if isinstance(state.node, Window) else None
 
 
 def _guarantee(state: NodeRunner, run: Execution) -> str | None:

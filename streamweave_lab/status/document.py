@@ -156,7 +156,7 @@ class NodeStatus(_Document):
     workers_lost: int | None = None
     """Of a Map with worker processes: how many of them died and were replaced."""
     partly_late: int | None = None
-    """Of a Window: items that were too late for some of their sliding windows only. They are not in `late`."""
+    """Of a window or join: items that it used, but that came too late for some results. They are not in `late`."""
     advice: str | None = None
     """Of a node that can use only one of several shards: how to make it faster."""
     refusals: tuple[RefusalStatus, ...] = ()
@@ -646,14 +646,14 @@ def _node(node: NodeStatus) -> list[str]:
 
 def _exceptions(node: NodeStatus) -> list[str]:
     """Return the counts that are 0 in a run without trouble."""
-    lost = node.workers_lost or 0
+    lost, results = node.workers_lost or 0, "windows" if node.kind == "Window" else "results"
     counts = [
         (node.errors, how_many(node.errors, "error")),
         (node.late, f"{node.late:,} late"),
         (node.dropped, f"{node.dropped:,} dropped"),
         (node.held, f"{node.held:,} held"),
         (lost, f"{how_many(lost, 'worker')} lost"),
-        (node.partly_late, f"{node.partly_late or 0:,} late for some windows"),
+        (node.partly_late, f"{node.partly_late or 0:,} late for some {results}"),
     ]
     return [said for count, said in counts if count]
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from streamweave_lab.showing import how_many
 
-LOSS_WARNINGS = frozenset({"node.late_dropped", "node.items_dropped"})
+LOSS_WARNINGS = frozenset({"node.late_dropped", "node.items_dropped", "node.partly_late"})
 """The events that warn of a loss, once for each node and cause."""
 
 
@@ -42,9 +42,18 @@ _WORDS = {
     ),
     "pipe": ("from the pipe of {0}", "{0} has ended before its pipe; to lose nothing, end the writer first"),
     "input": ("", "{0} could not read all of its input, or cannot tell; see its warnings among the events"),
+    "partly_late": (
+        "",
+        (
+            "{0} has sent results without items that came late; sort the input by time, "
+            "or raise its lag= as run.lateness() advises"
+        ),
+    ),
 }
 """By cause: the words after the number of items, and what to do."""
 _PLAIN = ("in {0}", "")
+_WITHOUT_ITEMS = {"input": "{0} may have lost input", "partly_late": "items came too late for some results of {0}"}
+"""The causes that add nothing to the number of dropped items, and what to say instead of a number."""
 
 
 @dataclass(frozen=True)
@@ -62,6 +71,8 @@ class Loss:
     - "end": they were in flight when the run ended.
     - "pipe": they were written to a pipe and not sent. The writer may have had more than `items`.
     - "input": a source may have missed input, as in a truncated file. Nobody can count it, so `items` is 0.
+    - "partly_late": items were used, but came too late for some results. None is dropped, so `items` is 0; the
+      node's `partly_late` counts them.
     - "other": an older release has counted them without a cause.
     """
     items: int
@@ -72,14 +83,14 @@ class Loss:
         return _WORDS.get(self.cause, _PLAIN)[1].format(self.place)
 
     def __str__(self) -> str:
-        if self.cause == "input":
-            return f"{self.place} may have lost input"
+        if self.cause in _WITHOUT_ITEMS:
+            return _WITHOUT_ITEMS[self.cause].format(self.place)
         return f"{self.items:,} {_WORDS.get(self.cause, _PLAIN)[0].format(self.place)}"
 
 
 def losses_of_node(name: str, dropped: int, by_cause: Mapping[str, int]) -> Iterator[Loss]:
     """Yield the losses of a node, which add up to `dropped`."""
-    yield from (Loss(name, cause, items) for cause, items in by_cause.items() if items or cause == "input")
+    yield from (Loss(name, cause, items) for cause, items in by_cause.items() if items or cause in _WITHOUT_ITEMS)
     if (rest := dropped - sum(by_cause.values())) > 0:
         yield Loss(name, "other", rest)
 

@@ -259,6 +259,10 @@ FAMILIES = (
     ),
     Family("late_items", "counter", "Items behind the frontier.", NODE, of_nodes("late"), "{item}"),
     Family(
+        "partly_late_items", "counter", "Items that a window or join used, but too late for some results.",
+        NODE, of_nodes("partly_late"), "{item}",
+    ),
+    Family(
         "dropped_items", "counter", "Items dropped in a node or on the edges to it, for all causes.",
         NODE, dropped, "{item}",
     ),

@@ -59,7 +59,7 @@ def run_with(rows: list[dict[str, Any]], lag: float, size: str, way: str) -> Any
 
 def kept(run: Any) -> float:
     node = run.status().node("counts")
-    return float(1 - node.late / node.items_in["in"])
+    return float(1 - (node.late + node.partly_late) / node.items_in["in"])
 
 
 def check_advice(delays: str, size: str, way: str, seed: int, count: int = 600) -> None:

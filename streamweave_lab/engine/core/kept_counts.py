@@ -21,13 +21,14 @@ def counts_of(state: NodeRunner) -> dict[str, Any]:
         "edges": {channel.name: channel.received - later for channel in state.ins},
         "dropped_by": state.dropped_by,
         "error_kinds": [[*kind, count] for kind, count in state.error_kinds.items()],
+        "partly_late": state.gauge.partly_late_items if state.gauge else 0,
         **{name: getattr(state, name) for name in _NUMBERS},
     }
 
 
 def summed_counts(parts: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     """Return what a node has counted on several shards together, in the form of `counts_of`."""
-    whole: dict[str, Any] = {name: sum(part.get(name, 0) for part in parts) for name in _NUMBERS}
+    whole: dict[str, Any] = {name: sum(part.get(name, 0) for part in parts) for name in (*_NUMBERS, "partly_late")}
     for name in ("in", "out", "edges", "dropped_by"):
         sums = Counter[str]()
         for part in parts:
@@ -52,3 +53,4 @@ def continue_counts(state: NodeRunner, counts: Mapping[str, Any]) -> None:
         channel.sent = channel.received = counts["edges"].get(channel.name, 0)
     if state.gauge is not None:
         state.gauge.count_from_here()
+        state.gauge.partly_late_earlier = counts.get("partly_late", 0)

@@ -1,9 +1,11 @@
-"""LateRule: from which watermark on a node finds an item late."""
+"""From which watermark on an item is late for a result of a node, and how a node reports that it still used one."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from typing import Any
 
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.exact_time import plus
@@ -29,16 +31,14 @@ class LateRule:
         return not isinstance(self.size, Session)
 
     def closes(self, time: float) -> tuple[float, float]:
-        """Return the first watermark that makes an item of `time` late, and before which time that is the same.
+        """Return the first watermark at which an item of `time` may miss a result, and before which time that holds.
 
-        An item that touches an open session is kept even then.
+        That result is the first of its sliding windows, or a session that ends just after it.
         """
         size = self.size
         if isinstance(size, Session):
-            end = plus(plus(time, size.gap), self.allowed_lateness)
-            before, after = self._multiples.bounds(end)
-            return before if before >= end else after, time
-        end = size.bounds(time)[1]
+            return self._multiples.bounds(plus(time, self.allowed_lateness))[1], time
+        end = size.ends_around(time)[1]
         return end + self.allowed_lateness, size.cell(time)[1] if isinstance(size, Sliding) else end
 
     @cached_property
@@ -50,3 +50,14 @@ def late_rule_of(node: Node) -> LateRule | None:
     """Return the rule of a node; None if no item can be late there."""
     rule = getattr(node, "_late_rule", None) if node.window_granularity else None
     return rule if isinstance(rule, LateRule) else None
+
+
+def report_partly_late(node: Node, items: Sequence[Any], times: Sequence[float]) -> None:
+    """Report items that `node` has used, but that came too late for a result which it had already sent.
+
+    The run counts them, warns once, and advises a lag by the node's LateRule. They do not leave by `late`. Call this
+    while the node takes their batch, and before it sends the late items of that batch.
+    """
+    gauge = getattr(node._outbox_for("report_partly_late"), "gauge", None)  # only a run has gauges
+    if gauge is not None and len(items):
+        gauge.partly_late(items, times)

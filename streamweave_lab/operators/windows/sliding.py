@@ -9,6 +9,7 @@ from typing import Any
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.operators.holding import do_in_turns
+from streamweave_lab.operators.windows.late_rule import report_partly_late
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow, panes_of
 from streamweave_lab.operators.windows.sizes import Sliding
 
@@ -43,6 +44,7 @@ class SlidingState(EventTimeState):
         key, step = self.options.key, self.fold.step
         grain, cells = size.cell_seconds, dict[float, _Cell]()
         late: list[tuple[Any, float]] = []
+        partly: list[tuple[Any, float]] = []
         for item, time in zip(items, times, strict=True):
             try:
                 cell = cells.get(time // grain)
@@ -61,13 +63,20 @@ class SlidingState(EventTimeState):
                 continue
             for panes, value in zip(cell.panes, values, strict=True):
                 panes[k] = value
-            self.partly_late += cell.partly_late
+            if cell.partly_late:
+                partly.append((item, time))
             if not cell.last.sent:
                 cell.last.held += 1
                 self.node.holds += 1
             for window in cell.sent:
                 self.resend(window, [k])
+        self.note_partly_late([item for item, _ in partly], [time for _, time in partly])
         self.send_late(late)
+
+    def note_partly_late(self, items: Any, times: Any) -> None:
+        """Count and report items that are in their later windows only."""
+        self.partly_late += len(items)
+        report_partly_late(self.node, items, times)
 
     # The same over several turns, because an item may have a hundred thousand windows.
 
@@ -115,7 +124,8 @@ class SlidingState(EventTimeState):
             for each, value in pairs:
                 each[k] = value
             yield
-        self.partly_late += cell.partly_late
+        if cell.partly_late:
+            self.note_partly_late([item], [time])
         if last.sent:
             self.node.holds -= 1
         else:

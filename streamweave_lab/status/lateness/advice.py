@@ -26,7 +26,7 @@ def lateness_in(status: Status, name: str | None = None) -> Lateness:
     if name is not None:
         status.node(name)
         judges = [node for node in judges if _concerns(status, node, name)]
-        judges = [node for node in judges if node.name == name and node.late] or judges
+        judges = [node for node in judges if node.name == name and (node.late or node.partly_late)] or judges
     if not judges:
         where = f"in {status.graph!r}" if name is None else f"at {name!r}"
         raise ValueError(f"no item can be late {where}; ask about a window or a join that goes by event time")
@@ -36,7 +36,7 @@ def lateness_in(status: Status, name: str | None = None) -> Lateness:
 
 def all_lateness(status: Status) -> Iterator[Lateness]:
     """Yield the advice for each node that has late items."""
-    return (_advice(node.name, node.lateness) for node in status.nodes if node.lateness and node.lateness.late)
+    return (_advice(node.name, node.lateness) for node in status.nodes if node.lateness and node.lateness.missed)
 
 
 def _concerns(status: Status, judge: NodeStatus, name: str) -> bool:
@@ -47,8 +47,8 @@ def _concerns(status: Status, judge: NodeStatus, name: str) -> bool:
 
 def _advice(node: str, figures: LateFigures) -> Lateness:
     lags = figures.lags
-    now = LagChoice(max(lags.values(), default=0.0), 0.0, _share(figures.late, figures.items), 0)
-    choices = tuple(_choices(figures)) if figures.late else ()
+    now = LagChoice(max(lags.values(), default=0.0), 0.0, _share(figures.missed, figures.items), 0)
+    choices = tuple(_choices(figures)) if figures.missed else ()
     usual = choices[: _without_outliers(figures, now.lag)]
     enough = (each for each in usual if each.share >= ENOUGH > now.share)
     best = next(enough, usual[-1] if usual else now)
@@ -61,8 +61,8 @@ def _advice(node: str, figures: LateFigures) -> Lateness:
     doubt = _doubt(figures, best.delay, now.lag)
     return Lateness(
         node=node, sentence="; ".join(filter(None, (found, trade, most, rest, doubt))), lag=best.lag, share=best.share,
-        delay=best.delay, lags=lags | raised, items=figures.items, late=figures.late, now=now, choices=choices,
-        samples=figures.samples,
+        delay=best.delay, lags=lags | raised, items=figures.items, late=figures.missed, now=now, choices=choices,
+        samples=figures.samples, partly_late=figures.partly_late,
     )  # fmt: skip
 
 
@@ -112,10 +112,14 @@ def _doubt(figures: LateFigures, advised: float, lag: float) -> str | None:
 
 
 def _found(node: str, figures: LateFigures, now: LagChoice) -> str:
-    if not figures.late:
+    if not figures.missed:
         return f"none of {how_many(figures.items, 'item')} came too late for {node}"
     items = how_many(figures.items, "item")
-    return f"{figures.late:,} of {items} came too late for {node}, which kept {percent(now.share)}"
+    kept = percent(now.share)
+    if not figures.partly_late:
+        return f"{figures.late:,} of {items} came too late for {node}, which kept {kept}"
+    wholly = f" ({figures.late:,} of them for all)" if figures.late else ""
+    return f"{figures.missed:,} of {items} came too late for some results of {node}{wholly}, and {kept} were in time"
 
 
 def _trade(choice: LagChoice, lags: dict[str, float], *, is_mixed: bool) -> str:
@@ -145,6 +149,6 @@ def _rest(figures: LateFigures, outliers: tuple[LagChoice, ...], *, is_advised: 
             f"{how_many(count, 'item')} came up to {span(outliers[-1].delay)} late, which is too long to wait for: "
             f"check {'its event time' if count == 1 else 'their event times'}"
         )
-    if figures.late and not is_advised:
+    if figures.missed and not is_advised:
         return "the lag that they need is not known, because a source was idle or a shard has moved"
     return None

@@ -58,6 +58,7 @@ class Lateness:
     """The advised lag of each source before the node. One that has sent no late items keeps its lag."""
     items: int
     late: int
+    """How many of the items came too late for some or all of their results."""
     now: LagChoice
     """The present lag, and what it has kept."""
     choices: tuple[LagChoice, ...]
@@ -66,6 +67,8 @@ class Lateness:
     """A few late items, newest first."""
     rows: tuple[LateRow, ...] = ()
     """The histogram in at most ten bars, for people."""
+    partly_late: int = 0
+    """How many of the `late` items were still used, as in the later ones of their sliding windows."""
 
     def __post_init__(self) -> None:
         if not self.rows:

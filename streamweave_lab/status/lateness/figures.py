@@ -60,6 +60,13 @@ class LateFigures:
 
     If this is empty, any source may have sent any of them.
     """
+    partly_late: int = 0
+    """Items that were used, but came too late for some results. They are in `counts`, and not in `late`."""
+
+    @property
+    def missed(self) -> int:
+        """How many items came too late for some or all of their results."""
+        return self.late + self.partly_late
 
 
 def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
@@ -77,6 +84,7 @@ def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
     return LateFigures(
         items=sum(each.items for each in found),
         late=sum(each.late for each in found),
+        partly_late=sum(each.partly_late for each in found),
         measured=sum(each.measured for each in found),
         counts=tuple(sorted(counts.items())),
         beyond=sum(each.beyond for each in found),

@@ -14,6 +14,7 @@ from streamweave_lab.engine.core.lateness.trail import Piece, Trail, by_value, i
 from streamweave_lab.graph.batch import Batch, BehindTime
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.status.lateness.figures import SAMPLES, STEPS, LateFigures, LateItem
+from streamweave_lab.status.losses import Loss
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.channel import Channel
@@ -55,7 +56,9 @@ class Gauge:
         """Whether the node sends items to the shards that judge them."""
         self._counts = [0] * (len(STEPS) + 1)
         self._steps_of: dict[str, tuple[float, ...]] = {}
-        self._late = 0
+        self._late = self._partly_late = 0
+        self.partly_late_earlier = 0
+        """The partly late items that a shard had counted before it was taken over."""
         self._samples: tuple[LateItem, ...] = ()
         self._sample_due = -inf
         self._measured_earlier = 0
@@ -67,6 +70,23 @@ class Gauge:
     def late(self, items: Sequence[Any], times: Sequence[float]) -> None:
         """Note items that the node has found late."""
         self._late += len(items)
+        self._note(items, times)
+
+    def partly_late(self, items: Sequence[Any], times: Sequence[float]) -> None:
+        """Note items that the node has used, but too late for some results. Warn of the first ones."""
+        state = self._state
+        if "partly_late" not in state.dropped_by:
+            state.dropped_by = state.dropped_by | {"partly_late": 0}  # a new dict, because Statuses have the old one
+            state.tell("node.partly_late", Loss(state.node.name, "partly_late", 0).advice, "warning")
+        self._partly_late += len(items)
+        self._note(items, times)
+
+    @property
+    def partly_late_items(self) -> int:
+        """How many items were partly late. From any thread."""
+        return self.partly_late_earlier + self._partly_late
+
+    def _note(self, items: Sequence[Any], times: Sequence[float]) -> None:
         if (way := self.ways.get(self._state.reading)) is not None:
             self._measure(way, times)
         if self.write is not None and (
@@ -87,13 +107,16 @@ class Gauge:
                 self._measure(self.ways[self._state.reading], [time for time in times if time <= latest])
         process(port, batch)
 
-    def figures(self) -> LateFigures:
-        """Return what was counted. From any thread."""
+    def figures(self) -> LateFigures | None:
+        """Return what was counted; None if a source has an infinite lag, which JSON cannot hold. From any thread."""
+        if inf in self._lags.values():
+            return None
         state, late, counts = self._state, self._late, self._counts.copy()
         items = sum(state.items_in.values()) - state.taken_earlier
         return LateFigures(
             items=0 if self.is_for_others else items,
             late=late,
+            partly_late=self._partly_late,
             measured=sum(channel.received for channel in self.ways) - self._measured_earlier,
             counts=tuple([each for each in zip(STEPS, counts, strict=False) if each[1]]) if any(counts) else (),
             beyond=counts[-1],
@@ -191,6 +214,7 @@ class Gauge:
 
     def _looked_up(self, way: Way, piece: Piece, lag: float, times: Sequence[float], latest: float) -> Any:
         is_whole = way.may_be_whole and all(each.items_out["out"] == each.items_in["in"] for each in way.between)
+        is_whole = is_whole and not self._partly_late  # else these are only some of the items up to `latest`
         start = self._state.reading.received - self._state.taken - piece.first
         if type(piece.times) is not list or type(times) is not list:
             from streamweave_lab.engine.core.lateness.on_columns import watermarks_before  # it imports NumPy

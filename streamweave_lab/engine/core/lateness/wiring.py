@@ -24,9 +24,9 @@ def put_gauges(states: Sequence[NodeRunner]) -> None:
         # The sending end of an edge between shards has been told about the whole graph.
         told: Upstream | None = getattr(state.node, "_upstream", None) if state.node.hears_marks else None
         lags, is_mixed = told or upstream_of(state.core.graph, state.node.name)
-        if inf in lags.values():  # no window closes, and JSON has no such number
-            continue
         gauge = state.gauge = Gauge(state, rule, lags, is_mixed=is_mixed)
+        if inf in lags.values():  # there is no lag to advise
+            continue
         for channel in state.ins:
             if told or not _is_from_shards(states[channel.sender]):
                 gauge.ways[channel] = way = _way_to(states, channel, by_time_alone=rule.by_time_alone)

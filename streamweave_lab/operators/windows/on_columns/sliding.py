@@ -32,7 +32,9 @@ def take_sliding(state: SlidingState, columns: Columns, times: Times) -> None:
         add_to_panes(state, columns.at(rows), groups, [windows[place] for place in places[groups.first_rows].tolist()])
     for cell, count in zip(cells, np.bincount(by_cell.of_row).tolist(), strict=True):
         if cell.last is not None:
-            state.partly_late += cell.partly_late * count
             cell.last.held += count
             state.node.holds += count
+    if any(cell.partly_late for cell in cells):
+        partly = np.flatnonzero(np.array([cell.partly_late for cell in cells])[by_cell.of_row])
+        state.note_partly_late(columns.at(partly), times.at(partly))
     send_late(state, columns, times, np.flatnonzero(repeats == 0))
