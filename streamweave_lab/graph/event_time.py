@@ -13,6 +13,7 @@ from typing import Any, SupportsFloat
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.number_dates import digits_format
 from streamweave_lab.showing import show
 
 UNITS = {"milliseconds": 1_000, "microseconds": 1_000_000, "nanoseconds": 1_000_000_000}
@@ -117,6 +118,8 @@ def too_far_ahead(time: float, now: float, ahead: float) -> ValueError:
         if _EARLIEST_LIKELY <= time / n <= now + ahead:
             remedy = f"it looks like {unit}, so divide it by {n:,} in time="
             break
+    if form := digits_format(time):
+        remedy = f'it looks like a date in the format "{form}", so parse it in time=, as with datetime.strptime'
     return ValueError(
         f"the event time {float(time):.15g} is {float(time) - now:,.1f} s in the future, "
         f"and ahead= allows {float(ahead):g} s; {remedy}"

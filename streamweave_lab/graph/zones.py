@@ -1,30 +1,60 @@
-"""Check the name of a time zone."""
+"""Find a time zone by its name or its offset."""
 
 from __future__ import annotations
 
-from datetime import UTC
+import re
+from datetime import UTC, timedelta, timezone, tzinfo
 from difflib import get_close_matches
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 from streamweave_lab.installation import install_command
 from streamweave_lab.showing import show
 
+_OFFSET = re.compile(r"([+-])([01][0-9]|2[0-3])(?::?([0-5][0-9]))?")
+"""As in ISO 8601. "UTC+1" is not taken, because POSIX and PostgreSQL mean the opposite direction by it."""
 
-def zone_name(zone: object) -> str:
-    """Return the name of a zone that is given by name or as a ZoneInfo. Raises: ValueError if it is unknown."""
-    name = "UTC" if zone is UTC else getattr(zone, "key", zone)
+
+def find_zone(zone: object) -> tzinfo:
+    """Return the zone for a name in any case, "Z", an offset such as "+01:00", a ZoneInfo or a `timezone`.
+
+    Raises: ValueError if it is unknown.
+    """
+    if isinstance(zone, timezone):
+        return zone
+    name = getattr(zone, "key", zone)
     if not isinstance(name, str):
         raise ValueError(f'zone must be the name of a time zone, such as "Europe/Berlin", not {show(zone, 80)}')
+    if name.upper() in ("UTC", "Z"):
+        return UTC
+    if offset := _OFFSET.fullmatch(name):
+        sign, hours, minutes = offset.groups("0")
+        return timezone(timedelta(hours=int(sign + hours), minutes=int(sign + minutes)))
     try:
-        ZoneInfo(name)
+        return ZoneInfo(name)
     except (ZoneInfoNotFoundError, ValueError, OSError):
-        raise ValueError(f"the time zone {show(name, 80)} is unknown; {_remedy(name)}") from None
+        known = {each.lower(): each for each in sorted(available_timezones())}
+    if name.lower() not in known:
+        raise ValueError(f"the time zone {show(name, 80)} is unknown; {_remedy(name, known)}")
+    return ZoneInfo(known[name.lower()])
+
+
+def zone_name(zone: object) -> str:
+    """Return the proper name of whatever `find_zone` takes, such as "UTC" or "+01:00". Raises: as `find_zone`."""
+    found = find_zone(zone)
+    if isinstance(found, ZoneInfo):
+        return found.key
+    offset = found.utcoffset(None)
+    if not offset:
+        return "UTC"
+    name = str(timezone(offset)).removeprefix("UTC")
+    if not _OFFSET.fullmatch(name):
+        raise ValueError(f"the offset of a time zone must be whole minutes, not {name}")
     return name
 
 
-def _remedy(name: str) -> str:
-    known = {part.lower(): zone for zone in sorted(available_timezones()) for part in (zone, zone.rpartition("/")[2])}
+def _remedy(name: str, known: dict[str, str]) -> str:
     if not known:
         return f"this machine has no time zones, so run: {install_command('tzdata')}"
-    close = get_close_matches(name.lower(), known, 1, 0.8)
-    return f'did you mean "{known[close[0]]}"?' if close else 'use a name such as "Europe/Berlin"'
+    parts = {part: zone for lower, zone in known.items() for part in (lower, lower.rpartition("/")[2])}
+    close = get_close_matches(name.lower(), parts, 1, 0.8)
+    return f'did you mean "{parts[close[0]]}"?' if close else 'use a name such as "Europe/Berlin"'

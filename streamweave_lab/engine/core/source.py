@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import datetime, tzinfo
 from math import inf
+from numbers import Real
 from typing import Any, cast
 
 from streamweave_lab.engine.core.channel import Channel
@@ -14,9 +16,11 @@ from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.repeated_hours import first_repeated
 from streamweave_lab.engine.core.silence import Silence
 from streamweave_lab.engine.core.watermarks import Watermarker
+from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.event_time import UNITS
-from streamweave_lab.graph.names.times import changing_zone_of
+from streamweave_lab.graph.names.times import changing_zone_of, named_time_of
+from streamweave_lab.graph.number_dates import date_advice, likely_format
 from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.source import END, Source, Wait, ahead_of, written_options
@@ -29,6 +33,8 @@ _SHORTEST_WAIT = 1e-6
 _OF_LOST_INPUT = ("source.lines_lost", "source.file_removed", "source.gap")
 _PLENTY = 8
 """With fewer items before a node, each one that it takes is worth a review."""
+_TIMES_JUDGED = 32
+"""So many of the first event times show whether they are dates written as numbers."""
 
 
 class SourceRunner(NodeRunner):
@@ -54,7 +60,7 @@ class SourceRunner(NodeRunner):
         self.wait_until: float | None = None
         self.quiet_since = core.clock.now()
         self._alarms: dict[str, Timer] = {}
-        self._warned_of_unit = False
+        self._warned_of_unit = self._has_seen_times = False
         self._changing_zone = changing_zone_of(node.time)
         """The source's zone, until there was a warning of its repeated hour."""
         self._is_needed = True
@@ -199,6 +205,8 @@ class SourceRunner(NodeRunner):
     def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
         trail, before = self.trail, self.watermarker.newest - self.source.lag
         sent: list[float] = []
+        if self.watermarker.newest == -inf and not self._has_seen_times:
+            self._look_for_number_dates(items)
         for entry in self.watermarker.stamp(items, times):
             if isinstance(entry, Watermark):
                 assert entry.time is not None  # noqa: S101 - a watermarker is never idle
@@ -222,6 +230,25 @@ class SourceRunner(NodeRunner):
         self.newest = self.watermarker.newest
         if self.newest >= DATES_END and not self._warned_of_unit:
             self._warn_of_unit()
+
+    def _look_for_number_dates(self, items: list[Any]) -> None:
+        """Warn if the field that `time=` names has numbers such as 20240301 in the first items."""
+        named = named_time_of(self.source.time)
+        if named is None or named.expression.symbol != "field":
+            return
+        numbers: list[float] = []
+        for item in items[:_TIMES_JUDGED]:
+            with suppress(user_failure()):  # such an item is refused when it is stamped
+                value = named.expression.function(item)
+                self._has_seen_times |= value is not None
+                if isinstance(value, Real):
+                    numbers.append(float(value))
+        field = named.expression.operands[0]
+        # A zone means nothing for seconds, so whoever gave one expects dates.
+        if numbers and (found := likely_format(numbers, field, expects_dates=named.zone is not None)):
+            self._warned_of_unit = True
+            advice = date_advice(*found, field, takes_format=hasattr(self.source, "date_format"))
+            self.core.report("source.time_unit", f"{self.node.name}: {advice}", level="warning", node=self.node.name)
 
     def _look_for_repeated_hour(self, zone: tzinfo, times: list[float]) -> None:
         if (time := first_repeated(zone, times)) is not None:

@@ -14,7 +14,7 @@ from streamweave_lab.graph.names.picking import Names, expression_of, picker
 from streamweave_lab.showing import show
 
 Zone = str | tzinfo
-"""The name of a time zone, such as "Europe/Berlin", or a ZoneInfo."""
+"""The name of a time zone, such as "Europe/Berlin"; an offset, such as "+01:00"; or a ZoneInfo."""
 
 _EPOCH = datetime(1970, 1, 1)
 _UTC_EPOCH = _EPOCH.replace(tzinfo=UTC)
@@ -79,14 +79,12 @@ def named_time_of(f: object) -> NamedTime | None:
 
 
 def _checked(owner: object, zone: Zone) -> tzinfo:
-    from zoneinfo import ZoneInfo  # few programs need it, and importing it takes milliseconds
-
-    from streamweave_lab.graph.zones import zone_name
+    from streamweave_lab.graph.zones import find_zone  # few programs need zoneinfo, whose import takes milliseconds
 
     if isinstance(zone, tzinfo) and type(zone).__module__ in ("datetime", "zoneinfo"):
         return zone
     try:
-        return UTC if zone == "UTC" else ZoneInfo(zone_name(zone))
+        return find_zone(zone)
     except ValueError as error:
         raise GraphError(f"{owner}: {error}") from None
 

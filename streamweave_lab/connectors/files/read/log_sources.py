@@ -163,13 +163,13 @@ class Syslog(FileSource[Entry]):
             partitions=partitions,
             storage_options=storage_options,
         )
-        from zoneinfo import ZoneInfo
+        from streamweave_lab.graph.zones import find_zone  # importing zoneinfo takes milliseconds
 
         if year is not None and (type(year) is not int or not 1900 <= year <= 9999):
             raise GraphError(f"{self!r}: year must be a number such as 2024, not {year!r}")
         try:
-            self._tzinfo = zone if isinstance(zone, tzinfo) else ZoneInfo(zone)
-        except (KeyError, ValueError, TypeError, OSError):
+            self._tzinfo = zone if isinstance(zone, tzinfo) else find_zone(zone)
+        except ValueError:
             raise GraphError(f'{self!r}: zone must be a name such as "Europe/Paris", not {zone!r}') from None
         self.year, self.zone = year, str(zone)
         self._judges_together = year is not None
