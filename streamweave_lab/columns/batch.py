@@ -7,7 +7,7 @@ from typing import Any, overload
 
 import numpy as np
 
-from streamweave_lab.columns.vector import Array, Vector, vector_of
+from streamweave_lab.columns.vector import Array, KnownLabels, Vector, vector_of
 from streamweave_lab.graph.on_columns import InColumns, NeedsRows
 
 BLOCK_ROWS = 8192
@@ -35,13 +35,16 @@ class Block:
         """The columns that were asked for, or why they cannot be given."""
         self.seconds: Array | None = None
         """The event times of all rows, once they are known. A source that merges files needs them before the engine."""
+        self.known_labels: KnownLabels = {}
+        """The blocks of a source share this, so that equal dictionaries give the same list of labels."""
 
     def vector(self, name: str) -> Vector:
         """Return a whole column. Raises: NeedsRows."""
         if name not in self._vectors:
             try:
-                column = self._column(name)
-                self._vectors[name] = f"the table has no column {name!r}" if column is None else vector_of(name, column)
+                if (column := self._column(name)) is None:
+                    raise NeedsRows(f"the table has no column {name!r}")
+                self._vectors[name] = vector_of(name, column, self.known_labels)
             except NeedsRows as reason:
                 self._vectors[name] = str(reason)
         if isinstance(vector := self._vectors[name], str):
@@ -91,7 +94,10 @@ class Columns(InColumns, Sequence[Any]):
     def at(self, indexes: Array) -> Columns:
         """Return the rows with these indexes."""
         at = self._at
-        return Columns(self.block, indexes * at.step + at.start if isinstance(at, range) else at[indexes])
+        if not isinstance(at, range):
+            return Columns(self.block, at[indexes])
+        is_from_first = at.start == 0 and at.step == 1
+        return Columns(self.block, indexes if is_from_first else indexes * at.step + at.start)
 
     def vector(self, name: str) -> Vector:
         """Return a field of these rows. Raises: NeedsRows."""

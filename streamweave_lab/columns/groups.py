@@ -8,7 +8,7 @@ import numpy as np
 
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of
-from streamweave_lab.columns.vector import Array, Vector
+from streamweave_lab.columns.vector import Array, Vector, distinct_of
 from streamweave_lab.graph.names.expressions import Expression
 from streamweave_lab.graph.on_columns import NeedsRows
 
@@ -28,19 +28,26 @@ class Groups(NamedTuple):
     def of_codes(cls, codes: Array, bound: int) -> Groups:
         """Group rows by whole numbers from 0 to below `bound`."""
         length = len(codes)
+        if bound == 1 and length:
+            return cls(codes, np.zeros(1, int))
         if bound > _SPARSE * length:
             distinct, codes = np.unique(codes, return_inverse=True)
             bound = len(distinct)
         first = np.full(bound, length)
         np.minimum.at(first, codes, np.arange(length))
         first_rows = np.sort(first[first < length])
-        first[codes[first_rows]] = np.arange(len(first_rows))
-        return cls(first[codes], first_rows)
+        in_order, numbers = codes[first_rows], np.arange(len(first_rows))
+        if (in_order == numbers).all():
+            return cls(codes, first_rows)
+        first[in_order] = numbers
+        return cls(first.take(codes), first_rows)
 
     def divided_by(self, vector: Vector) -> Groups:
         """Divide each group by the values of a vector. Missing values are a group of their own."""
         codes, bound = _codes(vector)
-        return Groups.of_codes(self.of_row * bound + codes, len(self.first_rows) * bound)
+        if len(self.first_rows) > 1:
+            codes = self.of_row * bound + codes
+        return Groups.of_codes(codes, len(self.first_rows) * bound)
 
 
 def by_key(groups: Groups, key: Expression, columns: Columns) -> tuple[Groups, list[Any]]:
@@ -67,6 +74,6 @@ def _codes(vector: Vector) -> tuple[Array, int]:
     if vector.labels is not None:
         codes, bound = vector.values, len(vector.labels)
     else:
-        distinct, codes = np.unique(vector.values, return_inverse=True)
+        distinct, codes = distinct_of(vector.values)
         bound = len(distinct)
     return (codes, bound) if vector.missing is None else (np.where(vector.missing, bound, codes), bound + 1)

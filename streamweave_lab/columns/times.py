@@ -11,7 +11,7 @@ import numpy as np
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of
-from streamweave_lab.columns.vector import EXACT, Array, Vector, largest
+from streamweave_lab.columns.vector import EXACT, Array, Vector, distinct_of, largest, taken
 from streamweave_lab.graph.batch import BehindTime
 from streamweave_lab.graph.names.times import named_time_of
 from streamweave_lab.graph.on_columns import NeedsRows
@@ -48,7 +48,7 @@ class Times(Sequence[float]):
 
     def at(self, rows: slice | Array) -> Times:
         """Return the times of some rows."""
-        return Times(self.seconds[rows], None if self.watermarks is None else self.watermarks[rows])
+        return Times(taken(self.seconds, rows), None if self.watermarks is None else taken(self.watermarks, rows))
 
     def tolist(self) -> list[float]:
         """Return the times as rows have them: a time that was behind the watermark is a BehindTime."""
@@ -108,7 +108,7 @@ def _seconds(microseconds: Array) -> Array:
 
 def _parsed(vector: Vector, time: Callable[[Any], Any], fields: tuple[str, ...]) -> Array:
     """Give each distinct text or date to the source's own function."""
-    found, codes = np.unique(vector.values, return_inverse=True)
+    found, codes = distinct_of(vector.values)
     labels = Vector("label", found, None, vector.labels).tolist()
     try:
         seconds: Array = np.array([time(dict.fromkeys(fields, label)) for label in labels], float)[codes]
@@ -125,7 +125,7 @@ def _offsets(local: Array, zone: tzinfo) -> Array | int:
 
     if zone.utcoffset(None) is not None:
         return offset(0)
-    hours, codes = np.unique(local // _HOUR, return_inverse=True)
+    hours, codes = distinct_of(local // _HOUR)
     begins, ends = (np.array([offset(each) for each in (hours * _HOUR + into).tolist()]) for into in (0, _HOUR - 1))
     offsets: Array = begins[codes]
     for index in np.flatnonzero((begins != ends)[codes]).tolist():  # the clocks change within their hour

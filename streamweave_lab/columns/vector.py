@@ -8,12 +8,14 @@ from typing import Any, Literal, NamedTuple
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute  # the first cast would import it, in the middle of a run
-from numpy.typing import NDArray
+from numpy.typing import DTypeLike, NDArray
 
 from streamweave_lab.graph.on_columns import NeedsRows
 
 Array = NDArray[Any]
 Kind = Literal["bool", "int", "float", "label", "instant", "local time"]
+KnownLabels = dict[str, tuple[Any, list[Any]]]
+"""By column: the Arrow dictionary that it had last, and its values."""
 
 EXACT = 2**53
 """Up to here, a float holds every whole number."""
@@ -57,21 +59,26 @@ class Vector(NamedTuple):
 
     def at(self, rows: slice | Array) -> Vector:
         """Return some of the rows."""
-        missing = None if self.missing is None else self.missing[rows]
-        return Vector(self.kind, self.values[rows], missing, self.labels, self.is_cut)
+        missing = None if self.missing is None else taken(self.missing, rows)
+        return Vector(self.kind, taken(self.values, rows), missing, self.labels, self.is_cut)
 
 
-def vector_of(name: str, column: Any) -> Vector:
+def taken(values: Array, rows: slice | Array) -> Array:
+    """Return `values[rows]` for a slice or for indexes, which `take` finds a third sooner."""
+    return values[rows] if isinstance(rows, slice) else values.take(rows)
+
+
+def vector_of(name: str, column: Any, known: KnownLabels | None = None) -> Vector:
     """Return an Arrow array as a Vector, in which NaN is missing. Raises: NeedsRows for a type that has no Vector."""
     if isinstance(column, pa.ChunkedArray):
         column = column.combine_chunks()
     kind, types = column.type, pa.types
-    missing = _numbers(column.is_null().cast(pa.uint8()), np.uint8).view(bool) if column.null_count else None
+    missing = _nulls(column) if column.null_count else None
     if types.is_floating(kind) and not types.is_float16(kind):
-        return Vector.of_floats(_numbers(column.cast(pa.float64()), np.float64), missing)
+        return Vector.of_floats(_numbers(_cast(column, pa.float64()), np.float64), missing)
     if types.is_integer(kind):
         try:
-            return Vector("int", _zero_where(missing, _numbers(column.cast(pa.int64()), np.int64)), missing)
+            return Vector("int", _zero_where(missing, _numbers(_cast(column, pa.int64()), np.int64)), missing)
         except pa.ArrowInvalid:
             raise NeedsRows(f"{name!r} has numbers of more than 63 bits") from None
     if types.is_boolean(kind):
@@ -80,12 +87,24 @@ def vector_of(name: str, column: Any) -> Vector:
         return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
     if types.is_timestamp(kind):
         return _times(name, column, missing)
-    return _labels(name, column, missing)
+    return _labels(name, column, missing, {} if known is None else known)
 
 
 def largest(whole_numbers: Array) -> int:
     """Return the greatest absolute value; 0 if there is none."""
     return max(-int(whole_numbers.min(initial=0)), int(whole_numbers.max(initial=0)))
+
+
+def distinct_of(values: Array) -> tuple[Array, Array]:
+    """Return the distinct values, ascending, and for each row the index of its value."""
+    if values.dtype.kind == "i" and len(values):
+        least = int(values.min())
+        if int(values.max()) - least < len(values):  # counting is then ten times as fast as sorting
+            above = values - least
+            is_there = np.bincount(above) > 0
+            return np.flatnonzero(is_there) + least, (is_there.cumsum() - 1)[above]
+    distinct, codes = np.unique(values, return_inverse=True)
+    return distinct, codes
 
 
 def microseconds_of(moment: datetime) -> int:
@@ -107,7 +126,7 @@ def _times(name: str, column: Any, missing: Array | None) -> Vector:
     return Vector(kind, ticks if factor == 1 else ticks * factor, missing)
 
 
-def _labels(name: str, column: Any, missing: Array | None) -> Vector:
+def _labels(name: str, column: Any, missing: Array | None, known: KnownLabels) -> Vector:
     types = pa.types
     inner = column.type.value_type if types.is_dictionary(column.type) else column.type
     if not (
@@ -119,18 +138,36 @@ def _labels(name: str, column: Any, missing: Array | None) -> Vector:
     if types.is_dictionary(column.type) and (len(column.dictionary) > len(column) or column.dictionary.null_count):
         return vector_of(name, column.dictionary_decode())
     coded = column if types.is_dictionary(column.type) else column.dictionary_encode()
-    try:
-        labels = coded.dictionary.to_pylist()
-    except (ValueError, OverflowError):
-        raise NeedsRows(f"{name!r} has a value that Python cannot hold") from None
-    if coded is column and len(set(labels)) < len(labels):
-        return vector_of(name, column.dictionary_decode())
+    if name not in known or not known[name][0].equals(coded.dictionary):
+        try:
+            labels = coded.dictionary.to_pylist()
+        except (ValueError, OverflowError):
+            raise NeedsRows(f"{name!r} has a value that Python cannot hold") from None
+        if coded is column and len(set(labels)) < len(labels):
+            return vector_of(name, column.dictionary_decode())
+        known[name] = coded.dictionary, labels
+    labels = known[name][1]
     if not labels:
         return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
-    return Vector("label", _zero_where(missing, _numbers(coded.indices.cast(pa.int64()), np.int64)), missing, labels)
+    codes = _numbers(coded.indices, np.dtype(str(coded.type.index_type))).astype(np.int64, copy=False)
+    return Vector("label", _zero_where(missing, codes), missing, labels)
 
 
-def _numbers(column: Any, dtype: type) -> Array:
+def _cast(column: Any, kind: Any) -> Any:
+    return column if column.type == kind else column.cast(kind)
+
+
+def _nulls(column: Any) -> Array:
+    """Return which values are null. Unpacking the bits is several times as fast as asking Arrow."""
+    if (valid := column.buffers()[0]) is None:
+        return np.ones(len(column), bool)
+    byte, bit = divmod(column.offset, 8)
+    bits = np.unpackbits(np.frombuffer(valid, np.uint8)[byte:], count=bit + len(column), bitorder="little")
+    nulls: Array = bits[bit:] == 0
+    return nulls
+
+
+def _numbers(column: Any, dtype: DTypeLike) -> Array:
     """Return the buffer of an array without a copy. Arrow's own `to_numpy` imports pandas, and refuses nulls."""
     if not len(column):
         return np.empty(0, dtype)

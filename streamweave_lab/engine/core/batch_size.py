@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from math import sqrt
 
 LARGEST_BATCH = 4096
-LARGEST_OF_COLUMNS = 8192
+LARGEST_OF_COLUMNS = 32_768
 TURN_SECONDS = 0.001
 """How long the items of one turn may take, in addition to the fixed cost of a turn."""
 MADE_IN_A_TURN = 1536

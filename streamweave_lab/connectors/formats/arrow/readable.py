@@ -6,8 +6,8 @@ from datetime import date
 from typing import Any
 
 import pyarrow as pa
-from pyarrow import compute
 
+from streamweave_lab.columns.vector import vector_of
 from streamweave_lab.connectors.formats.arrow.pandas_metadata import period_frequency
 from streamweave_lab.connectors.formats.arrow.values import fields_in, leaves, values_for
 
@@ -28,6 +28,11 @@ _IF_VALID = (
 
 class _UnknownTypeError(Exception):
     pass
+
+
+def is_always_readable(field: Any) -> bool:
+    """Return whether no column of this field needs `doubt_about`."""
+    return any(test(field.type) for test in _ALWAYS) and not period_frequency(field)
 
 
 def doubt_about(field: Any, column: Any) -> str | None:
@@ -76,20 +81,23 @@ def _check_times(column: Any) -> None:
     kind = column.type
     unit = getattr(kind, "unit", "ms")
     a_day = 1 if _types.is_date32(kind) else _DAY * _IN_A_SECOND[unit]
-    for ticks in compute.min_max(column.view(pa.int32() if a_day == 1 else pa.int64())).as_py().values():
-        if ticks is not None and ticks // a_day not in (_NANOSECOND_DAYS if unit == "ns" else _DAYS):
+    for ticks in _extremes(column.view(pa.int32() if a_day == 1 else pa.int64())):
+        if ticks // a_day not in (_NANOSECOND_DAYS if unit == "ns" else _DAYS):
             raise OverflowError
     needs_pandas = unit == "ns" and _has_nanoseconds(column)
     if needs_pandas or getattr(kind, "tz", None) not in (None, "UTC"):  # the zone may be unknown
         values_for(pa.field("", kind))(pa.array([int(needs_pandas)], pa.int64()).view(kind))
 
 
+def _extremes(whole_numbers: Any) -> list[int]:
+    """Return the least and the greatest number, if there are any. NumPy is many times as fast as Arrow at this."""
+    values = vector_of("", whole_numbers.drop_null() if whole_numbers.null_count else whole_numbers).values
+    return [int(values.min()), int(values.max())] if len(values) else []
+
+
 def _has_nanoseconds(column: Any) -> bool:
-    try:
-        column.view(pa.duration("ns")).cast(pa.duration("us"))
-    except pa.ArrowInvalid:
-        return True
-    return False
+    ticks = vector_of("", column.view(pa.int64())).values
+    return bool((ticks // 1000 * 1000 != ticks).any())
 
 
-__all__ = ["doubt_about"]
+__all__ = ["doubt_about", "is_always_readable"]

@@ -19,6 +19,9 @@ from streamweave_lab.graph.on_columns import NeedsRows, OnColumns, smaller_piece
 from streamweave_lab.graph.source import ahead_of
 from streamweave_lab.operators.exact_time import Grid
 
+_STRETCH = 256
+"""So many rows in a row are compared with the watermark together."""
+
 
 class ColumnWatermarker(Watermarker):
     """Stamps columns as well as lists. For windows that judge rows it never cuts, because marking costs less."""
@@ -39,20 +42,31 @@ class ColumnWatermarker(Watermarker):
         return super().stamp(items, times)
 
     def _stamp_columns(self, items: Any, seconds: Array) -> Iterator[Batch | Watermark]:
-        newest = np.maximum.accumulate(seconds)
-        if newest[-1] > self.most:
-            newest = np.minimum(newest, self.most)
-        top, cuts = newest.item(-1), list[int]()
+        top = min(seconds.max().item(), self.most)
         times: Any = Times(seconds)
         if (rows := self._rows) is not None and top > -inf and top - self._lag >= self._next_row:
             self._next_row = self._next_multiple(rows, top)
-            watermarks = np.maximum(np.concatenate(([-inf], newest[:-1])), self.newest) - self._lag
-            if (seconds < watermarks).any():
-                times, self.rows_behind = Times(seconds, watermarks), True
+            if self._may_be_behind(seconds):
+                before = np.concatenate(([-inf], self._newest_up_to(seconds)[:-1]))
+                watermarks = np.maximum(before, self.newest) - self._lag
+                if (seconds < watermarks).any():
+                    times, self.rows_behind = Times(seconds, watermarks), True
         if (grid := self._grid) is not None and top > -inf and top - self._lag >= self._next:
             self._next = self._next_multiple(grid, top)
-            cuts = list(self._cuts_of_columns(grid, newest))
-        return self._in_pieces(items, times, Times(newest), cuts, top)
+            newest = self._newest_up_to(seconds)
+            return self._in_pieces(items, times, Times(newest), list(self._cuts_of_columns(grid, newest)), top)
+        return self._in_pieces(items, times, (), [], top)
+
+    def _newest_up_to(self, seconds: Array) -> Array:
+        """Return the newest time up to each row, as far as it counts."""
+        newest = np.maximum.accumulate(seconds)
+        return np.minimum(newest, self.most) if newest[-1] > self.most else newest
+
+    def _may_be_behind(self, seconds: Array) -> bool:
+        """Return False if no row is behind the watermark even at the end of its stretch. That is far quicker to see."""
+        starts = np.arange(0, len(seconds), _STRETCH)
+        newest = np.maximum(np.maximum.accumulate(np.maximum.reduceat(seconds, starts)), self.newest)
+        return bool((np.minimum.reduceat(seconds, starts) < newest - self._lag).any())
 
     def _cuts_of_columns(self, grid: Grid, newest: Array) -> Iterator[int]:
         """Yield what `_cuts` yields. `newest` is the newest time up to each row."""

@@ -15,7 +15,7 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of
 from streamweave_lab.columns.groups import Groups, values_at
-from streamweave_lab.columns.vector import EXACT, Array, Vector, largest
+from streamweave_lab.columns.vector import EXACT, Array, Vector, distinct_of, largest
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.names.expressions import Expression
 from streamweave_lab.graph.names.picking import expression_of
@@ -174,7 +174,7 @@ def _ordered(vector: Vector) -> Array:
         raise ValueError
     if vector.labels is None:
         return vector.values
-    found, codes = np.unique(vector.values, return_inverse=True)
+    found, codes = distinct_of(vector.values)
     labels = [vector.labels[code] for code in found.tolist()]
     ranks: Array = np.argsort(sorted(range(len(labels)), key=labels.__getitem__))[codes]
     return ranks

@@ -18,6 +18,10 @@ from streamweave_lab.operators.windows.on_columns.folding import folded
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow
 from streamweave_lab.operators.windows.tumbling import TumblingState
 
+_Around = Callable[[float], tuple[float, float]]
+_FEW_INTERVALS = 40
+"""Up to so many, comparing all times with each end is quicker than sorting them."""
+
 
 def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
     """Do what `state.take` does with the rows. Raises: NeedsRows."""
@@ -43,29 +47,51 @@ def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
         send_late(state, columns, times, behind)
 
 
-def intervals(
-    seconds: Array, around: Callable[[float], tuple[float, float]]
-) -> tuple[list[tuple[float, float]], Array]:
+def intervals(seconds: Array, around: _Around) -> tuple[list[tuple[float, float]], Array]:
     """Return the intervals that have some of the times, ascending, and for each time the index of its interval."""
     is_ordered = (seconds[1:] >= seconds[:-1]).all()
+    if not is_ordered:
+        start, end = _interval_after(-inf, seconds.min().item(), around)
+        if seconds.max() - start < _FEW_INTERVALS * (end - start):
+            return _few_intervals(seconds, around, start, end)
     ordered = seconds if is_ordered else np.sort(seconds)
     bounds: list[tuple[float, float]] = []
     counts: list[int] = []
     index, end = 0, -inf
     while index < len(ordered):
-        time, before = ordered.item(index), end
-        try:
-            start, end = around(time)
-        except (ArithmeticError, ValueError):
-            raise NeedsRows("an event time has no window") from None
-        if not before <= start <= time < end:
-            raise NeedsRows("an event time is too large for windows of this size")
+        start, end = _interval_after(end, ordered.item(index), around)
         bounds.append((start, end))
         counts.append(int(ordered.searchsorted(end)) - index)
         index += counts[-1]
     if is_ordered:
         return bounds, np.arange(len(bounds)).repeat(counts)
     return bounds, np.array([end for _, end in bounds]).searchsorted(seconds, "right")
+
+
+def _few_intervals(
+    seconds: Array, around: _Around, start: float, end: float
+) -> tuple[list[tuple[float, float]], Array]:
+    """Return `intervals` without sorting, by comparing all times with each end. `start` and `end` are the first."""
+    bounds: list[tuple[float, float]] = []
+    interval, left = np.zeros(len(seconds), np.int16), len(seconds)
+    while later := int(np.count_nonzero(is_later := seconds >= end)):
+        if later < left:
+            bounds.append((start, end))
+            interval += is_later
+        left = later
+        start, end = _interval_after(end, end, around)
+    return [*bounds, (start, end)], interval.astype(int)
+
+
+def _interval_after(before: float, time: float, around: _Around) -> tuple[float, float]:
+    """Return the interval of a time. It must not begin earlier than `before`."""
+    try:
+        start, end = around(time)
+    except (ArithmeticError, ValueError):
+        raise NeedsRows("an event time has no window") from None
+    if not before <= start <= time < end:
+        raise NeedsRows("an event time is too large for windows of this size")
+    return start, end
 
 
 def add_to_panes(state: EventTimeState, columns: Columns, by_window: Groups, windows: list[OpenWindow]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -15,7 +16,7 @@ from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.columnar.files import Batch, ColumnarFile
 from streamweave_lab.connectors.files.read.columnar.rows import Column, ColumnarRows
 from streamweave_lab.connectors.files.read.records.batches import Records, Repeated
-from streamweave_lab.connectors.formats.arrow.readable import doubt_about
+from streamweave_lab.connectors.formats.arrow.readable import doubt_about, is_always_readable
 from streamweave_lab.connectors.formats.arrow.values import int96_has_nanoseconds
 from streamweave_lab.graph.dict_rows import as_dicts
 from streamweave_lab.graph.on_columns import NeedsRows
@@ -41,6 +42,7 @@ class ColumnarBlocks(ColumnarRows):
     def __init__(self, file: ColumnarFile, content: Content, source: _ColumnarSource) -> None:
         super().__init__(file, content)
         self._source = source
+        self._doubtful = {name for name, field in self._fields.items() if not is_always_readable(field)}
         self._is_merged = source.time is not None and source._has_several
         self._is_small = source._has_several
         """Whether the last batch was small. A small single file and the rest of a large batch stay columns."""
@@ -74,7 +76,7 @@ class ColumnarBlocks(ColumnarRows):
     def _doubt(self, columns: list[Column], at: int, end: int) -> str | None:
         """Return why one of these rows might be refused; None if none is."""
         for name, _, arrays in columns:
-            if isinstance(arrays[0], pa.Array):
+            if name in self._doubtful and isinstance(arrays[0], pa.Array):
                 array, *finer = (each[at:end] for each in arrays)
                 if finer and int96_has_nanoseconds(array, finer[0]):
                     return f"{name!r} has INT96 times with nanoseconds"
@@ -115,12 +117,25 @@ def _column(columns: Mapping[str, Column], rows: slice, name: str) -> Any | None
         return values
     if values[0] is None:
         return pa.nulls(len(values))
+    if not isinstance(values[0], str):  # the number or date in the name of a folder
+        return _repeated(values[0], len(values))
     try:
         text = values[0].encode()
     except UnicodeError:
         raise NeedsRows(f"{name!r} is not valid text") from None
     only = pa.LargeStringArray.from_buffers(1, _integers([0, len(text)]).buffers()[1], pa.py_buffer(text))
     return pa.DictionaryArray.from_arrays(_integers(np.zeros(len(values))), only)
+
+
+def _repeated(value: Any, count: int) -> Any:
+    """Return an Arrow array that repeats a value. `pa.repeat` would import pandas."""
+    if isinstance(value, bool):
+        return _integers(np.full(count, value)).cast(pa.bool_())
+    kinds = {int: ("int64", pa.int64()), float: ("float64", pa.float64()), datetime: ("M8[us]", pa.timestamp("us"))}
+    stored, kind = kinds.get(type(value), ("M8[D]", pa.date32()))
+    numbers = np.full(count, value, stored)
+    numbers = numbers.astype(np.int32) if kind == pa.date32() else numbers.view(np.int64)
+    return pa.Array.from_buffers(kind, count, [None, pa.py_buffer(numbers)])
 
 
 def _rows(columns: list[Column], at: int, indexes: Sequence[int]) -> list[Any]:

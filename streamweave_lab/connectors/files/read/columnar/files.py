@@ -138,7 +138,7 @@ class _ParquetFile:
         stored = (index for index, leaf in enumerate(self._leaves) if leaf.name == leaf.path and leaf.name in texts)
         chunks = ((index, group.column(index)) for index in stored)
         few = [
-            i for i, each in chunks if each.has_dictionary_page and each.total_uncompressed_size < 2 * group.num_rows
+            i for i, each in chunks if each.has_dictionary_page and each.total_uncompressed_size < 3 * group.num_rows
         ]
         return self._again(coerce_int96_timestamp_unit="us", read_dictionary=few) if few else self._reader
 

@@ -141,7 +141,7 @@ class Parquet(_ColumnarSource):
     """Reads the rows of Parquet files as dicts. Needs the extra "tables".
 
     `path` is a file, folder, pattern or URL. A folder includes its subfolders, and one named `year=2024` adds that
-    column as text. `columns` chooses the columns to read; one that only other files have is None. `types` is a
+    column, here as a number. `columns` chooses those to read; one that only other files have is None. `types` is a
     dataclass, TypedDict, Struct or pydantic model for the rows; a row that does not fit leaves by `error`. With
     `follow`, new files are read as they arrive.
 
