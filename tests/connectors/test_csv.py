@@ -292,7 +292,7 @@ def test_whole_columns_are_converted_as_their_cells_are(cells, kind, spelling):
         {"skip_rows": -1},
         {"types": int},
         {"columns": "ab"},
-        {"decimal": ","},
+        {"decimal": ",", "types": "text"},
     ],
 )
 def test_a_wrong_option_is_named_when_the_source_is_drawn(options):

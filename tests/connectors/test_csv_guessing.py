@@ -1,4 +1,4 @@
-"""Guessed columns that are empty at first, the types that a mapping gives, and numbers that are ordered as text."""
+"""Guessed columns that are empty at first, and the types that a mapping gives."""
 
 from datetime import date
 
@@ -72,32 +72,3 @@ def test_such_a_column_is_the_same_on_columns_and_after_a_resume(tmp_path, wante
     rest = shown(Reader(path, wanted, state=chunks[-2][0], types="guess").batches())
     assert 0 < len(rest) < len(expected)
     assert rest == expected[-len(rest) :]
-
-
-ORDERING = {
-    "max": lambda name: sw.Reduce("best", {"n": sw.count(), "max": sw.max(name)}),
-    "min_by": lambda name: sw.Window("best", sw.min_by(name), sw.Counting(2)),
-    "TopK": lambda name: sw.TopK("best", 1, name),
-}
-
-
-def run_ordered(folder, node, *, between=None, **options):
-    (path := folder / "a.csv").write_text("sensor,temp\na,9.5\nb,39.7\n")
-    between = between or sw.Filter("named", sw.col("sensor") != "")
-    sw.Graph("g", CSV("rows", path, **options) >> between >> node >> sw.Count("out")).run_to_end()
-
-
-@pytest.mark.parametrize("make", ORDERING.values(), ids=ORDERING)
-def test_numbers_that_are_ordered_as_text_give_one_warning(tmp_path, make):
-    with pytest.warns(RuntimeWarning, match="'temp' of .* is read as text, so best takes .* types=\"guess\"") as seen:
-        run_ordered(tmp_path, make("temp"))
-    assert len(seen) == 1
-
-
-def test_words_chosen_texts_and_converted_values_are_ordered_without_a_warning(tmp_path, recwarn):
-    make = ORDERING["max"]
-    run_ordered(tmp_path, make("sensor"))
-    run_ordered(tmp_path, make("temp"), types="text")
-    run_ordered(tmp_path, make("temp"), types="guess")
-    run_ordered(tmp_path, make("temp"), between=sw.Map("numbers", lambda row: {"temp": float(row["temp"])}))
-    assert not recwarn

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from datetime import datetime, time
+from datetime import datetime, time, timedelta
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Collection, Iterable, Sequence
 
 MISSING = frozenset({"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "\\N"})
 """The texts that stand for a missing value."""
+EXCEL = "excel"
+"""The `date_format` of serial dates such as 45352.5, which count the days since 1900."""
 
 TRUTH = dict.fromkeys(("true", "t", "yes", "y", "1"), True) | dict.fromkeys(("false", "f", "no", "n", "0"), False)
 _NUMBER = {
@@ -27,11 +29,28 @@ _LONGEST_NUMBER = 4300
 _TO_ASCII = str.maketrans("０１２３４５６７８９．，－−", "0123456789.,--")
 _TO_ONES = str.maketrans("23456789", "1" * 8)
 _NOT_FINITE = re.compile(r"[-+]?(?:nan|NaN|inf|Inf|Infinity)")
-_CODE = re.compile(r"0\d+|0\d\.\d\d|\+\d{7,}|\+\d+(?: \d{3}){2,}|\d{20,}|\d+[eE]\d+")
+_NEGATIVE = re.compile(r"\(([\d.,][^()]*)\)|([\d.,].*)-")
+"""How accountants write a negative number."""
+_CODE = re.compile(r"0\d+-?|\(0\d+\)|0\d\.\d\d|\+\d{7,}|\+\d+(?: \d{3}){2,}|\d{20,}|\d+[eE]\d+")
 _DOTTED_DATE = re.compile(r"\d\d?\.\d\d?\.\d{4}\b")
 _LAST_ROWS = 20
 """How many rows of a sample are searched for signs of a country."""
 _DATE = re.compile(r"(\d{4}|\d\d?)([-./])(\d\d?)\2(\d{4}|\d\d?)(?:,?[ T](\d\d?:\d\d.*))?", re.ASCII)
+_MONTHS = "january february march april may june july august september october november december".split()  # noqa: SIM905
+_MONTH_NUMBERS = {name[:length]: number for number, name in enumerate(_MONTHS, 1) for length in (3, 9)} | {"sept": 9}
+_MONTH, _DAY = rf"(?P<month>{'|'.join(_MONTH_NUMBERS)})\.?", r"(?P<day>\d\d?)(?:st|nd|rd|th|\.)?"
+_DATES_IN_WORDS = [
+    re.compile(
+        rf"(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? )?{date}(?:(?:,? +| at |[T:])(?P<clock>\d\d?:\d\d.*))?",
+        re.ASCII | re.IGNORECASE,
+    )
+    for date in (
+        rf"{_DAY}[-/ ]?{_MONTH},?[-/ ]?(?P<year>\d{{4}}|\d\d)",
+        rf"{_MONTH}[-/ ]+{_DAY}(?:, ?|[-/ ])(?P<year>\d{{4}})",
+        rf"(?P<year>\d{{4}})[-/ ]{_MONTH}[-/ ]{_DAY}",
+    )
+]
+_SERIAL_DATE = re.compile(r"\d{1,7}(?:[.,](\d+))?", re.ASCII)
 # `fromisoformat` takes more than these two: it reads 10.30 as ten o'clock and 0.3 seconds, the zone of 2024-01-02+01:00
 # as a time of day, the week 2024-W01 as its Monday, the span 10:00-11:00 as a time with a zone, and some Unix times.
 _ISO_TIME = re.compile(
@@ -60,6 +79,9 @@ def _plain(text: str, decimal: str) -> str | None:
         return None
     found = _NUMBER[decimal].fullmatch(text := text.translate(_TO_ASCII))
     if found is None:
+        if text.endswith((")", "-")) and (negative := _NEGATIVE.fullmatch(text)):
+            digits = negative[1] or negative[2]
+            return _plain(f"-{digits}", decimal)
         return text if _NOT_FINITE.fullmatch(text) else None
     return (text.replace(found[1], "") if found[1] else text).replace(decimal, ".")
 
@@ -75,8 +97,8 @@ def plain_number(text: str, decimal: str | None, *, prefer_point: bool) -> str:
     if not readings:
         other = f" with decimal={decimal!r}, which was given or which other values prove" if is_number(text) else ""
         raise ValueError(f"is not a number{other}")
-    if prefer_point and "." in text:
-        return text.translate(_TO_ASCII)
+    if prefer_point and "." in text and (plain := _plain(text, ".")):
+        return plain
     raise AmbiguousError(f"may be {' or '.join(sorted(readings))}; give decimal='.' or decimal=','")
 
 
@@ -109,9 +131,44 @@ def is_code(text: str) -> bool:
 
 
 def is_date(text: str) -> bool:
-    """Return whether the text has the form of a date with a year of four digits, with or without a time."""
-    found = _DATE.fullmatch(text)
-    return found is not None and (len(found[1]) == 4) != (len(found[4]) == 4)
+    """Return whether the text has the form of a date with a year of four digits or a month's name, and any time."""
+    if (found := _DATE.fullmatch(text)) is None:
+        return _date_in_words(text) is not None
+    return (len(found[1]) == 4) != (len(found[4]) == 4)
+
+
+def _date_in_words(text: str) -> re.Match[str] | None:
+    for pattern in _DATES_IN_WORDS:
+        if found := pattern.fullmatch(text):
+            return found
+    return None
+
+
+def fit_format(texts: Collection[str], date_format: str, *, is_time: bool) -> bool:
+    """Return whether the texts of a column are dates of this format. `is_time` says that they are event times."""
+    if date_format == EXCEL:  # any number would fit
+        return is_time and all(map(_SERIAL_DATE.fullmatch, texts))
+    try:
+        moments = {text: datetime.strptime(text, date_format) for text in texts}
+    except ValueError:
+        return False
+    # strptime also takes the amount 202411 for a date of "%Y%m%d".
+    return is_time or any(not text.isdecimal() or text == each.strftime(date_format) for text, each in moments.items())
+
+
+def _from_serial(text: str) -> datetime:
+    """Read a serial date of Excel. It is a whole second if its digits allow that. Raises: ValueError."""
+    found = _SERIAL_DATE.fullmatch(text)
+    if found is None:
+        raise ValueError("is not a serial date")
+    days = float(text.replace(",", "."))
+    seconds, uncertainty = days * 86_400, 43_200 / 10 ** len(found[1] or "")
+    seconds = round(seconds) if abs(seconds - round(seconds)) <= uncertainty else round(seconds, 3)
+    first = datetime(1899, 12, 31 if days < 60 else 30)  # Excel counts a 29 February 1900
+    try:
+        return first + timedelta(seconds=seconds)
+    except OverflowError:
+        raise ValueError("is after the year 9999") from None
 
 
 def is_iso(text: str) -> bool:
@@ -134,7 +191,7 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
     """Read a date with or without a time. ISO 8601 is always understood. Raises: ValueError."""
     if date_format:
         with suppress(ValueError):
-            return datetime.strptime(text, date_format)
+            return _from_serial(text) if date_format == EXCEL else datetime.strptime(text, date_format)
     if _ISO_MOMENT.fullmatch(text):
         try:
             return datetime.fromisoformat(text)
@@ -153,6 +210,13 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
         for order in orders:
             with suppress(ValueError):
                 readings.add(datetime.combine(datetime(*order), read_time(found[5] or "00:00")))
+    elif found := _date_in_words(text):
+        year, month = int(found["year"]), _MONTH_NUMBERS[found["month"].lower()]
+        if len(found["year"]) == 2:
+            year += 2000 if year < 69 else 1900  # as strptime does
+        with suppress(ValueError):
+            day = datetime(year, month, int(found["day"]))
+            readings.add(datetime.combine(day, read_time(found["clock"] or "00:00")))
     if len(readings) == 1:
         return readings.pop()
     problem = "may begin with the day or with the month" if readings else "is not a date in a known form"
@@ -170,7 +234,7 @@ def read_plain_moments(texts: Sequence[str]) -> list[datetime] | None:
 
 def read_time(text: str) -> time:
     """Read a time of day such as 17:05:30 or 5:05 PM. Raises: ValueError."""
-    text = ("0" + text if text[1:2] == ":" else text).upper().replace(" UTC", "Z")
+    text = ("0" + text if text[1:2] == ":" else text).upper().replace(" UTC", "Z").replace(" GMT", "Z")
     digits = text[:-2].strip() if text.endswith(("AM", "PM")) else text
     if _ISO_TIME.fullmatch(digits):
         with suppress(ValueError):

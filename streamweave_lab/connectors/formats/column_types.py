@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from datetime import date, datetime
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
@@ -18,10 +19,18 @@ from streamweave_lab.connectors.formats.columns import (
     bare,
 )
 from streamweave_lab.connectors.formats.findings import Findings
-from streamweave_lab.connectors.formats.guessing import BY_CELL, KINDS, UndecidedColumn, guess_kind
+from streamweave_lab.connectors.formats.guessing import (
+    BY_CELL,
+    KINDS,
+    UNREAD,
+    UndecidedColumn,
+    guess_among_strays,
+    guess_kind,
+)
 from streamweave_lab.connectors.formats.headers import simplified
 from streamweave_lab.connectors.formats.record_types import Field, builder, fields_of, is_model
 from streamweave_lab.connectors.formats.table_findings import TableFindings
+from streamweave_lab.graph.names.uses import NO_USES, FieldUses
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -39,6 +48,7 @@ class RowTypes:
 
     Each row also gets those columns of `added` that the table lacks. `others` has what other files have shown.
     `given` has the types of the columns that "guess" shall not guess. With it, an empty guessed text is None.
+    `uses` says what the graph does with the columns. Without `types`, those in which it needs values are guessed.
     Raises: ValueError if a required field or a given type has no column, or if several columns fit a field.
     """
 
@@ -51,13 +61,21 @@ class RowTypes:
         added: Mapping[str, Any] | None = None,
         others: TableFindings | None = None,
         given: Mapping[str, Any] | None = None,
+        uses: FieldUses = NO_USES,
     ) -> None:
         self._types, self._spelling, self._others = types, spelling, others or TableFindings(Findings(), "")
         own, self._width = set(names), len(names)
         self._added = {name: value for name, value in (added or {}).items() if name not in own}
         self._names = [*names, *self._added]
-        self._given, self._guessed_text = given or {}, str if given is None else str | None
+        self._given, self._has_missing_texts = given or {}, given is not None
         _check_given(self._given, self._names)
+        self._uses, self._is_by_use = uses, types is None
+        self._unread: set[str] = set()
+        """The columns that stay text because the graph needs no values in them."""
+        if self._is_by_use:
+            self._unread = {name for name in self._names if not uses.needs_values(name)}
+            self._unread |= {name for pair in uses.pairs if self._unread.intersection(pair) for name in pair}
+            self._types = None if self._unread.issuperset(self._names) else "guess"
         if isinstance(types, type):
             self._fields = self._match(types)
         else:
@@ -103,24 +121,40 @@ class RowTypes:
         """
         if not rows:
             return
-        cells = [self._cells(rows, index) if self._types else [] for index, _ in self._fields]
+        cells = [[] if field.name in self._unread else self._cells(rows, index) for index, field in self._fields]
         absent = self._spelling.absent
         spelled = [{cell.strip() for cell in set(each)} - absent for each in map(_spelled, cells)]
-        if self._types == "guess":
-            texts = ({cell.strip() for cell in set(each)} - absent for each in cells)
-            named = zip(self._names, texts, strict=True)
-            own = {name: guess_kind(each, self._spelling) for name, each in named if name not in self._given}
-            found = self._others.kinds(own) | {name: bare(kind)[0].__name__ for name, kind in self._given.items()}
-            names = [found[name] or BY_CELL for name in self._names]
-            kinds = [KINDS.get(name, BY_CELL) for name in names]
-        else:
+        if isinstance(self._types, type):
             kinds = [bare(field.kind)[0] for _, field in self._fields]
             names = [getattr(kind, "__name__", "") for kind in kinds]
+        else:
+            names = self._guessed_kinds(cells)
+            kinds = [BY_CELL if name == BY_CELL else KINDS.get(name, str) for name in names]
         pairs = list(zip(kinds, spelled, strict=True))
         marks = self._decimal_marks([texts if kind in (*NUMBERS, BY_CELL) else None for kind, texts in pairs])
         orders = self._date_orders([texts if kind in (date, datetime, BY_CELL) else None for kind, texts in pairs])
         learned = zip(self._fields, names, marks, orders, strict=True)
         self.restore({index: list(each) for (index, _), *each in learned})
+
+    def _guessed_kinds(self, columns: list[list[str]]) -> list[str]:
+        """Return the name of the kind of each column."""
+        known = dict.fromkeys(self._unread, UNREAD) | {
+            name: bare(kind)[0].__name__ for name, kind in self._given.items()
+        }
+        named = zip(self._names, columns, strict=True)
+        own = {name: self._guessed_kind(name, cells) for name, cells in named if name not in known}
+        if self._is_by_use:  # such as a prefix and a number, which `+` has always joined up
+            own |= {name: "str" for pair in self._uses.pairs if "str" in map(own.get, pair) for name in pair}
+        found = (self._others.kinds(own) if own else {}) | known
+        return [found[name] or BY_CELL for name in self._names]
+
+    def _guessed_kind(self, name: str, cells: list[str]) -> str:
+        use, absent = self._uses.of(name), self._spelling.absent
+        kind = guess_kind({cell.strip() for cell in set(cells)} - absent, self._spelling, use)
+        if kind != "str" or not (use or self._uses.shows_all):  # a cell that nothing reads must not cost its row
+            return kind
+        counts = Counter(map(str.strip, cells))
+        return guess_among_strays({text: counts[text] for text in counts if text not in absent}, self._spelling, use)
 
     def _cells(self, rows: Sequence[Sequence[str]], index: int) -> list[str]:
         if index < self._width:
@@ -171,20 +205,26 @@ class RowTypes:
             self.columns.append(self._new_column(index, field, kind, spelling))
 
     def _new_column(self, index: int, field: Field, guessed: str, spelling: Spelling) -> Column:
-        types, make = self._types, Column
+        types, make, use = self._types, Column, self._uses.of(field.name)
         if (kind := self._given.get(field.name)) is not None:
             types, field = None, field._replace(kind=kind if kind is str else kind | None)
+        elif field.name in self._unread:
+            types, field = None, field._replace(kind=self._kind_of_text(field.name))
         elif types == "guess":
-            field = field._replace(kind=_GUESSED.get(guessed, self._guessed_text))
-            make = UndecidedColumn if guessed == BY_CELL else Column
+            field = field._replace(kind=_GUESSED.get(guessed) or self._kind_of_text(field.name))
+            # A column was UNREAD if a run has resumed with a graph that uses it in a new way.
+            make = UndecidedColumn if guessed in (BY_CELL, UNREAD) else Column
         if index < self._width:
-            return make(index, field, spelling, types, self._note_comma)
+            return make(index, field, spelling, types, self._note_comma, use)
         value = self._added[self._names[index]]
         if value is None and not isinstance(self._types, type):
             field = field._replace(kind=Any)
-        column = AddedColumn(0, field, spelling, types, self._note_comma)
+        column = AddedColumn(0, field, spelling, types, self._note_comma, use)
         column.value = value
         return column
+
+    def _kind_of_text(self, name: str) -> Any:
+        return str | None if self._has_missing_texts or self._uses.needs_missing(name) else str
 
     def _note_comma(self) -> None:
         self._others.decimal_marks(",")
@@ -227,8 +267,14 @@ class RowTypes:
     def _refusal(self, column: Column, cells: Sequence[str], error: ValueError) -> str:
         name = self._names[self._fields[self.columns.index(column)][0]]
         cell = (column.value or "") if isinstance(column, AddedColumn) else cells[column.index]
-        guessed = column.is_guessed and "=" not in str(error)
-        hint = "; the first rows decided the type, so give missing= or a class as types=" if guessed else ""
+        hint = ""
+        if column.is_guessed and "date_format" in str(error) and not any(map(str.isdigit, cell)):
+            error = ValueError("is not a date")
+        if column.is_guessed and "=" not in str(error):
+            hint = (
+                f"; correct the cell, or give missing=[{cell.strip()[:80]!r}] if it stands for no value, "
+                f"or types={{{name!r}: str}} if the column is text"
+            )
         return f"column {name!r}: {cell[:80]!r} {error}{hint}"
 
     def convert_columns(self, columns: Sequence[Sequence[str]]) -> list[Any] | None:

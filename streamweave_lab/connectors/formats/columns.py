@@ -20,6 +20,7 @@ from streamweave_lab.connectors.formats import cell_values as values
 from streamweave_lab.connectors.formats.cell_values import Exact
 from streamweave_lab.connectors.formats.json_rows import JSONRows
 from streamweave_lab.connectors.formats.record_types import Field, is_model
+from streamweave_lab.graph.names.uses import Use
 
 _ARRAYS: dict[tuple[Any, bool], msgspec.json.Decoder[Any]] = {
     (int, False): msgspec.json.Decoder(list[int]),
@@ -69,9 +70,12 @@ class MissingError(ValueError):
 class Column:
     """Reads the cells of one field. `on_comma` is called for a decimal comma that `spelling` did not know of."""
 
-    def __init__(self, index: int, field: Field, spelling: Spelling, types: Any, on_comma: Callable[[], Any]) -> None:
+    def __init__(
+        self, index: int, field: Field, spelling: Spelling, types: Any, on_comma: Callable[[], Any], use: Use = Use.NONE
+    ) -> None:
         self.index, self.field, self.spelling, self._on_comma = index, field, spelling, on_comma
         self.is_guessed, self._model = types == "guess", is_model(types)
+        self._use, self._keeps_codes = use, self.is_guessed and Use.CALCULATED not in use
         self.kind, self.is_optional, self._constrained = bare(field.kind)
         self._is_text = self.kind in (str, Any, bytes, bytearray)
         self._is_unchanged = self.kind in (str, Any) and not (self.is_optional or self._constrained)
@@ -202,7 +206,7 @@ class Column:
 
     def _number(self, text: str, decimal: str | None) -> Any:
         kind = self.kind
-        if self.is_guessed and (text[0] in "0+" or (kind is int and not text.isdecimal())) and values.is_code(text):
+        if self._keeps_codes and (text[0] in "0+" or (kind is int and not text.isdecimal())) and values.is_code(text):
             raise ValueError("would lose characters as a number")
         plain = values.plain_number(text, decimal, prefer_point=self.spelling.prefer_point)
         if decimal is None and "," in text and "," in values.decimal_marks([text]):

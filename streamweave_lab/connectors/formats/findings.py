@@ -29,6 +29,17 @@ class Findings:
         while self._warnings:
             yield self._warnings.popleft()
 
+    def follows_uses(self) -> bool:
+        """Return whether the uses of a column may decide its type. Ask before `note_columns`.
+
+        They may not in a run that an earlier release began, because the state of its other nodes has texts.
+        """
+        return bool(self.known.setdefault("follows uses", "columns" not in self.known))
+
+    def note_earlier_release(self) -> None:
+        """Note that the run was begun by a release in which uses decided nothing."""
+        self.known["follows uses"] = False
+
     def note_columns(self, path: str, names: Sequence[str]) -> None:
         """Warn if a file has other columns than the first one had. Their order does not matter."""
         first, before = self.known.setdefault("columns", [path, list(names)])

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from datetime import date, datetime
 from functools import partial
 from typing import Any
@@ -11,27 +12,71 @@ from typing import Any
 from streamweave_lab.connectors.formats import cell_values as values
 from streamweave_lab.connectors.formats.columns import Column, Spelling, bare
 from streamweave_lab.connectors.formats.record_types import Field
+from streamweave_lab.graph.names.uses import Use
 
 KINDS: dict[str, Any] = {kind.__name__: kind for kind in (str, int, float, bool, date, datetime)}
 BY_CELL = "by cell"
 """Stands for the kind of a column that has no value in the first rows."""
+UNREAD = "text"
+"""Stands for the kind of a column that was not looked at, because the graph needs no values in it."""
+
+_FAMILY = {"int": "number", "float": "number", "date": "time", "datetime": "time", "bool": "bool"}
+_PLACEHOLDER = re.compile(r"#[A-Z_ÄÜ/0.]+[!?]?|Err:\d+|[-–—?.*#]+|n\.?/?a\.?|null|none|nil|error|err", re.IGNORECASE)
+"""What spreadsheets and people write where they have no value."""
+_ONE_STRAY_IN = 20
+"""How rare other texts must be among the values of a column that the graph does not name, to count as mistakes."""
+_FEWEST_WORDS = 3
+"""So many words without any value show that a column is text, although the graph calculates with it."""
 
 
-def guess_kind(texts: set[str], spelling: Spelling) -> str:
+def guess_kind(texts: set[str], spelling: Spelling, use: Use = Use.NONE) -> str:
     """Return the name of the kind that all texts of a column have; "" if it has none."""
     if not texts:
         return ""
-    if spelling.date_format:
-        with suppress(ValueError):
-            for text in texts:
-                datetime.strptime(text, spelling.date_format)
-            return "datetime" if any(code in spelling.date_format for code in ("%H", "%I", "%X", "%c")) else "date"
+    if (form := spelling.date_format) and values.fit_format(texts, form, is_time=Use.TIME in use):
+        has_clock = form == values.EXCEL or any(code in form for code in ("%H", "%I", "%X", "%c"))
+        return "datetime" if has_clock else "date"
     shapes = values.number_shapes(texts)
-    if all(map(values.is_number, shapes)) and not any(map(values.is_code, shapes)):
-        return "int" if all(text.lstrip("+-−").isdecimal() for text in shapes) else "float"
+    if all(map(values.is_number, shapes)) and (Use.CALCULATED in use or not any(map(values.is_code, shapes))):
+        return "int" if all(text.strip("+-−()").isdecimal() for text in shapes) else "float"
     if all(map(values.is_date, texts)):
         return "datetime" if any(":" in text for text in texts) else "date"
-    return "bool" if all(text.lower() in ("true", "false") for text in texts) else "str"
+    truths = values.TRUTH if Use.TRUTH in use else ("true", "false")
+    return "bool" if all(text.lower() in truths for text in texts) else "str"
+
+
+def guess_among_strays(counts: Mapping[str, int], spelling: Spelling, use: Use) -> str:
+    """Return the kind of a column in spite of a few texts such as "#DIV/0!", whose rows will be refused.
+
+    `counts` says how often each text is there. The more the graph needs values, the more strays there may be.
+    """
+    is_calculated = bool(use & (Use.CALCULATED | Use.TIME))
+    is_needed = is_calculated or bool(use & (Use.ORDERED | Use.TRUTH))
+    if not is_needed and use & (Use.KEY | Use.TEXT):
+        return "str"
+    total = sum(counts.values())
+    most_strays = total // 2 if is_needed else total // _ONE_STRAY_IN
+    families: dict[str, Counter[str]] = {}
+    words = placeholders = 0
+    for text, count in counts.items():
+        if _PLACEHOLDER.fullmatch(text):
+            placeholders += count
+            continue
+        family = _FAMILY.get(guess_kind({text}, spelling, use | Use.CALCULATED), "")
+        families.setdefault(family, Counter())[text] = count
+        words += 0 if family else count
+        if words > most_strays:
+            return "" if is_calculated and total < _FEWEST_WORDS else "str"
+    usual = max((each for family, each in families.items() if family), key=Counter.total, default=None)
+    if usual is None:
+        return "" if is_needed else "str"
+    others = total - placeholders - usual.total()
+    if others > most_strays or (not is_needed and others + placeholders > max(1, most_strays)):
+        return "str"
+    kind = guess_kind(set(usual), spelling, use)
+    strays = (text for each in families.values() if each is not usual for text in each)
+    are_codes = kind == "int" and any(character.isdigit() for text in strays for character in text)  # 12, 13, 14A
+    return "str" if are_codes and not is_calculated else kind
 
 
 def given_types_problem(given: Mapping[Any, Any]) -> str | None:
@@ -48,9 +93,11 @@ def given_types_problem(given: Mapping[Any, Any]) -> str | None:
 class UndecidedColumn(Column):
     """Guesses each cell by itself. So a value depends neither on the rows before it, nor on blocks or a resume."""
 
-    def __init__(self, index: int, field: Field, spelling: Spelling, types: Any, on_comma: Callable[[], Any]) -> None:
-        super().__init__(index, field._replace(kind=Any), spelling, types, on_comma)
-        self._as_kind = partial(Column, index, spelling=spelling, types=types, on_comma=on_comma)
+    def __init__(
+        self, index: int, field: Field, spelling: Spelling, types: Any, on_comma: Callable[[], Any], use: Use = Use.NONE
+    ) -> None:
+        super().__init__(index, field._replace(kind=Any), spelling, types, on_comma, use)
+        self._as_kind = partial(Column, index, spelling=spelling, types=types, on_comma=on_comma, use=use)
         self._readers: dict[str, Column] = {}
         self._absent = spelling.absent
         self._remember()
@@ -62,7 +109,9 @@ class UndecidedColumn(Column):
     def _read(self, cell: str) -> Any:
         if (text := cell.strip()) in self._absent:
             return None
-        if (kind := guess_kind({text}, self.spelling)) == "str":
+        if (kind := guess_kind({text}, self.spelling, self._use)) == "str":
+            if Use.CALCULATED in self._use and text.startswith("#") and _PLACEHOLDER.fullmatch(text):
+                raise ValueError("is an error of a spreadsheet")
             return str(cell)
         if kind not in self._readers:
             self._readers[kind] = self._as_kind(self.field._replace(kind=KINDS[kind]))

@@ -21,6 +21,8 @@ _VOTING = 1000
 _LONGEST_VALUE = 2000
 """A longer cell is text."""
 _YEAR = re.compile(r"(?:19|20)\d\d")
+_LABEL = re.compile(r"\(\d+\)|\d+-")
+"""These may be negative numbers, but also the names of columns."""
 _ADDRESS = re.compile(r"[\w.+-]+@[\w-]+\.[a-z.]+|\d+\.\d+\.\d+\.\d+|https?://\S+|\d\d?:\d\d(?::\d\d)?")
 
 
@@ -138,7 +140,7 @@ def kind_of(cell: str) -> str:
 def _kind_of(text: str) -> str:
     if text in MISSING:
         return ""
-    if is_number(text.strip("$€£% ")):
+    if is_number(text.strip("$€£% ")) and not _LABEL.fullmatch(text):
         return "number"
     return "date" if is_date(text) else "address" if _ADDRESS.fullmatch(text) else "text"
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from streamweave_lab.connectors.formats.columns import Spelling
-from streamweave_lab.connectors.formats.guessing import guess_kind
 from streamweave_lab.connectors.formats.typed_rows import TypedRows, has_defaults
 
 if TYPE_CHECKING:
@@ -101,18 +99,6 @@ class TableFindings:
                 known[name] = kinds[name]
         self._findings.known["kinds"] = known
         return kinds
-
-    def note_ordered_texts(self, nodes: Mapping[str, str], names: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-        """Warn if a column that one of `nodes` orders as text has numbers in these rows, or no values yet."""
-        for index, name in enumerate(names):
-            if name in nodes:
-                texts = {row[index].strip() for row in rows if index < len(row)} - Spelling().absent
-                if not texts or any(guess_kind({text}, Spelling()) in ("int", "float") for text in texts):
-                    text = (
-                        f"the column {name!r} of {self._path} is read as text, so {nodes[name]} takes '9' for more "
-                        f'than \'10\'; give the source types="guess" for numbers, or types="text" if you mean texts'
-                    )
-                    self._findings.warn("source.numbers_as_text", text, name)
 
     def note_defaults(self, types: type, names: Collection[str]) -> None:
         """Warn if a field of the class gets its default, and its column seems to be renamed."""

@@ -10,19 +10,20 @@ from typing_extensions import TypeVar
 
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.formats.column_types import Spelling
+from streamweave_lab.connectors.formats.columns import bare
 from streamweave_lab.connectors.formats.csv.parser import CSVOptions, CSVParser
 from streamweave_lab.connectors.formats.csv.plain_cells import types_problem
 from streamweave_lab.connectors.formats.encodings import GuessingParser
 from streamweave_lab.connectors.formats.guessing import given_types_problem
 from streamweave_lab.connectors.formats.headers import HeaderOptions
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
-from streamweave_lab.connectors.formats.record_types import check_types, field_names, with_added
+from streamweave_lab.connectors.formats.record_types import check_types, field_names, fields_of, with_added
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.ordered import GivesTexts
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, named_time_of
+from streamweave_lab.graph.names.uses import GivesTexts
 from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 
 if TYPE_CHECKING:
@@ -130,9 +131,11 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
 
     `types` is a dataclass, TypedDict, msgspec Struct or pydantic model, "guess" for dicts with numbers and dates, or
     "text" for dicts of texts. A mapping such as `{"temp": float}` gives the types of some columns; the others are
-    guessed, and their empty cells are None, also among texts. The default is `{}` if `time` is given by name, and
-    otherwise "text".
-    `decimal` ("." or ","), `date_format` (as for strptime) and `missing` (texts such as "NA") describe the values.
+    guessed, and their empty cells are None, also among texts.
+
+    `decimal` ("." or ","), `date_format` (as for strptime, or "excel" for serial dates) and `missing` (texts such as
+    "NA") describe the values. With one of them, or with `time` given by name, the default of `types` is `{}`. Otherwise
+    only the columns that the graph calculates with or orders by name are guessed, and the others stay text.
 
     Empty rows are skipped. A row that is not valid CSV or does not fit the columns leaves by the port `error`, as text.
     The run fails if the header is unreadable or the layout is ambiguous. Everything else is as for `Lines`.
@@ -181,18 +184,18 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
             storage_options=storage_options,
         )
         given_types: dict[str, Any] | None = None
-        self._wants_texts = types == "text"
+        spelling = Spelling(decimal=decimal, date_format=date_format, missing=missing)
+        self._wants_texts, self.date_format = types == "text", date_format
         if isinstance(types, Mapping):
             given_types, types = dict(types), "guess"
         elif types == "text":
             types = None
-        elif types is None and named_time_of(self.time) is not None:
+        elif types is None and (named_time_of(self.time) is not None or spelling != Spelling()):
             given_types, types = {}, "guess"
         check_types(self, types)
         table = HeaderOptions(header, columns, skip_rows, field_names(types), pad_rows)
         dialect = {"delimiter": delimiter, "quote": quote, "escape": escape, "skip_spaces": skip_spaces}
         given = {option: value for option, value in dialect.items() if value is not None}
-        spelling = Spelling(decimal=decimal, date_format=date_format, missing=missing)
         if (
             problem := _problem_with(given)
             or table.problem()
@@ -208,9 +211,18 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
     def _new_parser(self) -> TextParser[Row]:
         wanted = self._columns_wanted
         options = self._csv_options
-        if options.types is None and not self._wants_texts:
-            options = options._replace(ordered_by=self._ordered_by)
+        if not self._wants_texts:
+            options = options._replace(uses=self._uses.with_time(self.time))
         return CSVParser(options, guess=not self.encoding, wanted=None if wanted is None else wanted.fields)
+
+    def _keeps_text(self, name: str) -> bool | None:
+        options = self._csv_options
+        if options.types is None:
+            return True if self._wants_texts else None
+        kinds = options.given_types or {}
+        if isinstance(options.types, type):
+            kinds = {field.name: field.kind for field in fields_of(options.types)}
+        return bare(kinds.get(name))[0] is str
 
     def _why_rows(self, wanted: Wanted) -> str | None:
         if self._files.is_pipe:

@@ -16,6 +16,7 @@ from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.headers import Header, HeaderOptions, find_header, simplified
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.names.uses import NO_USES, FieldUses
 from streamweave_lab.graph.on_columns import NeedsRows
 
 if TYPE_CHECKING:
@@ -40,8 +41,7 @@ class CSVOptions(NamedTuple):
     spelling: Spelling
     given_types: Mapping[str, Any] | None = None
     """The types of the columns that "guess" shall not guess."""
-    ordered_by: Mapping[str, str] | None = None
-    """The columns that stay text by default and are ordered, each with the node that does it."""
+    uses: FieldUses = NO_USES
 
 
 class CSVParser(GuessingParser[Any]):
@@ -120,7 +120,6 @@ class CSVParser(GuessingParser[Any]):
         width = len(header.names)
         data = [self._padded(each).fields for each in records[header.start : len(records) - len(cut)]]
         self._types.learn([row for row in data if len(row) >= width and any(row) and not any(row[width:])])
-        others.note_ordered_texts(self._options.ordered_by or {}, header.names, data)
         self._report()
 
     def _find_dialect(self, lines: list[str], names: Sequence[str]) -> Dialect:
@@ -159,8 +158,9 @@ class CSVParser(GuessingParser[Any]):
         # Spreadsheets write semicolons in the countries where 1.234 is more than a thousand.
         spelling = options.spelling._replace(prefer_point=dialect.delimiter != ";" and not self._is_continental)
         others = TableFindings(self.findings, self.path, dialect.delimiter)
+        uses = options.uses if self.findings.follows_uses() or options.types else NO_USES
         self._types = RowTypes(
-            options.types, names, spelling, added=self.added, others=others, given=options.given_types
+            options.types, names, spelling, added=self.added, others=others, given=options.given_types, uses=uses
         )
 
     def _report(self) -> None:
@@ -307,6 +307,7 @@ class CSVParser(GuessingParser[Any]):
         state = super().snapshot() | {"start": self._start, "columns": self._names, "dialect": self._given}
         if self._names:
             state |= {"dialect": self._records.dialect._asdict(), "layout": self._layout, "types": self._learned}
+        state["follows_uses"] = self.findings.follows_uses()
         return state | {"dotted_dates": self._is_continental, "as_earlier": self._as_earlier}
 
     def restore(self, state: dict[str, Any]) -> None:
@@ -316,6 +317,8 @@ class CSVParser(GuessingParser[Any]):
         self._given = state.get("dialect", {}) | self._given
         self._is_continental = state.get("dotted_dates", False)
         self._as_earlier = state.get("as_earlier", True)
+        if not state.get("follows_uses"):
+            self.findings.note_earlier_release()
         if state.get("columns"):
             self._use(Dialect(**self._given), state["columns"])
             self._types.restore(state.get("types"))
