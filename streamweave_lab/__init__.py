@@ -32,6 +32,7 @@ from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.graph.supervision import Supervision
 from streamweave_lab.installation import VERSION as _VERSION
 from streamweave_lab.operators.looking.facts import Withheld
+from streamweave_lab.operators.windows.calendar import Calendar
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Sliding, Tumbling
 from streamweave_lab.tracebacks.hooks import shorten_tracebacks as _shorten_tracebacks
 
@@ -120,6 +121,7 @@ __all__ = [
     "AsyncSource",
     "Batch",
     "Batches",
+    "Calendar",
     "Chunk",
     "Collect",
     "CombineLatest",

@@ -76,7 +76,7 @@ def graph_of_shard(
     graph = copy(plan.graph)
     graph.name, graph.continues_counts = shard_name(plan.graph.name, shard), True
     graph.supervise = {name: how for name, how in graph.supervise.items() if name in here}
-    graph.cluster_run = outgoing.run
+    graph.cluster_run, graph._whole = outgoing.run, plan.graph
     graph.nodes, graph.edges = receives | here | sends, tuple(edges)
     return graph
 

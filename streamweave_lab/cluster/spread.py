@@ -15,6 +15,7 @@ from streamweave_lab.connectors.base.splits.in_splits import InSplits
 from streamweave_lab.engine.queue import Queue
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.names.picking import is_same_pick
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.port import Edge
@@ -271,7 +272,7 @@ class _Planner:
         keys = [node.key_for(edge.target.name) for edge in edges]
         if self._shards > 1:
             for edge, key in zip(edges, keys, strict=True):
-                if edge.source.name == "error" or self._divided.get(edge.source.node.name) != key:
+                if edge.source.name == "error" or not is_same_pick(self._divided.get(edge.source.node.name), key):
                     self._edges[id(edge)] = EdgePlan(edge, "by key", key, self._marks[edge.source.node.name])
         self._place(node, self._everywhere, "keeps something for each key")
         if type(node) in _SAME_ITEMS and keys[0] is not None:
@@ -289,7 +290,7 @@ class _Planner:
 
     def _keep_divided(self, node: Node, edges: list[Edge]) -> None:
         keys = [None if edge.source.name == "error" else self._divided.get(edge.source.node.name) for edge in edges]
-        if type(node) in _SAME_ITEMS and (key := keys[0]) is not None and keys.count(key) == len(keys):
+        if type(node) in _SAME_ITEMS and (key := keys[0]) is not None and all(is_same_pick(key, each) for each in keys):
             self._divided[node.name] = key
 
     def _homes(self) -> Iterator[int]:

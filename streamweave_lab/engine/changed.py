@@ -60,7 +60,14 @@ def say_under_the_cell(run: str, line: str, *, is_warning: bool = False) -> None
 
 
 def warn_under_the_cell(run: str, happened: EventStatus, *, is_live: bool) -> None:
-    """Observe a run, and print the warnings that running a cell again can cause."""
-    is_warning = happened.level == "warning" and happened.event in (_OF_A_LIVE_RUN if is_live else _OF_ANY_RUN)
-    if is_warning or (is_live and happened.event == "run.windows_closed"):
+    """Observe a run, and print the warnings about its results, and those that running a cell again can cause.
+
+    The console of a live run shows the other warnings about its input. A run of `run_to_end()` has no console.
+    """
+    event, is_warning = happened.event, happened.level == "warning"
+    if is_live:
+        is_shown = is_warning and (event in _OF_A_LIVE_RUN or event.startswith("data."))
+    else:
+        is_shown = is_warning and (event in _OF_ANY_RUN or event.startswith(("data.", "source.")))
+    if is_shown or (is_live and event == "run.windows_closed"):
         say_under_the_cell(run, happened.message, is_warning=True)

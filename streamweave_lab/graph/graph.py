@@ -67,6 +67,9 @@ class Graph(OwnNames):
     cluster_run: int | None = None
     """Of a shard: the number of the cluster's run. Nodes that ended in that run stay ended when the shard resumes."""
 
+    _whole: Graph | None = None
+    """Of a shard: the graph of which it is a part."""
+
     _has_temporary_store: bool = False
     """Of a shard: whether its store ends with the cluster's run."""
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timezone
 from decimal import Decimal
 from functools import lru_cache
 from itertools import chain
@@ -187,12 +187,19 @@ def _for_pandas(pandas: Any, values: list[Any]) -> Any:
 
 
 def _in_one_zone(values: list[Any], kinds: set[type]) -> list[Any]:
-    """Return times of several zones in UTC, because a column has one zone. Return other values as they are."""
+    """Return times of several zones in UTC, because a column has one zone. Return other values as they are.
+
+    Keys in an hour that the clocks repeat have a fixed offset, and get the zone of the other times back.
+    """
     if not all(issubclass(kind, datetime) for kind in kinds):
         return values
     zones = [value.tzinfo for value in values if value is not None]
     if None in zones or all(zone is zones[0] or str(zone) == str(zones[0]) for zone in zones):
         return values
+    named = next((zone for zone in zones if type(zone) is not timezone), UTC)
+    in_named = [value and value.astimezone(named) for value in values]
+    if all(old is None or old.utcoffset() == new.utcoffset() for old, new in zip(values, in_named, strict=True)):
+        return in_named
     return [value and value.astimezone(UTC) for value in values]
 
 

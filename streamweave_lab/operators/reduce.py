@@ -14,10 +14,12 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.copying import CONTAINER_TYPES
+from streamweave_lab.graph.functions import function_name
 from streamweave_lab.graph.names.ordered import OrdersFields
-from streamweave_lab.graph.names.picking import Names, expression_of, names_of, picker
+from streamweave_lab.graph.names.picking import Names, expression_of, may_be_mistaken_text, names_of, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
+from streamweave_lab.graph.values.order import doubt_order_of_texts
 from streamweave_lab.operators.copies import (
     PIECE,
     TooLargeError,
@@ -420,6 +422,9 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, OrdersFi
             check_value(self, "by", value)
         check_order(value)
         values, items = self._best.get(key, ((), ()))
+        if type(value) is str and values and may_be_mistaken_text(self._by):
+            for known in (values[0], values[-1]):
+                doubt_order_of_texts(f"by={function_name(self._by)}", value, known)
         if len(values) == self._k and not values[0] < value:
             return None
         # Worst first. Of equal items the earlier ones are better, so the new one goes before them.

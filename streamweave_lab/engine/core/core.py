@@ -16,6 +16,7 @@ from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.clean_ups import CleanUps
 from streamweave_lab.engine.core.code_marks import code_at_the_start
 from streamweave_lab.engine.core.columns.plan import ColumnPlan
+from streamweave_lab.engine.core.doubts import NodeDoubts
 from streamweave_lab.engine.core.error_kinds import ErrorKind
 from streamweave_lab.engine.core.failed_frames import FailedFrames
 from streamweave_lab.engine.core.fusion import chains
@@ -47,6 +48,7 @@ from streamweave_lab.graph.batch import Barrier, Failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.values.doubts import WORKING
 from streamweave_lab.operators.exact_time import Grid, exact, granularity
 from streamweave_lab.status.refusals import EXAMPLES
 
@@ -162,6 +164,7 @@ class Core:
         adapting = self.batch_size is None
         self._in_turn = True
         self.turn_began = now
+        outer, WORKING.run = WORKING.run, self
         try:
             while (runnable := self.runnable) and now < until and not self.paused:
                 if self._gathering:
@@ -189,7 +192,7 @@ class Core:
             self._raised(error)
         finally:
             self._in_turn = False
-            self.current = None
+            self.current, WORKING.run = None, outer
         if self.changed:
             self.update_activity(self.changed, now)
         if now >= self.recent.due:
@@ -207,6 +210,7 @@ class Core:
         until = now + TURN_SECONDS
         reached, able = 0, self._plain & ~(self.restarting | self.held_by_drill)
         self._in_turn = True
+        outer, WORKING.run = WORKING.run, self
         try:
             while (changed := self.changed) and now < until:
                 if self.paused or self.halted or self.failing:
@@ -230,10 +234,20 @@ class Core:
             self._raised(error)
         finally:
             self._in_turn = False
-            self.current = None
+            self.current, WORKING.run = None, outer
         for state, taken, turn_began, ended in turns:
             self._account_turn(state, taken, turn_began, ended)
         self.update_activity(self.changed | reached, now)
+
+    def doubts_at_work(self) -> NodeDoubts | None:
+        """Return the Doubts of the node whose turn it is."""
+        state = self.current
+        if state is None:
+            return None
+        if state.chain is not None:
+            state = state.chain.at_work()
+        state.doubts = state.doubts or NodeDoubts(state)
+        return state.doubts
 
     def update_activity(self, changed: int, now: float) -> None:
         """Assess again what these nodes are doing, account for the time until now, and give the sources credit."""

@@ -34,6 +34,7 @@ from streamweave_lab.status.losses import (
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
+    from streamweave_lab.engine.core.doubts import NodeDoubts
     from streamweave_lab.engine.core.lateness.gauge import Gauge
 
 
@@ -111,6 +112,9 @@ class NodeRunner:
 
     gauge: Gauge | None = None
     """Set if the node can find items late."""
+
+    doubts: NodeDoubts | None = None
+    """Set once an expression of the node has met an ambiguous value or an absent field."""
 
     reading: Channel
     """The input of the batch that the logic has got last."""
@@ -385,6 +389,8 @@ class NodeRunner:
         self._pass_last(Barrier(self.core.epoch, last=True), ends=False)
 
     def _pass_last(self, barrier: Barrier, *, ends: bool = True) -> None:
+        if self.doubts is not None:
+            self.doubts.input_ended()
         if not barrier.suspend:
             self.is_complete = True
             self.promise_all()

@@ -2,29 +2,27 @@
 
 from __future__ import annotations
 
-import operator
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.comparing import comparer, member_of
-from streamweave_lab.graph.names.fields import field_reader, is_missing
+from streamweave_lab.graph.names.on_rows import condition_of, function_of
+from streamweave_lab.graph.values.casting import TYPES
+from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.graph.values.order import member_of
 from streamweave_lab.showing import show
 
 Function = Callable[[Any], Any]
 
-COMPARISONS: dict[str, Callable[[Any, Any], Any]] = {
-    "==": operator.eq, "!=": operator.ne, "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge,
-}  # fmt: skip
-ARITHMETIC: dict[str, Callable[[Any, Any], Any]] = {
-    "+": operator.add, "-": operator.sub, "*": operator.mul, "/": operator.truediv, "//": operator.floordiv,
-    "%": operator.mod, "**": operator.pow,
-}  # fmt: skip
+_METHODS = ("cast", "fill_null", "is_in", "is_null", "round")
 _ELSEWHERE = {
     name: f"write {instead}"
     for names, instead in (
         ("isin", ".is_in(…)"),
+        ("astype", ".cast(float)"),
+        ("fillna fill_nan coalesce", ".fill_null(…)"),
+        ("struct field get", 'sw.col("place")["city"] for a nested field'),
         ("isna isnull is_nan", ".is_null()"),
         ("notna notnull is_not_null", '~sw.col("temp").is_null()'),
         ("between is_between", '(sw.col("temp") >= 0) & (sw.col("temp") <= 40)'),
@@ -33,6 +31,8 @@ _ELSEWHERE = {
     for name in names.split()
 }
 """What to write for the methods that pandas and Polars have."""
+_MOST_DIGITS = 22
+"""Up to here, a float holds a power of ten exactly."""
 DEEPEST = 100
 """How many operators may be nested in an expression. Each is a level of calls."""
 
@@ -40,12 +40,16 @@ DEEPEST = 100
 def col(name: str) -> Expression:
     """Return the field `name` of an item, to calculate with: `sw.Filter("warm", sw.col("temp") > 20)`.
 
-    A field is a key of a dict, or an attribute of any other item. Expressions have comparisons, arithmetic, `&`, `|`,
-    `~`, `is_in` and `is_null`, and go wherever a function of an item goes. For anything else, write a function.
+    A field is a key of a dict, or an attribute of any other item; `sw.col("place")["city"]` is a nested one.
+    Expressions have comparisons, arithmetic, `&`, `|`, `~`, `cast`, `fill_null`, `is_in`, `is_null` and `round`, and go
+    wherever a function of an item goes. For anything else, write a function.
 
-    None, NaN and NaT are missing values. As in SQL, a comparison or calculation with one is missing too, and so is its
-    opposite; a Filter keeps only what is true. `missing | True` is true, and `missing & False` is false. A time may
-    be compared with ISO text, as in `sw.col("at") >= "2024-03-01"`.
+    None, NaN and NaT are missing values, and so is a key that only some dicts have. As in SQL, a comparison or
+    calculation with one is missing too, and so is its opposite; a Filter keeps only what is true. `missing | True` is
+    true, and `missing & False` is false. Between two whole numbers, `&` and `|` work on their bits.
+
+    A constant takes the type of its column: 19.99 equals that decimal, a date is its midnight, and a time may be ISO
+    text, as in `sw.col("at") >= "2024-03-01"`. Times with a zone are instants, also across a clock change.
 
     Raises: GraphError if `name` is not text.
     """
@@ -61,8 +65,7 @@ def _binary(symbol: str, *, reflected: bool = False) -> Callable[[Expression, ob
                 raise GraphError(f"{self} {symbol} {show(other)} is always missing; write {_inner(self)}.is_null()")
             if isinstance(other, list | set | frozenset) and symbol in ("==", "!="):
                 raise GraphError(f"{self} {symbol} … has several values; write {_inner(self)}.is_in(…)")
-            is_of_numpy = type(other).__module__ == "numpy" and other.dtype.kind in "biuf" and not other.ndim
-            other = Expression("value", other.item() if is_of_numpy else other)
+            other = _operand(other)
         return Expression(symbol, *((other, self) if reflected else (self, other)))
 
     return method
@@ -90,6 +93,7 @@ class Expression:
     __and__, __rand__ = _binary("&"), _binary("&", reflected=True)
     __or__, __ror__ = _binary("|"), _binary("|", reflected=True)
     __hash__ = object.__hash__
+    __iter__ = None  # or Python would iterate with __getitem__
 
     def __eq__(self, other: object) -> Expression:  # type: ignore[override]  # it builds an expression
         if isinstance(other, type):  # inspect.signature asks `f in (type, object)`
@@ -107,6 +111,46 @@ class Expression:
 
     def __abs__(self) -> Expression:
         return Expression("abs", self)
+
+    def __round__(self, digits: int = 0) -> Expression:
+        return self.round(digits)
+
+    def __getitem__(self, name: str) -> Expression:
+        """Return a nested field. It is missing if the outer value is."""
+        if not isinstance(name, str):
+            raise GraphError(
+                f'{_inner(self)}[…] needs the name of a nested field, such as "city", not {show(name, 80)}'
+            )
+        return Expression("part", self, name)
+
+    def cast(self, to: type) -> Expression:
+        """Return the value as int, float, Decimal, str, bool, date or datetime. An item that has none is refused.
+
+        As in DuckDB, `cast(int)` rounds to the nearest whole number. Dates and times are read from ISO text, and from
+        numbers such as 20240301. Blank text becomes a missing value. Raises: GraphError for another type.
+        """
+        if not any(to is each for each in TYPES):
+            names = ", ".join(each.__name__ for each in TYPES)
+            raise GraphError(f"{_inner(self)}.cast() needs one of the types {names}, not {show(to, 80)}")
+        return Expression("cast", self, to.__name__)
+
+    def fill_null(self, value: Any) -> Expression:
+        """Return `value`, a constant or an expression, where this one is missing. Raises: GraphError for None."""
+        if not isinstance(value, Expression) and (is_missing(value) or callable(value)):
+            raise GraphError(f"{_inner(self)}.fill_null() needs a value or an expression, not {show(value, 80)}")
+        return Expression("fill_null", self, _operand(value))
+
+    def round(self, digits: int = 0) -> Expression:
+        """Return the number with so many digits after the point; -2 gives hundreds. As in SQL, 2.5 becomes 3.
+
+        Raises: GraphError unless `digits` is a whole number from -22 to 22.
+        """
+        if type(digits) is not int or abs(digits) > _MOST_DIGITS:
+            raise GraphError(
+                f"{_inner(self)}.round() needs a whole number of digits from -{_MOST_DIGITS} to {_MOST_DIGITS}, "
+                f"not {show(digits, 80)}"
+            )
+        return Expression("round", self, digits)
 
     def is_in(self, values: Iterable[Any]) -> Expression:
         """Return whether the value is one of `values`. Raises: GraphError for a single text, or unhashable values."""
@@ -133,7 +177,7 @@ class Expression:
     if not TYPE_CHECKING:  # type checkers would accept every name
 
         def __getattr__(self, name: str) -> NoReturn:
-            hint = _ELSEWHERE.get(name, "it has only is_in and is_null; for anything else, write a function")
+            hint = _ELSEWHERE.get(name, f"it has only {', '.join(_METHODS)}; for anything else, write a function")
             raise AttributeError(f"an expression has no {name!r}; {hint}", name=name)
 
     def __call__(self, item: Any) -> Any:
@@ -155,6 +199,10 @@ class Expression:
                 return f"{_inner(inner)}.is_in({show(sorted(values, key=repr))})"
             case "is_null", (inner,):
                 return f"{_inner(inner)}.is_null()"
+            case "cast" | "fill_null" | "round", (inner, argument):
+                return f"{_inner(inner)}.{self.symbol}({argument})"
+            case "part", (inner, name):
+                return f"{_inner(inner)}[{name!r}]"
             case "abs", (inner,):
                 return f"abs({inner})"
             case symbol, (inner,):
@@ -169,7 +217,14 @@ class Expression:
     @cached_property
     def function(self) -> Function:
         """A plain function that does the same, and is quicker to call. It has this expression as `expression`."""
-        function = _function(self)
+        return self._named(function_of(self))
+
+    @cached_property
+    def _condition(self) -> Function:
+        """The same for a node that asks whether the value is true."""
+        return self._named(condition_of(self))
+
+    def _named(self, function: Function) -> Function:
         vars(function)["expression"] = self
         function.__name__ = function.__qualname__ = repr(self)
         return function
@@ -177,7 +232,7 @@ class Expression:
     @cached_property
     def _is_member(self) -> Callable[[Any], bool]:
         """The test of an `is_in`. It is made once, because columns need it for each block and a list may be long."""
-        return member_of(self.operands[1])
+        return member_of(repr(self), self.operands[1])
 
     def _fields(self) -> Iterator[str]:
         if self.symbol == "field":
@@ -188,98 +243,12 @@ class Expression:
 
 
 def _inner(expression: Expression) -> str:
-    is_operator = expression.symbol not in ("field", "value", "is_in", "is_null", "abs")
+    is_operator = expression.symbol not in ("field", "value", "part", "abs", *_METHODS)
     return f"({expression})" if is_operator else repr(expression)
 
 
-def _function(expression: Expression) -> Function:
-    symbol, operands = expression.symbol, expression.operands
-    if symbol == "field":
-        return field_reader(operands[0])
-    if symbol == "value":
-        return lambda _item: operands[0]
-    first, *others = (each.function for each in operands if isinstance(each, Expression))
-    if symbol == "tuple":
-        parts = (first, *others)
-        return lambda item: tuple([part(item) for part in parts])
-    if symbol == "is_null":
-        return lambda item: first(item) is None
-    if symbol in ("&", "|"):
-        return _logic(first, others[0], decides=symbol == "|")
-    if others:
-        return _calculation(expression, first, others[0])
-    if symbol == "is_in":
-        return _membership(expression, first)
-    unary: dict[str, Function] = {"~": operator.not_, "negative": operator.neg, "abs": abs}
-    apply = unary[symbol]
-    return lambda item: None if (value := first(item)) is None else apply(value)
-
-
-def _membership(expression: Expression, read: Function) -> Function:
-    constants, is_member = expression.operands[1], expression._is_member
-
-    def is_in(item: Any) -> bool | None:
-        if (value := read(item)) is None:
-            return None
-        try:
-            return is_member(value)
-        except TypeError as error:
-            raise _unfit(expression, value, next(iter(constants), value), error) from None
-
-    return is_in
-
-
-def _logic(left: Function, right: Function, *, decides: bool) -> Function:
-    """Return `&` or `|`. If one side has the truth `decides`, that is the result, and the right side is not needed."""
-
-    def logic(item: Any) -> bool | None:
-        if (one := left(item)) is not None and bool(one) is decides:
-            return decides
-        if (other := right(item)) is not None and bool(other) is decides:
-            return decides
-        return None if one is None or other is None else not decides
-
-    return logic
-
-
-def _calculation(expression: Expression, left: Function, right: Function) -> Function:
-    symbol, last = expression.symbol, expression.operands[1]
-    apply = (COMPARISONS | ARITHMETIC)[symbol]
-
-    def calculate(item: Any) -> Any:
-        one, other = left(item), right(item)
-        if one is None or other is None:
-            return None
-        try:
-            value = apply(one, other)
-        except TypeError as error:
-            raise _unfit(expression, one, other, error) from None
-        return None if type(value) is float and value != value else value
-
-    if last.symbol != "value" or symbol not in COMPARISONS:
-        return calculate
-    constant = last.operands[0]
-    carefully, plain = (
-        comparer(apply, constant),
-        {str: (str,), int: (float, int), float: (float, int)}.get(type(constant), ()),
-    )
-
-    def compare(item: Any) -> Any:  # most filters are this, and it saves a call
-        if (value := left(item)) is None:
-            return None
-        try:
-            return apply(value, constant) if type(value) in plain else carefully(value)
-        except TypeError as error:
-            raise _unfit(expression, value, constant, error) from None
-
-    return compare
-
-
-def _unfit(expression: Expression, one: Any, other: Any, error: TypeError) -> TypeError:
-    is_text = isinstance(one, str) != isinstance(other, str)
-    remedy = (
-        "; one side is text, so change the constant, or the type of the field (for a file, with types=)"
-        if is_text
-        else ""
-    )
-    return TypeError(f"{expression}: {error}{remedy}")
+def _operand(value: Any) -> Expression:
+    if isinstance(value, Expression):
+        return value
+    is_of_numpy = type(value).__module__ == "numpy" and value.dtype.kind in "biuf" and not value.ndim
+    return Expression("value", value.item() if is_of_numpy else value)

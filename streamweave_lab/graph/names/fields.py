@@ -11,41 +11,55 @@ from types import BuiltinMethodType, MethodType
 from typing import Any
 
 from streamweave_lab.errors import NoSuchFieldError
+from streamweave_lab.graph.values.doubts import doubts_at_work
+from streamweave_lab.graph.values.equality import settled
+from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.showing import show
 
-_NEVER_MISSING = frozenset((str, int, bool, datetime, date, bytes, type(None)))
+_NEVER_MISSING = frozenset((str, int, bool, date, bytes, type(None)))
 _MOST_SEARCHED, _MOST_LISTED = 1000, 12
 
 
-def field_reader(name: str) -> Callable[[Any], Any]:
+def field_reader(name: str, *, settle: bool = True, is_nested: bool = False) -> Callable[[Any], Any]:
     """Return a function that reads a key of a mapping, or an attribute of any other item.
 
-    It returns None for NaN, NaT and pandas' NA, and raises NoSuchFieldError if the item has no such field.
+    It returns None for NaN, NaT and pandas' NA, and for a key that a row lacks if the working node excuses that. Else
+    it raises NoSuchFieldError if the item has no such field. With `settle`, times come as `settled` returns them.
     """
+    found = False
+    as_they_are = _NEVER_MISSING if settle else _NEVER_MISSING | {datetime}
 
     def read(item: Any) -> Any:
+        nonlocal found
         try:
             value = item[name] if type(item) is dict else _field(item, name)
         except KeyError:
-            raise _no_field(item, name) from None
+            if not _is_excused(item, name, was_found, is_nested=is_nested):
+                raise _no_field(item, name) from None
+            return None
+        found = True
         kind = type(value)
         if kind is float:
             return value if value == value else None
-        return value if kind in _NEVER_MISSING or not is_missing(value) else None
+        if kind in as_they_are:
+            return value
+        if kind is not datetime and is_missing(value):
+            return None
+        return settled(value) if settle else value
+
+    def was_found() -> bool:
+        return found
 
     return read
 
 
-def is_missing(value: Any) -> bool:
-    """Return whether a value is None, NaN, NaT or pandas' NA."""
-    if value is None or type(value).__name__ == "NAType":
-        return True
-    if isinstance(value, list | tuple | dict) or getattr(value, "ndim", None):
-        return False
-    try:
-        return bool(value != value)
-    except (ArithmeticError, TypeError, ValueError):
-        return False
+def hint_for(name: str, item: Any) -> str:
+    """Return the end of a message about a field that an item lacks."""
+    known = names_in(item)
+    outer, _, inner = name.partition(".")
+    if inner and outer in known:
+        return f"for a nested field, write sw.col({show(outer, 80)})[{show(inner, 80)}]"
+    return nearest_names(name, known)
 
 
 def nearest_names(name: str, known: list[str]) -> str:
@@ -94,15 +108,23 @@ def _is_envelope(item: Any) -> bool:
     return isinstance(item, tuple) and hasattr(type(item), "_inner")
 
 
+def _is_excused(item: Any, name: str, was_found: Callable[[], bool], *, is_nested: bool) -> bool:
+    """Return whether the field counts as missing. Objects have the fields of their class, so they get no excuse."""
+    row = item._inner() if _is_envelope(item) else item
+    kind: type = type(row)
+    doubts = doubts_at_work() if _has_keys(kind) else None
+    return doubts is not None and doubts.excuses(name, item, was_found, is_nested=is_nested)
+
+
 def _no_field(item: Any, name: str) -> NoSuchFieldError:
-    nearest = nearest_names(name, _names_in(item))
-    return NoSuchFieldError(f"the {type(item).__name__} has no field {show(name, 80)}; {nearest}")
+    return NoSuchFieldError(f"the {type(item).__name__} has no field {show(name, 80)}; {hint_for(name, item)}")
 
 
-def _names_in(item: Any) -> list[str]:
+def names_in(item: Any) -> list[str]:
+    """Return the names of the fields of an item."""
     kind: type = type(item)
     if _has_keys(kind):
         return [each for each in islice(item.keys(), _MOST_SEARCHED) if isinstance(each, str)]
     public = (each for each in dir(item) if not each.startswith("_"))
     own = [] if kind.__module__ == "builtins" else [n for n in public if not callable(getattr(kind, n, None))]
-    return _names_in(item._inner()) + own if _is_envelope(item) else own
+    return names_in(item._inner()) + own if _is_envelope(item) else own

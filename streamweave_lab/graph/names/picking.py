@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import lru_cache
 from typing import Any, overload
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.names.expressions import Expression, col
+from streamweave_lab.graph.names.on_rows import is_meant_as_text
 from streamweave_lab.showing import show
 
 Names = str | Sequence[str]
@@ -29,11 +29,11 @@ def picker(owner: object, argument: str, pick: Any, *, needed: bool = False) -> 
     Raises: GraphError that names the owner, the argument and the remedy.
     """
     if isinstance(pick, str):
-        return _reader(pick)
+        return col(pick).function
     if isinstance(pick, Expression):
         return pick.function
     if is_named(pick):
-        return _reader(tuple(pick))
+        return Expression("tuple", *map(col, pick)).function
     if not callable(pick) and (needed or pick is not None):
         raise GraphError(f"{owner}: {argument}= needs a function, a field name or a list of names, not {show(pick)}")
     check_function(owner, argument, pick)
@@ -48,13 +48,9 @@ def predicate_of(owner: object, argument: str, pick: Callable[..., Any] | str) -
             f"{owner}: {argument}= needs a function, one field name or a condition, not {show(pick)}; "
             f'join conditions as in sw.col("a") & sw.col("b")'
         )
-    return picker(owner, argument, pick, needed=True)
-
-
-@lru_cache(maxsize=256)
-def _reader(names: str | tuple[str, ...]) -> Callable[[Any], Any]:
-    """Return one function for equal names, so that shards do not divide items by the same key twice."""
-    return (col(names) if isinstance(names, str) else Expression("tuple", *map(col, names))).function
+    function = picker(owner, argument, pick, needed=True)
+    expression = expression_of(function)
+    return function if expression is None else expression._condition
 
 
 def is_named(pick: object) -> bool:
@@ -76,8 +72,20 @@ def expression_of(f: object) -> Expression | None:
 def names_of(f: object) -> tuple[str, ...] | None:
     """Return the names if `f` only picks one field or a list of fields; otherwise None."""
     expression = expression_of(f)
-    if expression is None or expression.symbol not in ("field", "tuple"):
+    if expression is None:
         return None
-    return (
-        (expression.operands[0],) if expression.symbol == "field" else tuple(e.operands[0] for e in expression.operands)
-    )
+    parts = expression.operands if expression.symbol == "tuple" else (expression,)
+    return tuple(part.operands[0] for part in parts) if all(part.symbol == "field" for part in parts) else None
+
+
+def may_be_mistaken_text(f: object) -> bool:
+    """Return whether text from `f` may stand for numbers: it reads by name, and does not say `cast(str)`."""
+    expression = expression_of(f)
+    return expression is not None and not is_meant_as_text(expression)
+
+
+def is_same_pick(one: object, other: object) -> bool:
+    """Return whether two functions are sure to pick the same from each item."""
+    if (names := names_of(one)) is None:
+        return one == other
+    return names == names_of(other) and repr(expression_of(one)) == repr(expression_of(other))

@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy as np
 
-from streamweave_lab.graph.names.fields import is_missing
+from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.jupyter.charts.bars import MOST_LABELS, Histogram, LabelBars, side_by_side
 from streamweave_lab.jupyter.charts.plan import Plan
 from streamweave_lab.jupyter.charts.points import Codes, Part, Points, joined

@@ -8,7 +8,8 @@ from itertools import pairwise
 from numbers import Integral
 from typing import Any, Literal
 
-from streamweave_lab.graph.names.fields import is_missing, nearest_names
+from streamweave_lab.graph.names.fields import nearest_names
+from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.jupyter.charts.values import number_of, time_of
 from streamweave_lab.jupyter.tables.cells import EventTime, Values, is_number
 from streamweave_lab.showing import show

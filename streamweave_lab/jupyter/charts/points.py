@@ -13,7 +13,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.graph.names.fields import is_missing
+from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.jupyter.charts.plan import MOST_SERIES, Plan
 from streamweave_lab.jupyter.charts.values import Floats, milliseconds, numbers
 from streamweave_lab.showing import show

@@ -14,7 +14,7 @@ from numpy.typing import NDArray
 
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.graph.event_time import seconds_since
-from streamweave_lab.graph.names.fields import is_missing
+from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.jupyter.tables.cells import EventTime, amount, order_of
 from streamweave_lab.showing import DATES_BEGIN, DATES_END
 

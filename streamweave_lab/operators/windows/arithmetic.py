@@ -10,9 +10,11 @@ from datetime import timedelta
 from decimal import Decimal
 from functools import reduce
 from math import sqrt
-from operator import add, gt, lt, or_
+from operator import add, ge, gt, lt, or_
 from typing import Any, NamedTuple
 
+from streamweave_lab.graph.values.kinds import alike
+from streamweave_lab.graph.values.order import doubt_order_of_texts
 from streamweave_lab.operators.windows.ordering import check_order, check_orders
 from streamweave_lab.showing import show
 
@@ -59,7 +61,7 @@ def _total_of(one: Any, other: Any) -> Any:
         return one + other
     except TypeError:
         if one != 0 and other != 0:
-            raise
+            return add(*alike(one, other))
         return other if one == 0 else one
 
 
@@ -72,6 +74,8 @@ def summing(owner: str) -> Arithmetic:
         except TypeError:
             if isinstance(value, timedelta) and total == 0:
                 return value
+            if {type(total), type(value)} == {Decimal, float}:
+                return add(*alike(total, value))
             raise not_a_number(owner, value) from None
 
     def take(total: Any, values: list[Any]) -> Any:
@@ -161,29 +165,39 @@ def _merged_moments(one: _Moments, other: _Moments) -> _Moments:
     return one[0] + n, one[1], one[2] + s1 + n * by, one[3] + s2 + by * (2 * s1 + n * by)
 
 
-def extreme(*, greatest: bool) -> Arithmetic:
+def _check(owner: str | None, value: Any, known: Any) -> None:
+    """Check a value before it is compared with `known`. With `owner`, warn if numbers are ordered as text."""
+    if type(value) is not str:
+        check_order(value)
+    elif owner is not None:
+        doubt_order_of_texts(owner, value, known)
+
+
+def extreme(owner: str | None, *, greatest: bool) -> Arithmetic:
     """Return the arithmetic of a maximum or a minimum. Of equal values the earlier one stays."""
     beats, best = (gt, max) if greatest else (lt, min)
 
     def plus(known: Any, value: Any) -> Any:
         if type(value) is not float:
-            check_order(value)
+            _check(owner, value, known)
         return value if known is None or beats(value, known) else known
 
     def take(known: Any, values: list[Any]) -> Any:
+        if type(values[0]) is str:
+            return reduce(plus, values, known)
         check_orders(values)
         return best(values if known is None else [known, *values])
 
     return Arithmetic(None, plus, take, merge=lambda one, other: one if other is None else plus(one, other))
 
 
-def item_with(pick: Callable[[Any], Any] | None, *, greatest: bool) -> Arithmetic:
+def item_with(owner: str | None, pick: Callable[[Any], Any] | None, *, greatest: bool) -> Arithmetic:
     """Return the arithmetic that keeps the greatest or least of pairs `(value, item)`, and gives `pick(item)`."""
     beats = gt if greatest else lt
 
     def plus(known: Any, pair: tuple[Any, Any]) -> Any:
         if type(pair[0]) is not float:
-            check_order(pair[0])
+            _check(owner, pair[0], known and known[0])
         if known is None and pick is not None:
             pick(pair[1])  # so that a misspelt name fails now, and not when the window ends
         return pair if known is None or beats(pair[0], known[0]) else known
@@ -194,6 +208,24 @@ def item_with(pick: Callable[[Any], Any] | None, *, greatest: bool) -> Arithmeti
         return known[1] if pick is None else pick(known[1])
 
     return Arithmetic(None, plus, lambda known, pairs: reduce(plus, pairs, known), result)
+
+
+def in_order(owner: str | None, *, last: bool) -> Arithmetic:
+    """Return the arithmetic that keeps the first or last of pairs `(place, value)` by their places."""
+    beats = ge if last else lt
+
+    def plus(known: Any, pair: tuple[Any, Any]) -> Any:
+        if type(pair[0]) is not float:
+            _check(owner, pair[0], known and known[0])
+        return pair if known is None or beats(pair[0], known[0]) else known
+
+    def merge(one: Any, other: Any) -> Any:
+        return one if other is None else plus(one, other)
+
+    def result(known: Any) -> Any:
+        return None if known is None else known[1]
+
+    return Arithmetic(None, plus, lambda known, pairs: reduce(plus, pairs, known), result, merge)
 
 
 def _with_value(seen: set[Any], value: Any) -> set[Any]:

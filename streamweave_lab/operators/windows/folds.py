@@ -11,13 +11,14 @@ import builtins
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from decimal import Decimal
-from functools import reduce
+from functools import partial, reduce
 from operator import add
 from typing import Any, Generic, NamedTuple, TypeVar, cast, overload
 
 from streamweave_lab.graph.functions import check_function
-from streamweave_lab.graph.names.fields import is_missing
-from streamweave_lab.graph.names.picking import Names, expression_of, names_of, picker
+from streamweave_lab.graph.names.expressions import Expression
+from streamweave_lab.graph.names.picking import Names, expression_of, may_be_mistaken_text, names_of, picker
+from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.operators.windows import arithmetic
 from streamweave_lab.operators.windows.arithmetic import Arithmetic
 from streamweave_lab.operators.windows.ordering import NotANumberError, check_order, check_orders, is_nan
@@ -154,7 +155,7 @@ def mean(f: Any) -> Fold[Any, Any]:
     return Fold(
         (0, 0.0),
         step,
-        lambda seen: seen[1] / seen[0],
+        lambda seen: seen[1] / seen[0] if seen[0] else None,
         merge=merge,
         plain=True,
         at_once=AtOnce(f, take),
@@ -172,7 +173,7 @@ def min(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.m
     """
     value_of = _picked("min", f)
     if expression_of(value_of) is not None:
-        return _skipping("min", value_of, arithmetic.extreme(greatest=False))
+        return _skipping("min", value_of, arithmetic.extreme(_doubting("min", value_of), greatest=False))
 
     def step(smallest: Any, item: S) -> Any:
         value: Any = check_order(value_of(item))
@@ -185,14 +186,14 @@ def min(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.m
     def merge(one: Any, other: Any) -> Any:
         return other if other < one else one
 
-    return Fold(_NOTHING, step, merge=merge, plain=True, at_once=AtOnce(value_of, take), name="min", of=value_of)
+    return Fold(_NOTHING, step, _or_none, merge, plain=True, at_once=AtOnce(value_of, take), name="min", of=value_of)
 
 
 def max(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.max
     """Find the greatest value of a field, or the greatest `f(item)`. The rules are those of `sw.min`."""
     value_of = _picked("max", f)
     if expression_of(value_of) is not None:
-        return _skipping("max", value_of, arithmetic.extreme(greatest=True))
+        return _skipping("max", value_of, arithmetic.extreme(_doubting("max", value_of), greatest=True))
 
     def step(greatest: Any, item: S) -> Any:
         value: Any = check_order(value_of(item))
@@ -205,7 +206,7 @@ def max(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.m
     def merge(one: Any, other: Any) -> Any:
         return other if other > one else one
 
-    return Fold(_NOTHING, step, merge=merge, plain=True, at_once=AtOnce(value_of, take), name="max", of=value_of)
+    return Fold(_NOTHING, step, _or_none, merge, plain=True, at_once=AtOnce(value_of, take), name="max", of=value_of)
 
 
 def std(f: Callable[[S], float] | str) -> Fold[S, float | None]:
@@ -217,17 +218,27 @@ def std(f: Callable[[S], float] | str) -> Fold[S, float | None]:
     return _skipping("std", value_of, arithmetic.deviating(written("std", value_of)))
 
 
-def first(f: Callable[[S], V] | Names) -> Fold[S, V]:
-    """Keep the value of a field, or `f(item)`, that arrived first.
+def first(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = None) -> Fold[S, V]:
+    """Keep the value of a field, or `f(item)`, that arrived first; with `by`, that of the item with the least `by`.
 
+        sw.first("price", by="at")  # the opening price, in whichever order the trades arrive
+
+    Of items with equal `by`, the earlier one stays, and items whose `by` is missing are skipped.
     Missing values of a field are skipped, and the first of none is None. An item for which a function gives NaN or None
-    leaves by `error`. Sessions keep their items for this fold, to know the order when two of them become one.
+    leaves by `error`. Without `by`, sessions keep their items, to know the order when two of them become one.
     """
+    if by is not None:
+        return _in_order("first", f, by)
     return _skipping("first", _picked("first", f), arithmetic.FIRST)
 
 
-def last(f: Callable[[S], V] | Names) -> Fold[S, V]:
-    """Keep the value of a field, or `f(item)`, that arrived last. The rules are those of `sw.first`."""
+def last(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = None) -> Fold[S, V]:
+    """Keep the value of a field, or `f(item)`, that arrived last; with `by`, that of the item with the greatest `by`.
+
+    Of items with equal `by`, the later one stays. The other rules are those of `sw.first`.
+    """
+    if by is not None:
+        return _in_order("last", f, by)
     return _skipping("last", _picked("last", f), arithmetic.LAST)
 
 
@@ -325,11 +336,39 @@ def _reader(name: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
 def _item_with(name: str, by: Any, pick: Any) -> Fold[Any, Any]:
     f = _picked(name, by, "by")
     value_of, picked = _reader(name, f), picker(f"sw.{name}()", "pick", pick)
-    how = arithmetic.item_with(picked, greatest=name == "max_by")
+    how = arithmetic.item_with(_doubting(name, f), picked, greatest=name == "max_by")
     made = _skipping(name, f, how, lambda item: None if (value := value_of(item)) is None else (value, item))
     if pick is None:
         return replace(made, columns=())
     return replace(made, columns=names_of(picked)) if isinstance(pick, list | tuple) else made
+
+
+def _in_order(name: str, f: Any, by: Any) -> Fold[Any, Any]:
+    """Return `first` or `last` by a field. Its `of` gives both the place in the order and the value."""
+    picks = _picked(name, by, "by"), _picked(name, f)
+    place_of, value_of = (_reader(name, each) for each in picks)
+
+    def read(item: Any) -> tuple[Any, Any] | None:
+        place, value = place_of(item), value_of(item)
+        return None if place is None or value is None else (place, value)
+
+    expressions = [each for each in map(expression_of, picks) if each is not None]
+    both = Expression("tuple", *expressions).function if len(expressions) == 2 else partial(_both, *picks)
+    how = arithmetic.in_order(_doubting(name, picks[0]), last=name == "last")
+    return _skipping(f"{name}_by", both, how, read)
+
+
+def _both(one: Callable[[Any], Any], other: Callable[[Any], Any], item: Any) -> tuple[Any, Any]:
+    return one(item), other(item)
+
+
+def _doubting(name: str, f: Callable[[Any], Any]) -> str | None:
+    """Return how to name a fold in a warning that it orders numbers as text; None if its user has chosen that."""
+    return written(name, f) if may_be_mistaken_text(f) else None
+
+
+def _or_none(value: Any) -> Any:
+    return None if value is _NOTHING else value
 
 
 def _plus(total: Any, value: Any) -> Any:

@@ -40,7 +40,7 @@ def test_iso_text_stands_for_a_time_in_the_zone_of_the_value(value: Any, text: s
 
 
 @pytest.mark.parametrize(
-    ("value", "constant"), [("5", 5), (5, "5"), (NOON, NOON.replace(tzinfo=UTC)), (NOON, "2024-03-01T12:00Z")]
+    ("value", "constant"), [("5", 5), (NOON, NOON.replace(tzinfo=UTC)), (NOON, "2024-03-01T12:00Z")]
 )
 def test_values_that_look_alike_and_are_never_equal_are_refused(value: Any, constant: Any) -> None:
     with pytest.raises(TypeError, match=r"text of a number|has a zone"):

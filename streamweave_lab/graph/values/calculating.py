@@ -1,0 +1,64 @@
+"""Calculate with two values as SQL does, where Python's own operators would mislead."""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Callable
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal
+from math import isfinite
+from numbers import Integral
+from typing import Any
+
+from streamweave_lab.graph.values.equality import settled
+from streamweave_lab.graph.values.kinds import INSTANT, NUMBER, alike, kind_of_value
+from streamweave_lab.graph.values.missing import is_missing
+
+_DAY = timedelta(days=1)
+_HALF_UP = Context(MAX_PREC, ROUND_HALF_UP)
+
+
+def calculated(apply: Callable[[Any, Any], Any], one: Any, other: Any) -> Any:
+    """Return `apply(one, other)` for two values that are not missing; None if it has no value, as the root of -1.
+
+    Times with a zone are instants: an hour later is 3,600 seconds later, also across a clock change.
+    """
+    one, other = alike(one, other)
+    if apply is operator.pow and (isinstance(one, Decimal) or isinstance(other, Decimal)) and other % 1:
+        one, other = float(one), float(other)
+    if isinstance(one, timedelta) and isinstance(other, date) and apply is operator.add:
+        one, other = other, one
+    if type(one) is date and isinstance(other, timedelta) and other % _DAY:  # Python would leave out the hours
+        one = datetime.combine(one, time())
+    if kind_of_value(one) == INSTANT:
+        value = apply(one.astimezone(UTC), other)
+        return settled(value.astimezone(one.tzinfo)) if isinstance(value, datetime) else value
+    value = apply(one, other)
+    if isinstance(value, complex) and not isinstance(one, complex) and not isinstance(other, complex):
+        return None
+    return None if is_missing(value) else value
+
+
+def bits_of(value: Any) -> int | None:
+    """Return the whole number that a value is; None if it is no number. Raises: TypeError for a fraction.
+
+    pandas keeps whole numbers as floats if some are missing.
+    """
+    if kind_of_value(value) != NUMBER:
+        return None
+    if not isinstance(value, Integral) and (not isfinite(value) or value % 1):
+        raise TypeError("& and | work on the bits of whole numbers; for a condition, compare each side, as in != 0")
+    return int(value)
+
+
+def rounded(value: Any, digits: int) -> Any:
+    """Return a number of the same type with so many digits after the point. A half goes away from zero."""
+    if kind_of_value(value) != NUMBER:
+        raise TypeError(f"only numbers can be rounded, not {type(value).__name__}")
+    if isinstance(value, Integral):
+        return value if digits >= 0 else int(rounded(Decimal(int(value)), digits))
+    exact = value if isinstance(value, Decimal) else Decimal(float(value))
+    if not exact.is_finite() or -int(exact.as_tuple().exponent) <= digits:
+        return value
+    nearest = exact.quantize(Decimal(1).scaleb(-digits), context=_HALF_UP)
+    return nearest if isinstance(value, Decimal) else float(nearest)

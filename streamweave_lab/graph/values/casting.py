@@ -1,0 +1,102 @@
+"""Turn a value into another type, as SQL's CAST does."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import date, datetime, time
+from decimal import Decimal
+from numbers import Integral
+from typing import Any
+
+from streamweave_lab.graph.values.calculating import rounded
+from streamweave_lab.graph.values.equality import settled
+from streamweave_lab.graph.values.kinds import NUMBER, TRUTH, as_written, is_numeral, kind_of_value
+from streamweave_lab.graph.values.missing import is_missing
+
+_TRUTHS = dict.fromkeys(("true", "t", "yes", "y", "1"), True) | dict.fromkeys(("false", "f", "no", "n", "0"), False)
+_COMPACT_TIMES = {8: "%Y%m%d", 12: "%Y%m%d%H%M", 14: "%Y%m%d%H%M%S"}
+
+
+def cast_value(value: Any, to: str) -> Any:
+    """Return a value that is not missing as the type with the name `to`. Blank text is missing, except as text.
+
+    Raises: ValueError if the type has no such value.
+    """
+    if isinstance(value, str) and to != "str":
+        value = value.strip()
+        if not value:
+            return None
+    try:
+        cast = CASTS[to](value)
+    except (ArithmeticError, TypeError) as error:
+        raise ValueError(str(error)) from None
+    return None if is_missing(cast) else cast
+
+
+def _to_int(value: Any) -> int:
+    if isinstance(value, float):
+        return round(value)
+    return int(rounded(_to_decimal(value), 0))
+
+
+def _to_float(value: Any) -> float:
+    return float(value if isinstance(value, str) else _number(value))
+
+
+def _to_decimal(value: Any) -> Decimal:
+    if isinstance(value, Decimal) or is_numeral(value):
+        return Decimal(value)
+    number = _number(value)
+    return Decimal(int(number)) if isinstance(number, Integral) else as_written(float(number))
+
+
+def _to_text(value: Any) -> str:
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    return format(value, "f") if isinstance(value, Decimal) else str(value)
+
+
+def _to_truth(value: Any) -> bool:
+    if isinstance(value, str) and value.lower() in _TRUTHS:
+        return _TRUTHS[value.lower()]
+    return bool(_number(value))
+
+
+def _to_date(value: Any) -> date:
+    return value if type(value) is date else _moment(value).date()
+
+
+def _to_datetime(value: Any) -> Any:
+    return settled(_moment(value))
+
+
+def _moment(value: Any) -> datetime:
+    if isinstance(value, date):
+        return value if isinstance(value, datetime) else datetime.combine(value, time())
+    if not isinstance(value, str) and _number(value) % 1:
+        raise ValueError("it is a fraction")
+    text = value if isinstance(value, str) else str(int(value))
+    if not text.isdigit():
+        return datetime.fromisoformat(text)
+    if len(text) not in _COMPACT_TIMES:
+        raise ValueError("it is not a number such as 20240301 or 202403011200")
+    return datetime.strptime(text, _COMPACT_TIMES[len(text)])
+
+
+def _number(value: Any) -> Any:
+    if kind_of_value(value) not in (NUMBER, TRUTH):
+        raise ValueError("it is not a number")
+    return value
+
+
+CASTS: dict[str, Callable[[Any], Any]] = {
+    "int": _to_int,
+    "float": _to_float,
+    "Decimal": _to_decimal,
+    "str": _to_text,
+    "bool": _to_truth,
+    "date": _to_date,
+    "datetime": _to_datetime,
+}
+TYPES = (int, float, Decimal, str, bool, date, datetime)
+"""The types that have a cast."""

@@ -1,0 +1,82 @@
+"""The kinds of values, and how two values of different types become comparable."""
+
+from __future__ import annotations
+
+import re
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from functools import lru_cache
+from numbers import Number
+from typing import Any
+
+NUMBER, TEXT, TRUTH = "number", "text", "truth value"
+LOCAL_TIME, INSTANT = "time without a zone", "time with a zone"
+
+GIVE_TYPES = "give the column its type, with types= of a file or with .cast(float)"
+"""The remedy for text that stands for something else."""
+
+_NUMERAL = re.compile(r"\s*[+-]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][+-]?[0-9]{1,4})?\s*")
+_KINDS: tuple[tuple[Any, str], ...] = (
+    (str, TEXT),
+    (bool, TRUTH),
+    (timedelta, "duration"),
+    (Number, NUMBER),
+    (date, LOCAL_TIME),
+    (time, "time of day"),
+    (bytes, "string of bytes"),
+)
+
+
+def kind_of_value(value: Any) -> str | None:
+    """Return the kind of a value in words; None for objects whose class alone knows what they equal."""
+    if isinstance(value, datetime) and value.tzinfo is not None:
+        return INSTANT
+    kind: type = type(value)
+    return _kind_of_type(kind)
+
+
+@lru_cache(maxsize=256)
+def _kind_of_type(kind: type) -> str | None:
+    if kind.__name__ == "UUID":
+        return "UUID"
+    return next((name for base, name in _KINDS if issubclass(kind, base)), None)
+
+
+def never_equal(one: Any, other: Any) -> str | None:
+    """Return a sentence if the kinds of two values, or of the parts of two tuples, rule out that they are equal."""
+    if type(one) is tuple and type(other) is tuple:
+        return next(filter(None, map(never_equal, one, other)), None)
+    first, second = kind_of_value(one), kind_of_value(other)
+    if first is None or second is None or first == second or {first, second} == {NUMBER, TRUTH}:
+        return None
+    return f"{_with_article(first)} never equals {_with_article(second)}"
+
+
+def _with_article(kind: str) -> str:
+    return kind if kind == TEXT else f"a {kind}"
+
+
+def is_numeral(value: object) -> bool:
+    """Return whether a value is the text of a number."""
+    return isinstance(value, str) and _NUMERAL.fullmatch(value) is not None
+
+
+def as_written(number: float) -> Decimal:
+    """Return the decimal that people mean by a float: 0.1, and not the nearest binary fraction."""
+    return Decimal(float.__repr__(number))
+
+
+def alike(one: Any, other: Any) -> tuple[Any, Any]:
+    """Return a decimal and a float, or a date and a time, in one type. Return other values as they are.
+
+    A date stands for its midnight, in the zone of the time.
+    """
+    if isinstance(one, Decimal) and isinstance(other, float):
+        return float(one), other
+    if isinstance(one, float) and isinstance(other, Decimal):
+        return one, float(other)
+    if isinstance(one, datetime) and type(other) is date:
+        return one, datetime.combine(other, time(), one.tzinfo)
+    if type(one) is date and isinstance(other, datetime):
+        return datetime.combine(one, time(), other.tzinfo), other
+    return one, other
