@@ -15,8 +15,7 @@ from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.copying import CONTAINER_TYPES
 from streamweave_lab.graph.functions import function_name
-from streamweave_lab.graph.names.ordered import OrdersFields
-from streamweave_lab.graph.names.picking import Names, expression_of, may_be_mistaken_text, names_of, picker
+from streamweave_lab.graph.names.picking import Names, expression_of, may_be_mistaken_text, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.graph.values.order import doubt_order_of_texts
@@ -37,7 +36,7 @@ from streamweave_lab.operators.looking.facts import Held, Items
 from streamweave_lab.operators.looking.so_far import so_far
 from streamweave_lab.operators.tabular import Tabular
 from streamweave_lab.operators.value_shapes import SCALARS
-from streamweave_lab.operators.windows.folds import Fold, fields_ordered
+from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.operators.windows.ordering import UnorderedError, check_order, check_orders
 from streamweave_lab.operators.windows.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.several import combined, refuse_uncalled
@@ -55,7 +54,7 @@ class _NoInitialError(GraphError, TypeError):
     """A TypeError too, as for any argument that is missing."""
 
 
-class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
+class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     """Keeps a value for every key, and sends each new one: `value = f(value, item)`, beginning with `initial`.
 
         sw.Reduce("total", lambda total, n: total + n, initial=0)  # 1, 2, 3 → 1, 3, 6
@@ -139,9 +138,6 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, OrdersFields):
         if initial is _NOT_GIVEN:
             raise _NoInitialError(f"{self!r}: a function needs the value to begin with, such as initial=0")
         self._initial = initial
-
-    def _fields_ordered(self) -> list[str]:
-        return fields_ordered(self._fold)
 
     def _bind(self, config: Any) -> Callable[..., Any]:
         f = self._f
@@ -331,7 +327,7 @@ class Ranking(NamedTuple, Generic[K, T]):
     items: tuple[T, ...]
 
 
-class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, OrdersFields, Generic[I_contra, K]):
+class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[I_contra, K]):
     """Keeps the `k` items with the greatest `by(item)` for each key, and sends each new `Ranking(key, items)`.
 
         sw.TopK("longest", 3, lambda flight: flight.distance, key=lambda flight: flight.carrier)
@@ -383,9 +379,6 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, OrdersFi
         key = picker(self, "key", key)
         self._set_key_expiry(expire_after)
         self._k, self._by, self._key = k, by, key or no_key
-
-    def _fields_ordered(self) -> tuple[str, ...]:
-        return names_of(self._by) or ()
 
     def opened(self) -> None:
         """Start without keys."""

@@ -196,6 +196,7 @@ FIRST_NAMES: Final = {
     "ops.metrics.telemetry:Export": "streamweave_lab.ops.otel:Export",
     "ops.server:Server": "streamweave_lab.http.server:Server",
     "progress.seconds:NotSecondsError": "streamweave_lab.durations:NotSecondsError",
+    "progress.window:Calendar": "streamweave_lab.operators.windows.calendar:Calendar",
     "progress.window:Counting": "streamweave_lab.operators.windows.sizes:Counting",
     "progress.window:ProcessingTime": "streamweave_lab.operators.windows.sizes:ProcessingTime",
     "progress.window:Session": "streamweave_lab.operators.windows.sizes:Session",

@@ -239,15 +239,15 @@ class Core:
             self._account_turn(state, taken, turn_began, ended)
         self.update_activity(self.changed | reached, now)
 
-    def doubts_at_work(self) -> NodeDoubts | None:
+    def _doubts_at_work(self) -> NodeDoubts | None:
         """Return the Doubts of the node whose turn it is."""
         state = self.current
         if state is None:
             return None
         if state.chain is not None:
             state = state.chain.at_work()
-        state.doubts = state.doubts or NodeDoubts(state)
-        return state.doubts
+        state._doubts = state._doubts or NodeDoubts(state)
+        return state._doubts
 
     def update_activity(self, changed: int, now: float) -> None:
         """Assess again what these nodes are doing, account for the time until now, and give the sources credit."""

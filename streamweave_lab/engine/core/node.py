@@ -113,7 +113,7 @@ class NodeRunner:
     gauge: Gauge | None = None
     """Set if the node can find items late."""
 
-    doubts: NodeDoubts | None = None
+    _doubts: NodeDoubts | None = None
     """Set once an expression of the node has met an ambiguous value or an absent field."""
 
     reading: Channel
@@ -389,8 +389,8 @@ class NodeRunner:
         self._pass_last(Barrier(self.core.epoch, last=True), ends=False)
 
     def _pass_last(self, barrier: Barrier, *, ends: bool = True) -> None:
-        if self.doubts is not None:
-            self.doubts.input_ended()
+        if self._doubts is not None:
+            self._doubts.input_ended()
         if not barrier.suspend:
             self.is_complete = True
             self.promise_all()

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any, get_args
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.event_time import from_iso
-from streamweave_lab.graph.names.expressions import ARITHMETIC, COMPARISONS, Expression
+from streamweave_lab.graph.names.expressions import Expression
+from streamweave_lab.graph.names.on_rows import ARITHMETIC, COMPARISONS
 from streamweave_lab.graph.names.picking import expression_of, names_of
 from streamweave_lab.graph.names.times import named_time_of
 from streamweave_lab.graph.names.uses import FieldUses, GivesTexts, Use

@@ -20,7 +20,7 @@ class Doubts(Protocol):
 class Run(Protocol):
     """A run whose nodes take turns."""
 
-    def doubts_at_work(self) -> Doubts | None:
+    def _doubts_at_work(self) -> Doubts | None:
         """Return the Doubts of the node whose turn it is."""
 
 
@@ -35,7 +35,7 @@ WORKING = _Working()
 def doubts_at_work() -> Doubts | None:
     """Return the Doubts of the node that is working in this thread; None outside a run."""
     run = WORKING.run
-    return None if run is None else run.doubts_at_work()
+    return None if run is None else run._doubts_at_work()
 
 
 def doubt(event: str, sentence: str) -> None:
