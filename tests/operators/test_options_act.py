@@ -66,12 +66,14 @@ def test_every_option_of_a_size_changes_the_results_or_the_size_is_refused(node,
 @pytest.mark.parametrize("option", sw.Window.__init__.__kwdefaults__)
 def test_every_option_of_a_window_changes_the_results_or_is_refused(size, option):
     make, times = NODES["Window of panes"], [*TIMES, 30_000, 5]
-    given = {option: {"key": lambda n: n % 1000, "allowed_lateness": 36_000, "early": 100}[option]}
-    if option == "allowed_lateness" and size in USUAL[3:]:
-        with pytest.raises(GraphError, match=option):
-            make(size, **given)
+    values = {"key": lambda n: n % 1000, "allowed_lateness": 36_000, "early": 100, "final": True, "empty_for": 7200}
+    given = {option: values[option]}
+    needed = {"allowed_lateness": 36_000} if option == "final" else {}
+    if size in {"allowed_lateness": USUAL[3:], "final": USUAL[3:], "empty_for": USUAL[2:]}.get(option, ()):
+        with pytest.raises(GraphError, match="|".join([option, *needed])):
+            make(size, **given, **needed)
     else:
-        assert results(make(size, **given), times) != results(make(size), times)
+        assert results(make(size, **given, **needed), times) != results(make(size, **needed), times)
 
 
 @pytest.mark.parametrize("where", [{}, {"shards": 2}], ids=str)

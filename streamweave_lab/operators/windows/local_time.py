@@ -8,7 +8,8 @@ from __future__ import annotations
 from bisect import bisect_left
 from datetime import UTC, date, datetime, timedelta, tzinfo
 from math import floor
-from zoneinfo import ZoneInfo
+
+from streamweave_lab.graph.zones import find_zone
 
 _HOUR, _DAY = 3600, 86_400
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -22,7 +23,7 @@ class LocalWindows:
     """Windows that begin when the local clock, less `offset`, shows a multiple of `seconds`."""
 
     def __init__(self, zone: str | tzinfo | None, seconds: int, offset: int) -> None:
-        self._zone = ZoneInfo(zone) if isinstance(zone, str) else zone or UTC
+        self._zone = find_zone(zone or UTC)
         self._seconds, self._offset = seconds, offset
         self._last = 0.0, 0.0
         """The bounds that were found last. Finding them is slow, and mostly the next instant has the same."""

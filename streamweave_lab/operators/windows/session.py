@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from copy import deepcopy
 from functools import partial
 from heapq import heappop, heappush, merge
 from itertools import chain, takewhile
 from math import inf, isfinite
-from operator import itemgetter
-from types import CoroutineType
 from typing import Any
 
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.functions import not_awaited_error
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.exact_time import last_instant, plus
 from streamweave_lab.operators.function import check_key
@@ -23,7 +19,10 @@ from streamweave_lab.operators.looking.facts import Held, Items
 from streamweave_lab.operators.looking.shelves import SeveralShelf, Shelf
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows import dealing
+from streamweave_lab.operators.windows.closed_sessions import ClosedSessions
 from streamweave_lab.operators.windows.folds import Fold
+from streamweave_lab.operators.windows.late_rule import report_partly_late
+from streamweave_lab.operators.windows.session_folds import KEEP_NUMBERED, mergeable
 from streamweave_lab.operators.windows.session_list import OpenSession, SessionList
 from streamweave_lab.operators.windows.sizes import Session, Tumbling
 from streamweave_lab.operators.windows.window_state import (
@@ -74,6 +73,7 @@ class SessionState(WindowState):
         """The last multiple of the gap that the frontier has passed."""
         self._closed = -inf
         """Sessions that end by then accept no more items."""
+        self.memory = self._earlier = ClosedSessions()
         self._promised = -inf
         self._changes: list[tuple[float, int, Any]] = []
         """When the sessions of each key change next: a heap. Entries that are not in `_next_change` are outdated."""
@@ -92,8 +92,8 @@ class SessionState(WindowState):
             return super().choose_fold(how)
         self._numbered = True
         if not isinstance(how, Fold):
-            return _KEEP_NUMBERED, lambda key, start, end, kept: how(Pane(key, start, end, [item for _, item in kept]))
-        fold = _mergeable(how)
+            return KEEP_NUMBERED, lambda key, start, end, kept: how(Pane(key, start, end, [item for _, item in kept]))
+        fold = mergeable(how)
         if rows := self.rows:
             return fold, lambda key, start, end, seen: rows.make(key, start, end, seen[0])
         return fold, fold_result(fold, self.options.resends)
@@ -104,14 +104,26 @@ class SessionState(WindowState):
             self.reject_timeless(batch.items)
             return
         late: list[tuple[Any, float]] = []
-        key_of = touching(self._table, self.options.key)
+        partly_late: list[tuple[Any, float]] = []
+        key_of, closed = touching(self._table, self.options.key), self._closed
         for item, time in zip(batch.items, batch.times, strict=True):
             try:
-                if not self._put(key_of(item), item, time):
+                key = key_of(item)
+                if not self._put(key, item, time):
                     late.append((item, time))
+                elif time < closed and self._has_missed_a_session(key, time):
+                    partly_late.append((item, time))
             except user_failure() as error:
                 self.reject(item, error, time)
+        if partly_late:
+            self.partly_late += len(partly_late)
+            report_partly_late(self.node, [item for item, _ in partly_late], [time for _, time in partly_late])
         self.send_late(late)
+
+    def _has_missed_a_session(self, key: Any, time: float) -> bool:
+        """Return whether an item that is now in an open session may belong to a closed one too."""
+        first_start = next(iter(self._sessions[key]))[1]
+        return self._earlier.may_have_had(key, time, is_earliest=time <= first_start)
 
     def _put(self, key: Any, item: Any, time: float) -> bool:
         """Put one item into its session. Return False if it is late. If this raises, nothing has changed."""
@@ -176,14 +188,19 @@ class SessionState(WindowState):
             merged = fold.merge(merged, session[5])
         return fold.merge(merged, value)
 
+    def reached(self, frontier: float) -> float:
+        """Count the frontier only up to the last multiple of the gap that it has passed."""
+        return super().reached(self._multiples.bounds(frontier)[0] if isfinite(frontier) else frontier)
+
     def advanced(self, frontier: float) -> None:
-        """Send the sessions that end by the last multiple of the gap that the frontier has passed."""
-        passed = self._multiples.bounds(frontier)[0] if isfinite(frontier) else frontier
-        if passed > self._passed:
-            before, self._passed = self._passed, passed
-            self._closed = plus(passed, -self.options.allowed_lateness)
-            if self._changes and self._changes[0][0] <= passed:
-                self.send_in_turns(self._sending_due(self._all_due(before)))
+        """Send the sessions that end by `frontier`."""
+        if frontier > self._passed:
+            before, self._passed = self._passed, frontier
+            self._closed = plus(frontier, -self.options.allowed_lateness)
+            if self._earlier.table or (self._changes and self._changes[0][0] <= frontier):
+                # An item of a session that ended a gap ago is late, unless an open session reaches back to it.
+                forgetting = self._earlier.forgetting(plus(self._closed, -self._gap))
+                self.send_in_turns(chain(self._sending_due(self._all_due(before)), forgetting))
 
     def _all_due(self, before: float) -> Iterator[_KeySession | None]:
         """Yield the sessions that are due now and were not at `before`, and None after each key."""
@@ -205,6 +222,9 @@ class SessionState(WindowState):
         """Return the sessions of a key that are due, and forget those that accept no more items."""
         passed, closed = self._passed, self._closed
         due = [(key, session) for session in mine if session[2] <= passed and not session[3]]
+        for session in mine:
+            if session[2] <= closed:
+                self._earlier.note(key, session[2])
         if mine[-1][2] <= closed:
             del self._sessions[key]
             return due
@@ -221,6 +241,7 @@ class SessionState(WindowState):
         due = tuple(takewhile(lambda session: session[2] <= passed, mine.after(before)))
         for session in over:
             mine.remove(session)
+            self._earlier.note(key, session[2])
         for session in due:
             if session[2] > closed:
                 mine.replace((session,), _as_sent(session))
@@ -377,49 +398,3 @@ def _emptying(rows: list[_KeySession]) -> Iterator[_KeySession]:
     rows.reverse()
     while rows:
         yield rows.pop()
-
-
-# --- Folds that can always be merged, because they keep items with their numbers ---
-
-_Numbered = list[tuple[int, Any]]
-
-
-def _append(kept: _Numbered, pair: tuple[int, Any]) -> _Numbered:
-    kept.append(pair)
-    return kept
-
-
-def _in_order(one: _Numbered, other: _Numbered) -> _Numbered:
-    return sorted(one + other, key=itemgetter(0))
-
-
-_KEEP_NUMBERED: Fold[Any, Any] = Fold([], _append, merge=_in_order, save=list, load=list)
-"""The fold for a function of a Pane."""
-
-
-def _mergeable(fold: Fold[Any, Any]) -> Fold[Any, Any]:
-    """Return a fold that also keeps the items. To merge two values, it goes through the items of both again."""
-
-    def step(seen: tuple[Any, _Numbered], pair: tuple[int, Any]) -> tuple[Any, _Numbered]:
-        value, kept = fold.step(seen[0], pair[1]), seen[1]
-        kept.append(pair)
-        return value, kept
-
-    def merge(one: tuple[Any, Any], other: tuple[Any, Any]) -> tuple[Any, Any]:
-        kept, value = _in_order(one[1], other[1]), deepcopy(fold.initial)
-        for _, item in kept:
-            value = fold.step(value, item)
-        return value, kept
-
-    def save(seen: tuple[Any, Any]) -> tuple[Any, Any]:
-        return seen[0] if fold.save is None else fold.save(seen[0]), list(seen[1])
-
-    def load(saved: tuple[Any, Any]) -> tuple[Any, Any]:
-        return loader(fold)(saved[0]), list(saved[1])
-
-    def result(seen: tuple[Any, Any]) -> Any:
-        if type(seen[0]) is CoroutineType:
-            raise not_awaited_error("how=", seen[0])
-        return seen[0] if fold.result is None else fold.result(seen[0])
-
-    return Fold((fold.initial, []), step, result, merge, save, load)

@@ -250,7 +250,8 @@ class Session(_WithUnits):
 
     When the frontier passes a multiple of `gap`, the sessions that have ended by that multiple are sent. So a session
     is sent at most `gap` seconds of event time after its end, an item can be late only for these sessions, and the size
-    of batches does not change which items a session has.
+    of batches does not change which items a session has. An item that belongs to a session that was sent, but is not
+    late, goes into a new one that overlaps it. It counts as `partly_late`, and the run warns of it.
 
     Raises: ValueError unless `gap` is finite and more than 0.
     """

@@ -3,37 +3,43 @@
 from __future__ import annotations
 
 import math
-import re
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, overload
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import Duration, as_seconds
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.names.ordered import OrdersFields
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra, O_co, Out
 from streamweave_lab.operators.copies import copy_state, returns_copy
-from streamweave_lab.operators.exact_time import granularity
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, Table
 from streamweave_lab.operators.looking.shelves import Shelf, Shelved
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.windows.calendar import Calendar
+from streamweave_lab.operators.windows.closed_sessions import ClosedSessions
 from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds import Fold, WindowResult, fields_ordered
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.on_columns.needs import fields_needed
+from streamweave_lab.operators.windows.options import (
+    checked_early,
+    checked_empty_for,
+    checked_how,
+    checked_lateness,
+    granularity_of,
+    is_same_size,
+)
 from streamweave_lab.operators.windows.processing_time import ProcessingTimeState
+from streamweave_lab.operators.windows.quiet_keys import QuietKeys
 from streamweave_lab.operators.windows.result_rows import RowLayout, learned_by_all
 from streamweave_lab.operators.windows.session import SessionState
-from streamweave_lab.operators.windows.several import combined, refuse_uncalled
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Size, Sliding, Tumbling
 from streamweave_lab.operators.windows.sliding import MANY, SlidingState
 from streamweave_lab.operators.windows.tumbling import TumblingState
@@ -91,11 +97,18 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
     result with the same key and start is the valid one; for sessions, the last one that contains the others. The clock
     decides which early results there are, but does not change the due ones.
 
+    `final=True` sends each pane only once, when `allowed_lateness` is over, so that later nodes can add the results up.
+
+    `empty_for="1h"` also sends the empty panes of a key that has gone quiet, until an hour after the end of its last
+    window with items. Their count and sum are 0, and their mean is None. When the input ends, a key gets none for a
+    window that ends after both the newest event time and its own last window. Sessions have no empty panes.
+
     An item on which `key` or the fold raises leaves by `error`, and so does one that needs an event time and has none;
     its pane stays as it was, in all aggregates. A pane whose result cannot be made leaves by `error` as a whole.
 
     Raises: GraphError if `how` is none of the above, or two columns have the same name; if `allowed_lateness` is
-    negative or not finite, or the size does not go by event time; or if `early` is not more than 0.
+    negative or not finite, or the size does not go by event time; if `early` or `empty_for` is not more than 0; or
+    if both `early` and `final=True` are given.
     """
 
     cut_short_at_end = True
@@ -114,6 +127,8 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         key: Callable[[I_contra], K],
         allowed_lateness: Duration = 0.0,
         early: Duration | None = None,
+        final: bool | None = None,
+        empty_for: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -125,6 +140,8 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         key: None = None,
         allowed_lateness: Duration = 0.0,
         early: Duration | None = None,
+        final: bool | None = None,
+        empty_for: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -136,6 +153,8 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         key: Callable[[J], K],
         allowed_lateness: Duration = 0.0,
         early: Duration | None = None,
+        final: bool | None = None,
+        empty_for: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -147,6 +166,8 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         key: None = None,
         allowed_lateness: Duration = 0.0,
         early: Duration | None = None,
+        final: bool | None = None,
+        empty_for: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -158,6 +179,8 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         key: Callable[[J], Any] | Names | None = None,
         allowed_lateness: Duration = 0.0,
         early: Duration | None = None,
+        final: bool | None = None,
+        empty_for: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -169,6 +192,8 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         key: Names,
         allowed_lateness: Duration = 0.0,
         early: Duration | None = None,
+        final: bool | None = None,
+        empty_for: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -180,6 +205,8 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         key: Names,
         allowed_lateness: Duration = 0.0,
         early: Duration | None = None,
+        final: bool | None = None,
+        empty_for: Duration | None = None,
     ) -> None: ...
     def __init__(
         self,
@@ -190,30 +217,17 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         key: Callable[[Any], Any] | Names | None = None,
         allowed_lateness: Duration = 0.0,
         early: Duration | None = None,
+        final: bool | None = None,
+        empty_for: Duration | None = None,
     ) -> None:
         super().__init__(name)
-        refuse_uncalled(self, how)
-        if isinstance(how, Mapping) and not callable(how):
-            how = combined(self, how)
-        if not isinstance(how, Fold) and not callable(how):
-            raise GraphError(f"{self!r} needs a function of a Pane, or a fold such as sw.count(), not {how!r}")
-        if not isinstance(how, Fold):
-            check_function(self, "how", how, needed=True)
+        how = checked_how(self, how)
         key = picker(self, "key", key)
         layout = RowLayout(self, how.parts, key, timed=True) if isinstance(how, Fold) and how.parts else None
         if type(size) not in _STATES:
             raise GraphError(f"{self!r} needs a size such as Tumbling(seconds=60), not {show(size, 80)}")
-        allowed_lateness = as_seconds(self, "allowed_lateness", allowed_lateness)
-        if not 0 <= allowed_lateness < math.inf:
-            raise GraphError(f"{self!r}: allowed_lateness must be 0 or more seconds, not {allowed_lateness}")
-        if allowed_lateness and isinstance(size, Counting | ProcessingTime):
-            raise GraphError(
-                f"{self!r}: no item is late for {size!r}, which does not go by event time; leave out allowed_lateness"
-            )
-        if early is not None:
-            early = as_seconds(self, "early", early)
-            if not 0 < early < math.inf:
-                raise GraphError(f"{self!r}: early must be more than 0 seconds between early results, not {early}")
+        allowed_lateness = checked_lateness(self, size, allowed_lateness)
+        early, empty_for = checked_early(self, early, final), checked_empty_for(self, size, empty_for)
         if isinstance(size, Sliding) and size.overlap >= MANY:
             warnings.warn(
                 f"{self!r}: each item belongs to {size.overlap:,} windows, because windows of {size.seconds:g} s begin "
@@ -222,8 +236,9 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
             )
         self._size, self._key = size, key
         self._early, self._row_layout = early, layout
-        self._options = WindowOptions(size, how, key or no_key, allowed_lateness, early is not None, layout)
-        self.window_granularity = _granularity(size, allowed_lateness)
+        corrects, waits = (0.0, allowed_lateness) if final else (allowed_lateness, 0.0)
+        self._options = WindowOptions(size, how, key or no_key, corrects, early is not None, layout, waits, empty_for)
+        self.window_granularity = granularity_of(size, allowed_lateness)
         self._late_rule = LateRule(size, allowed_lateness) if isinstance(size, Tumbling | Sliding | Session) else None
 
     def opened(self) -> None:
@@ -235,8 +250,8 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
 
     @property
     def judges_rows(self) -> bool:  # type: ignore[override]
-        """Whether it decides itself which items are late. Tumbling windows do, unless late items send them again."""
-        return isinstance(self._size, Tumbling) and not self._options.allowed_lateness
+        """Whether it decides itself which items are late. Tumbling windows do, unless they allow lateness."""
+        return isinstance(self._size, Tumbling) and not (self._options.allowed_lateness or self._options.wait)
 
     @property
     def partly_late(self) -> int:
@@ -284,15 +299,15 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
 
     def advanced(self, frontier: float) -> None:
         """Send the panes that are due."""
-        self._state.advanced(frontier)
+        self._state.advance(frontier)
 
     def finished(self) -> None:
         """Send every pane that was not sent yet."""
-        self._state.finished()
+        self._state.finish()
 
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier, or the event time of an earlier result that may still be sent."""
-        return self._state.frontier_out(frontier)
+        return self._state.frontier_out(self._state.reached(frontier))
 
     def woken(self, now: float) -> None:
         """Send the panes that are due by the clock, and early results if it is time for them."""
@@ -304,7 +319,7 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the open windows their meaning; none while there are no windows."""
         state: WindowState | None = getattr(self, "_state", None)
-        if state is not None and state.is_empty():
+        if state is not None and state.is_empty() and not state.has_quiet_keys:
             return {}
         how = self._options.how
         arguments: dict[str, object] = {
@@ -323,7 +338,8 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         return self._state.shelves()
 
     def _state_tables(self) -> Sequence[Table]:
-        return self._state.tables()
+        memory = self._state.memory
+        return self._state.tables() if memory is None else [*self._state.tables(), memory.table]
 
     def key_for(self, port: str) -> Callable[[Any], Any] | None:
         """Return the function that gives the key of an item."""
@@ -333,11 +349,12 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
     def snapshot(self) -> Any:
         """Return the open windows, and how far event time has advanced."""
         rows = {"rows": self._state.rows.snapshot()} if self._state.rows else {}
-        return {"size": self._saved_size, "open": self._state.snapshot(), **rows}
+        memory = self._state.memory.snapshot() if self._state.memory else {}
+        return {"size": self._saved_size, "open": self._state.snapshot(), **rows, **memory}
 
     def restore(self, state: Any) -> None:
         """Continue with these windows. Raises: StateError if they had another size."""
-        if _with_floats(state["size"]) != _with_floats(self._saved_size):
+        if not is_same_size(state["size"], self._saved_size):
             raise StateError(
                 f"{self.name}: its saved windows have the size {state['size']} and cannot continue as {self._size!r}; "
                 f"draw the old size again, or give the node another name and pass allow_changed=True to start it empty"
@@ -346,6 +363,8 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
         self._state.restore(copy_state(state["open"]))
         if self._state.rows:
             self._state.rows.restore(state.get("rows"))
+        if self._state.memory:
+            self._state.memory.restore(state)
         self._resumed = True
         if self._early is not None and self.holds:
             self._set_early_wakeup()
@@ -353,25 +372,14 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         size = repr(self._size)
         for state in states:
-            if _with_floats(state["size"]) != _with_floats(size):
+            if not is_same_size(state["size"], size):
                 return dict.fromkeys(deal.shards, state)  # `restore` refuses it, and says why
         rows = {"rows": learned_by_all(state.get("rows") for state in states)} if self._row_layout else {}
         dealt = _STATES[type(self._size)].dealt([state["open"] for state in states], deal)
-        return {shard: {"size": size, "open": own, **rows} for shard, own in dealt.items()}
+        memory = (ClosedSessions if isinstance(self._size, Session) else QuietKeys).dealt(states, deal)
+        return {shard: {"size": size, "open": own, **rows, **memory[shard]} for shard, own in dealt.items()}
 
     def _set_early_wakeup(self) -> None:
         assert self._early is not None  # noqa: S101 - the callers have checked
         self._early_at = self.clock.now() + self._early
         self.wake_at(self._early_at)
-
-
-def _granularity(size: Size, allowed_lateness: float) -> float | None:
-    """Return how many seconds apart the event times are at which the windows need exact watermarks."""
-    if isinstance(size, Tumbling | Sliding):
-        return granularity(size.grain, allowed_lateness)
-    return size.gap if isinstance(size, Session) else None
-
-
-def _with_floats(size: str) -> str:
-    """Return the `repr` of a size with all numbers as floats: windows of 60 seconds are those of 60.0."""
-    return re.sub(r"\d[\d.]*(e[+-]?\d+)?", lambda number: repr(float(number[0])), size)

@@ -6,12 +6,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
+from math import inf
 from types import CoroutineType
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from streamweave_lab.errors import NoEventTimeError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.function import check_value
 from streamweave_lab.operators.holding import do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal
@@ -21,6 +23,8 @@ from streamweave_lab.operators.looking.shelves import Shelf
 from streamweave_lab.operators.looking.so_far import so_far
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows.folds import Fold, WindowResult
+from streamweave_lab.operators.windows.key_memory import KeyMemory
+from streamweave_lab.operators.windows.quiet_keys import QuietKeys
 from streamweave_lab.operators.windows.result_rows import RowLayout
 
 K = TypeVar("K", bound=Any)
@@ -48,6 +52,9 @@ class WindowOptions:
     """Whether early results are wanted."""
     layout: RowLayout | None = None
     """The columns of the results, if `how` has several aggregates."""
+    wait: float = 0.0
+    """The lateness that a Window with final results allows. Its state is so far behind, and allows none itself."""
+    empty_for: float | None = None
 
     @property
     def resends(self) -> bool:
@@ -75,6 +82,9 @@ class WindowState:
     """How many items were too late for some of their windows, and are in the others."""
     dealt: Callable[[Sequence[Any], Deal], dict[int, Any]]
     """Deals snapshots out among other shards."""
+    memory: KeyMemory | None = None
+    """What it remembers of keys without panes. The Window saves it."""
+    _quiet: QuietKeys | None = None
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
         self.node, self.options = node, options
@@ -84,6 +94,33 @@ class WindowState:
         node.holds = 0
         self.due = 0
         """How many of the panes that are being sent in turns are left, as far as they were counted."""
+        if options.empty_for is not None:
+            self.memory = self._quiet = QuietKeys(options.size, options.empty_for, self.fold.initial)
+        self._frontier_of_node = -inf
+
+    @property
+    def has_quiet_keys(self) -> bool:
+        """Whether some keys may still get empty panes."""
+        return self._quiet is not None and len(self._quiet.table) > 0
+
+    def advance(self, frontier: float) -> None:
+        """Send all that is due at the frontier of the node."""
+        self._frontier_of_node, reached = frontier, self.reached(frontier)
+        if self._quiet is not None:
+            self._quiet.advance(reached)
+        self.advanced(reached)
+        self._send_empty()
+
+    def finish(self) -> None:
+        """Send all that is left, because the input has ended."""
+        if self._quiet is not None:
+            self._quiet.advance(self._frontier_of_node, has_ended=True)
+        self.finished()
+        self._send_empty()
+
+    def reached(self, frontier: float) -> float:
+        """Return how far the frontier of the node counts. `advanced` and `frontier_out` are given this."""
+        return plus(frontier, -self.options.wait) if self.options.wait else frontier
 
     def choose_fold(self, how: Any) -> tuple[Fold[Any, Any], MakeResult]:
         """Return the fold that accumulates items, and the function that makes the results."""
@@ -189,7 +226,14 @@ class WindowState:
                 before, left = left, held * (total - number) // total
                 node.holds -= before - left
 
+    def _send_empty(self) -> None:
+        if self._quiet is not None:
+            do_in_turns(self.node, self._emitting(self._quiet.due()))
+
     def _sending(self, panes: Iterable[DuePane | None]) -> Iterator[None]:
+        return self._emitting(panes if self._quiet is None else self._quiet.among(panes))
+
+    def _emitting(self, panes: Iterable[DuePane | None]) -> Iterator[None]:
         node, make_result = self.node, self.make_result
         emitted: object = None
         items: list[Any] = []
@@ -216,9 +260,9 @@ class WindowState:
 def _zone_of(size: Any) -> tzinfo:
     if (name := getattr(size, "zone", None)) in (None, "UTC"):
         return UTC
-    from zoneinfo import ZoneInfo  # few programs need it, and importing it takes milliseconds
+    from streamweave_lab.graph.zones import find_zone  # few programs need it, and importing it takes milliseconds
 
-    return ZoneInfo(name)
+    return find_zone(name)
 
 
 # --- Accumulators ---

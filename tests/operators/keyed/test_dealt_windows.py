@@ -31,6 +31,10 @@ NODES = [
     sw.Window("many_sessions", sw.count(), sw.Session(gap=0.01), key="key", allowed_lateness=90),
     sw.Window("counting", sw.sum("n"), sw.Counting(4), key="key"),
     sw.Window("clock", numbers, sw.ProcessingTime(5), key="key"),
+    sw.Window("empty", numbers, sw.Tumbling(seconds=2), key="key", empty_for=5),
+    sw.Window("sliding_empty", numbers, sw.Sliding(seconds=3, every=2), key="key", empty_for=5),
+    sw.Window("final", numbers, TEN, key="key", allowed_lateness=7, final=True),
+    sw.Window("final_sessions", numbers, sw.Session(gap=3), key="key", allowed_lateness=7, final=True),
     sw.IntervalJoin("near", "key", "key", within=(1, 2)),
     sw.WindowJoin("same", "key", "key", TEN),
 ]

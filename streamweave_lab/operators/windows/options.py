@@ -1,0 +1,84 @@
+"""Check the arguments of a Window, and recognise its size in a checkpoint."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from streamweave_lab.durations import Duration, as_seconds, seconds_above_zero
+from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.exact_time import granularity
+from streamweave_lab.operators.windows.folds import Fold
+from streamweave_lab.operators.windows.several import combined, refuse_uncalled
+from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Size, Sliding, Tumbling
+from streamweave_lab.showing import show
+
+
+def checked_how(node: Node, how: Any) -> Any:
+    """Return one fold, or a function of a Pane. Raises: GraphError."""
+    refuse_uncalled(node, how)
+    if isinstance(how, Mapping) and not callable(how):
+        return combined(node, how)
+    if not isinstance(how, Fold):
+        if not callable(how):
+            raise GraphError(f"{node!r} needs a function of a Pane, or a fold such as sw.count(), not {how!r}")
+        check_function(node, "how", how, needed=True)
+    return how
+
+
+def checked_lateness(node: Node, size: Size, allowed_lateness: Duration) -> float:
+    """Return `allowed_lateness` in seconds. Raises: GraphError."""
+    seconds = as_seconds(node, "allowed_lateness", allowed_lateness)
+    if not 0 <= seconds < math.inf:
+        raise GraphError(f"{node!r}: allowed_lateness must be 0 or more seconds, not {seconds}")
+    if seconds and isinstance(size, Counting | ProcessingTime):
+        raise GraphError(
+            f"{node!r}: no item is late for {size!r}, which does not go by event time; leave out allowed_lateness"
+        )
+    return seconds
+
+
+def checked_early(node: Node, early: Duration | None, final: bool | None) -> float | None:
+    """Return `early` in seconds. Raises: GraphError, also if `final` is wrong or rules early results out."""
+    if final is not None and not isinstance(final, bool):
+        raise GraphError(f"{node!r}: final must be True or False, not {show(final, 80)}")
+    if early is None:
+        return None
+    seconds = as_seconds(node, "early", early)
+    if not 0 < seconds < math.inf:
+        raise GraphError(f"{node!r}: early must be more than 0 seconds between early results, not {seconds}")
+    if final:
+        raise GraphError(
+            f"{node!r}: early results are not final; leave out early= or final=, or draw a Window for each"
+        )
+    return seconds
+
+
+def checked_empty_for(node: Node, size: Size, empty_for: Duration | None) -> float | None:
+    """Return `empty_for` in seconds. Raises: GraphError."""
+    if empty_for is None:
+        return None
+    if not isinstance(size, Tumbling | Sliding):
+        raise GraphError(f"{node!r}: empty_for= needs a Tumbling, Calendar or Sliding size, not {size!r}")
+    return seconds_above_zero(node, "empty_for", empty_for)
+
+
+def granularity_of(size: Size, allowed_lateness: float) -> float | None:
+    """Return how many seconds apart the event times are at which the windows need exact watermarks."""
+    if isinstance(size, Tumbling | Sliding):
+        return granularity(size.grain, allowed_lateness)
+    return size.gap if isinstance(size, Session) else None
+
+
+def is_same_size(one: str, other: str) -> bool:
+    """Return whether two `repr`s mean the same windows: 60 seconds are 60.0, and no zone is UTC."""
+    return _plain(one) == _plain(other)
+
+
+def _plain(size: str) -> str:
+    size = size.replace(", zone='UTC'", "")
+    return re.sub(r"\d[\d.]*(e[+-]?\d+)?", lambda number: repr(float(number[0])), size)
