@@ -12,6 +12,7 @@ from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StreamweaveError
 from streamweave_lab.graph.checks import check_drawing, check_start
 from streamweave_lab.graph.functions import check_callback
+from streamweave_lab.graph.names.tracing import field_uses
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import OwnNames
 from streamweave_lab.graph.port import ClosedPath
@@ -90,6 +91,7 @@ class Graph(OwnNames):
         check_callback(f"graph {name!r}", "redact", redact)
         self.name, self.redact, self.drills = name, redact, drills
         self.nodes, self.edges = check_drawing(name, paths)
+        self._field_uses = field_uses(self.nodes.values(), self.edges)
         self.supervise = as_supervisions(name, self.nodes, supervise or {})
 
     def __iter__(self) -> Iterator[Node]:

@@ -12,7 +12,6 @@ from typing_extensions import TypeVar
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.names.ordered import OrdersFields
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
@@ -25,7 +24,7 @@ from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.windows.calendar import Calendar
 from streamweave_lab.operators.windows.closed_sessions import ClosedSessions
 from streamweave_lab.operators.windows.counting import CountingState
-from streamweave_lab.operators.windows.folds import Fold, WindowResult, fields_ordered
+from streamweave_lab.operators.windows.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.on_columns.needs import fields_needed
 from streamweave_lab.operators.windows.options import (
@@ -61,7 +60,7 @@ _STATES: dict[type, type[WindowState]] = {
 }
 
 
-class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisible, Shelved):
+class Window(Step[I_contra, O_co], TakesColumns, HasTables, Divisible, Shelved):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -284,9 +283,6 @@ class Window(Step[I_contra, O_co], TakesColumns, OrdersFields, HasTables, Divisi
             self._state.rows.learn(items)
         if self._early is not None and self._early_at is None:
             self._set_early_wakeup()
-
-    def _fields_ordered(self) -> list[str]:
-        return fields_ordered(self._options.how)
 
     def _fields_needed(self) -> frozenset[str] | str:
         return fields_needed(self._size, self._options.how, self._key)
