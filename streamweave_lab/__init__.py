@@ -57,6 +57,7 @@ if TYPE_CHECKING:
     from streamweave_lab.http.remote_run import RemoteRun
     from streamweave_lab.jupyter.opened_record import OpenedRecord
     from streamweave_lab.operators import (
+        Assign,
         Batches,
         Collect,
         CombineLatest,
@@ -72,6 +73,7 @@ if TYPE_CHECKING:
         Iterate,
         KeyedStep,
         Latest,
+        Lookup,
         Map,
         MapAsync,
         Merge,
@@ -82,6 +84,7 @@ if TYPE_CHECKING:
         Retry,
         Route,
         Sample,
+        Select,
         Take,
         Throttle,
         TopK,
@@ -118,6 +121,7 @@ __version__ = _VERSION
 
 __all__ = [
     "END",
+    "Assign",
     "AsyncSource",
     "Batch",
     "Batches",
@@ -149,6 +153,7 @@ __all__ = [
     "Latest",
     "LocalRun",
     "LogSettings",
+    "Lookup",
     "Map",
     "MapAsync",
     "Merge",
@@ -168,6 +173,7 @@ __all__ = [
     "Run",
     "Sample",
     "Savepoint",
+    "Select",
     "Session",
     "Sink",
     "Sliding",

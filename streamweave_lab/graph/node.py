@@ -383,7 +383,7 @@ class Node(DeclaredPorts):
 
     if not TYPE_CHECKING:  # type checkers go by the parameters of __init__
 
-        def __new__(cls, *args: Any, **kwargs: Any) -> Any:
+        def __new__(cls, /, *args: Any, **kwargs: Any) -> Any:
             """Keep the arguments, and check that the name comes first."""
             if args and callable(args[0]) and next(iter(signature_of(cls).parameters), None) == "name":
                 raise GraphError(f'the name of a node comes first: {cls.__name__}("name", …)')

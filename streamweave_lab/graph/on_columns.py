@@ -63,6 +63,10 @@ class TakesColumns(OnColumns):
         """Return the fields that it reads, or else why it needs rows, as the end of a sentence."""
         raise NotImplementedError
 
+    def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
+        """Return the fields of its input that become the fields `later` of its output. Those that it adds have none."""
+        return later
+
     def _take_columns(self, columns: Any, times: Any) -> None:
         """Do with columns exactly what `on_batch` does with their rows. Raises: NeedsRows."""
         raise NotImplementedError

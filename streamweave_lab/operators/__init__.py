@@ -15,6 +15,9 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.merge import Merge, Zip
     from streamweave_lab.operators.per_key import PerKey
     from streamweave_lab.operators.reduce import Ranking, Reduce, TopK
+    from streamweave_lab.operators.reshaping.assign import Assign
+    from streamweave_lab.operators.reshaping.lookup import Lookup
+    from streamweave_lab.operators.reshaping.select import Select
     from streamweave_lab.operators.retry import Retry
     from streamweave_lab.operators.route import Iterate, Route
     from streamweave_lab.operators.sinks import Collect, Count, ForEach, Latest
@@ -42,6 +45,7 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.windows.window_state import Pane
 
 __all__ = [
+    "Assign",
     "Batches",
     "Collect",
     "CombineLatest",
@@ -58,6 +62,7 @@ __all__ = [
     "Iterate",
     "KeyedStep",
     "Latest",
+    "Lookup",
     "Map",
     "MapAsync",
     "Merge",
@@ -69,6 +74,7 @@ __all__ = [
     "Retry",
     "Route",
     "Sample",
+    "Select",
     "Take",
     "Throttle",
     "Timer",
@@ -104,6 +110,9 @@ _FILES = {
     "reduce": ("Ranking", "Reduce", "TopK"),
     "retry": ("Retry",),
     "route": ("Iterate", "Route"),
+    "reshaping.assign": ("Assign",),
+    "reshaping.lookup": ("Lookup",),
+    "reshaping.select": ("Select",),
     "sinks": ("Collect", "Count", "ForEach", "Latest"),
     "take": ("Deduplicate", "Sample", "Take"),
     "throttle": ("Debounce", "Throttle"),

@@ -57,10 +57,16 @@ class ReplayedTable(ABC):
         from streamweave_lab.columns.batch import BLOCK_ROWS, Block, Columns
 
         whole = self._opened()
+        names = tuple(self._names(whole))
         for first in range(start, len(self), BLOCK_ROWS):
             part = slice(first, min(first + BLOCK_ROWS, len(self)))
             column = partial(self._column, whole, part)
-            yield Columns(Block(part.stop - first, column, partial(self._rows_after, whole, first)))
+            yield Columns(Block(part.stop - first, column, partial(self._rows_after, whole, first), names))
+
+    def cells(self) -> dict[Any, list[Any]]:
+        """Return the values that the rows have, by column."""
+        whole = self._opened()
+        return {name: self._all_cells(whole, name) for name in self._names(whole)}
 
     def fingerprint(self, length: int) -> dict[str, int]:
         """Return a checksum for each column, of a few of the first `length` rows. The last of them is one."""
@@ -69,7 +75,7 @@ class ReplayedTable(ABC):
             whole = self._opened()
             for place in sorted({(length - 1) * step // _STEPS for step in range(_STEPS + 1)}):
                 for name, cell in self._rows(whole, slice(place, place + 1))[0].items():
-                    sums[str(name)] = crc32(ascii(_lasting(cell)).encode(), sums.get(str(name), 0))
+                    sums[str(name)] = crc32(ascii(lasting(cell)).encode(), sums.get(str(name), 0))
         except user_failure():  # a run on columns may never need the cell that Python cannot hold
             return {}
         return sums
@@ -80,8 +86,14 @@ class ReplayedTable(ABC):
         return self._rows(whole, [first + index for index in indexes])
 
     def _opened(self) -> Any:
-        """Return the table in the form that the two methods below take."""
+        """Return the table in the form that the methods below take."""
         return self._table
+
+    @abstractmethod
+    def _names(self, whole: Any) -> list[Any]: ...
+
+    @abstractmethod
+    def _all_cells(self, whole: Any, name: Any) -> list[Any]: ...
 
     @abstractmethod
     def _rows(self, whole: Any, rows: _Rows) -> list[Any]: ...
@@ -90,7 +102,7 @@ class ReplayedTable(ABC):
     def _column(self, whole: Any, rows: slice, name: str) -> Any: ...
 
 
-def _lasting(cell: Any) -> object:
+def lasting(cell: Any) -> object:
     """Return what stays the same of a cell in another process, and when new rows turn whole numbers into floats."""
     if isinstance(cell, int | float):
         return float(cell) if cell == cell else None
@@ -109,6 +121,12 @@ class _PandasTable(ReplayedTable):
         levels = [name for name in index.names if name is not None and name not in frame.columns]
         columns = {name: index.get_level_values(name) for name in levels} | dict(frame.items())
         return {name: each.to_numpy() if _has_plain_numbers(each) else each.array for name, each in columns.items()}
+
+    def _names(self, whole: dict[Any, Any]) -> list[Any]:
+        return list(whole)
+
+    def _all_cells(self, whole: dict[Any, Any], name: Any) -> list[Any]:
+        return _cells(whole[name])
 
     def _rows(self, whole: dict[Any, Any], rows: _Rows) -> list[Any]:
         return dict_builder(whole)([_cells(array[rows]) for array in whole.values()])
@@ -153,6 +171,13 @@ def _cells(array: Any) -> list[Any]:
 
 
 class _PolarsTable(ReplayedTable):
+    def _names(self, whole: Any) -> list[Any]:
+        return list(whole.columns)
+
+    def _all_cells(self, whole: Any, name: Any) -> list[Any]:
+        cells: list[Any] = whole[name].to_list()
+        return cells
+
     def _rows(self, whole: Any, rows: _Rows) -> list[Any]:
         dicts: list[Any] = whole[rows].to_dicts()
         return dicts
@@ -168,6 +193,13 @@ class _PolarsTable(ReplayedTable):
 
 
 class _ArrowTable(ReplayedTable):
+    def _names(self, whole: Any) -> list[Any]:
+        return list(whole.schema.names)
+
+    def _all_cells(self, whole: Any, name: Any) -> list[Any]:
+        cells: list[Any] = whole[name].to_pylist()
+        return cells
+
     def _rows(self, whole: Any, rows: _Rows) -> list[Any]:
         if isinstance(rows, slice):
             part = whole[rows]

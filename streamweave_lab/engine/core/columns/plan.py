@@ -82,7 +82,7 @@ class ColumnPlan:
                 self._notes[source.name] = f"It gives rows, which {name} needs: {reason}."
             return
         named = named_time_of(source.time)
-        fields = frozenset(() if named is None else named.expression.fields).union(*takers.values())
+        fields = frozenset(() if named is None else named.expression.fields) | self._fields_read(source, takers)
         wanted = Wanted(fields, becomes_rows=bool(refusals))
         if why := _why_rows(source, wanted) or _missing_library():
             place = f"before {next(iter(takers))}" if source.gives_marks else "at the source"
@@ -105,6 +105,19 @@ class ColumnPlan:
                     takers[node.name] = needed
                     senders += [node] if _sends_columns(node) else []
         return takers, refusals
+
+    def _fields_read(self, source: Node, takers: dict[str, frozenset[str]]) -> frozenset[str]:
+        """Return the fields of a source that these nodes read, under the names that they have in the source."""
+        read: dict[str, frozenset[str]] = {}
+
+        def read_after(name: str) -> frozenset[str]:
+            return frozenset[str]().union(*(read.get(each.name, ()) for each in self._receivers[name]))
+
+        for name, node in reversed(self._nodes.items()):
+            if name in takers and isinstance(node, TakesColumns):
+                later = read_after(name) if node._sends_columns else frozenset()
+                read[name] = takers[name] | node._fields_before(later)
+        return read_after(source.name)
 
     def _note_steps(self) -> None:
         """Say where rows begin: at that node, at the one before it, and at later ones that could take columns."""

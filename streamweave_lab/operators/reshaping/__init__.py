@@ -1,0 +1,1 @@
+"""Assign, Select and Lookup: nodes that give each row other columns."""

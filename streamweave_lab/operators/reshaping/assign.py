@@ -1,0 +1,114 @@
+"""Assign: adds columns to each row, or replaces them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.names.expressions import Expression
+from streamweave_lab.graph.names.picking import expression_of
+from streamweave_lab.operators.function import NOT_VALUES, check_value
+from streamweave_lab.operators.reshaping.base import Row, RowStep, has_keys, row_of
+
+
+class Assign(RowStep):
+    """Sends every item as a new dict with more columns, or with other values in some.
+
+        sw.Assign("worth", total=sw.col("qty") * sw.col("price"), tax=sw.col("total") * 0.19, currency="EUR")
+
+    A value is an expression of `sw.col`, a function of the row, or a constant; text is a constant. As in pandas, each
+    sees the columns before it. New columns come last, and a replaced one keeps its place. Items may be dicts or objects
+    with fields. An item for which a value cannot be calculated leaves by `error`.
+
+    Expressions and constants work on columns. A function needs rows, which is slower.
+
+    Raises: GraphError without a column, or if a value is a whole column of a table.
+    """
+
+    def __init__(self, name: str, /, **columns: Any) -> None:
+        super().__init__(name)
+        if not columns:
+            raise GraphError(f'{self!r} needs at least one column, such as total=sw.col("qty") * sw.col("price")')
+        self._columns = columns
+        self._expressions = {column: self._expression(column, value) for column, value in columns.items()}
+        """By column, in their order. A constant is an expression too, and a function of the user's is None."""
+        self._steps = [
+            (column, _guarded(self, column, columns[column]) if expression is None else expression.function)
+            for column, expression in self._expressions.items()
+        ]
+
+    def _expression(self, column: str, value: Any) -> Expression | None:
+        if (expression := expression_of(value)) is not None:
+            return expression
+        if callable(value):
+            check_function(self, column, value)
+            return None
+        library = type(value).__module__.partition(".")[0]
+        is_column = library in ("numpy", "pandas", "polars", "pyarrow") and hasattr(value, "__len__")
+        if (is_column and not isinstance(value, str | bytes)) or library == "polars":
+            raise GraphError(
+                f"{self!r}: {column}= needs the value for one row, not a {type(value).__name__} of {library}; "
+                f'write an expression such as sw.col("qty") * 2, or use sw.Lookup for the columns of another table'
+            )
+        is_of_numpy = library == "numpy" and value.dtype.kind in "biufU"
+        return Expression("value", value.item() if is_of_numpy else value)
+
+    def _new_row(self, item: Any) -> Row:
+        row = row_of(item)
+        seen = row if type(item) is dict or has_keys(item) else _WithColumns(item, row)
+        for column, calculate in self._steps:
+            row[column] = calculate(seen)
+        return row
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        needed: set[str] = set()
+        assigned: set[str] = set()
+        for column, expression in self._expressions.items():
+            if expression is None:
+                return f"{column}= is a function instead of sw.col"
+            needed |= set(expression.fields) - assigned
+            assigned.add(column)
+        return frozenset(needed)
+
+    def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
+        return later.difference(self._expressions)
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        from streamweave_lab.columns.derived import assigned
+
+        expressions: Any = self._expressions
+        self.send("out", assigned(columns, expressions, self._new_row), times)
+
+
+def _guarded(node: Assign, column: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """Return a function of the user's so that it can neither change nor keep the row that is being made."""
+
+    def call(seen: Any) -> Any:
+        value = f(seen.copy() if type(seen) is dict else seen)
+        if type(value) in NOT_VALUES:
+            check_value(node, column, value)
+        return value
+
+    return call
+
+
+class _WithColumns:
+    """An object with the columns that were assigned so far. Its properties and methods stay within reach."""
+
+    __slots__ = ("_item", "_row")
+
+    def __init__(self, item: Any, row: Row) -> None:
+        self._item, self._row = item, row
+
+    def __getattr__(self, name: str) -> Any:
+        if name in self.__slots__:  # a copy is being made
+            raise AttributeError(name)
+        return self._row[name] if name in self._row else getattr(self._item, name)
+
+    def __getitem__(self, name: Any) -> Any:
+        return self._row[name] if isinstance(name, str) else self._item[name]
+
+    def __dir__(self) -> list[str]:
+        return [*self._row]

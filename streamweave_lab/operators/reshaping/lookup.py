@@ -1,0 +1,153 @@
+"""Lookup: adds to each row the columns that a table without times has for its key."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from copy import copy
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.errors import GraphError, NotRunningError
+from streamweave_lab.graph.names.picking import Names, expression_of, is_named, names_of, picker
+from streamweave_lab.graph.values.equality import join_key
+from streamweave_lab.graph.values.kinds import never_equal
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.reshaping.base import Row, RowStep, row_of
+from streamweave_lab.operators.reshaping.lookup_table import LookupTable
+from streamweave_lab.showing import show
+
+if TYPE_CHECKING:
+    from streamweave_lab.columns.lookup import ColumnLookup
+
+
+class Lookup(RowStep, Divisible):
+    """Sends every item as a new dict, with the columns that `table` has for its key: a LEFT JOIN of SQL.
+
+        sw.Lookup("named", products, on="sku")
+
+    `table` is a table of pandas, Polars or Arrow, or a list of dicts, with one row for each key. `on` is the name of
+    the key, or a list of names. If the table calls them otherwise, give its names as `table_on`; these are not added.
+
+    An item without a match gets None in the table's columns, and counts in `unmatched`. A missing key matches nothing.
+    If keys can never match, such as 7 and "7", the node warns once. An item that already has one of the table's other
+    columns leaves by `error`.
+
+    The table is copied here, so later changes to it have no effect. A run that resumes with another table warns, and
+    uses the new one. For a table that changes over time, use `Enrich`.
+
+    Raises: GraphError if `table` is no table, lacks the key, or has a key more than once.
+    """
+
+    _unmatched: int | None = None
+    _on_columns: ColumnLookup | None = None
+
+    def __init__(self, name: str, table: Any, *, on: Names, table_on: Names | None = None) -> None:
+        super().__init__(name)
+        self._on = self._key_names("on", on)
+        self._table_on = self._on if table_on is None else self._key_names("table_on", table_on)
+        if len(self._on) != len(self._table_on):
+            raise GraphError(f"{self!r}: on= and table_on= need equally many names, not {show(on)}, {show(table_on)}")
+        self._key = picker(self, "on", self._on if len(self._on) > 1 else self._on[0])
+        self._table = LookupTable(self, table, self._table_on)
+        if clashing := [each for each in self._on if each in self._table.added]:
+            raise GraphError(f"{self!r}: {_clash(clashing)}")
+        self._arguments = (name, self._table), {"on": on, "table_on": table_on}  # so workers get the table only once
+
+    def _key_names(self, argument: str, given: Any) -> tuple[str, ...]:
+        names = names_of(picker(self, argument, given)) if is_named(given) else None
+        if names is None:
+            raise GraphError(
+                f"{self!r}: {argument}= needs the name of a column or a list of names, not {show(given, 80)}; "
+                f"to calculate a key, draw sw.Assign before this node"
+            )
+        return names
+
+    @property
+    def unmatched(self) -> int:
+        """How many items found no row, also before a resume. Raises: NotRunningError on a drawing."""
+        if self._unmatched is None:
+            raise NotRunningError(self.name, "unmatched")
+        return self._unmatched
+
+    def opened(self) -> None:
+        """Start counting at 0."""
+        self._unmatched, self._has_warned = 0, False
+
+    def _new_row(self, item: Any) -> Row:
+        table, row = self._table, row_of(item)
+        if not table.added.keys().isdisjoint(row):
+            raise ValueError(_clash([name for name in table.added if name in row]))
+        key = self._key(item)
+        place = table.places.get(join_key(key), table.length)
+        if place == table.length:
+            self._unmatched = self.unmatched + 1
+            self._check_kind(key)
+        for name, cells in table.added.items():
+            row[name] = cells[place]
+        return row
+
+    def _check_kind(self, key: Any) -> None:
+        """Warn once if a key without a match is of another kind than all keys of the table."""
+        if self._has_warned or join_key(key) is None:
+            return
+        reasons = [never_equal(key, example) for example in self._table.key_examples]
+        if reasons and all(reasons):
+            self._has_warned = True
+            said = (
+                f"{self.name}: {_listed(self._on)} of an item cannot match {_listed(self._table_on)} of the table: "
+                f"{reasons[0]}; give both one type, with sw.Assign and sw.col(…).cast(…) before this node, with types= "
+                f"of a file, or in the table"
+            )
+            self.tell("data.keys_never_match", said, "warning")
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        return frozenset(self._on)
+
+    def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
+        return later.difference(self._table.added)
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        if self._on_columns is None:
+            from streamweave_lab.columns.lookup import ColumnLookup
+
+            key: Any = expression_of(self._key)
+            self._on_columns = ColumnLookup(key, self._table.places, self._table.added, self._table.length)
+        found = self._on_columns.look_up(columns)
+        self._unmatched = self.unmatched + found.unmatched
+        for key in found.unmatched_keys:
+            self._check_kind(key)
+        self.send("out", found.columns, times)
+
+    def gathered(self, parts: Sequence[Lookup]) -> Lookup:
+        """Return a node with the count of several shards."""
+        whole = copy(self)
+        whole._unmatched = sum(part.unmatched for part in parts)
+        return whole
+
+    def snapshot(self) -> dict[str, int]:
+        """Return the count, and a checksum of the table."""
+        return {"unmatched": self.unmatched, "table": self._table.checksum}
+
+    def restore(self, state: dict[str, int]) -> None:
+        """Continue counting, and warn if the table has changed."""
+        self._unmatched = state["unmatched"]
+        if state["table"] != self._table.checksum:
+            said = (
+                f"{self.name}: its table has changed since the checkpoint; earlier items keep the values of the old "
+                f"table, also in open windows; to look all items up in the new one, start without resume="
+            )
+            self.tell("data.table_changed", said, "warning")
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        whole = states[0] | {"unmatched": sum(state["unmatched"] for state in states)}
+        return deal.to_first(whole, None)
+
+
+def _listed(names: Sequence[str]) -> str:
+    return ", ".join(show(name, 80) for name in names)
+
+
+def _clash(names: Sequence[str]) -> str:
+    return (
+        f"both the items and the table have {_listed(names)}; rename or drop {'them' if names[1:] else 'it'} in the "
+        f"table, or in the items with sw.Select before this node"
+    )
