@@ -31,6 +31,24 @@ def fixed_windows(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
     return {shard: (frontier, own) for shard, own in rows.items()}
 
 
+def sliding_windows(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+    """Deal out sliding windows. A state has the frontier, the whole windows, and perhaps groups of slices.
+
+    A group has the first window that is still to be merged from its slices, and for each slice its number, how many
+    items it has, and its panes. The slices of each old shard stay a group, because that window may differ.
+    """
+    groups: dict[int, list[Any]] = {shard: [] for shard in deal.shards}
+    for first_window, slices in (group for state in states if len(state) > 2 for group in state[2]):
+        own: defaultdict[int, list[Any]] = defaultdict(list)
+        for number, held, panes in slices:
+            for shard, share in _shares([(held, panes)], deal).items():
+                own[shard].append((number, *share))
+        for shard, dealt in own.items():
+            groups[shard].append((first_window, dealt))
+    whole = fixed_windows([state[:2] for state in states], deal)
+    return {shard: (*state, groups[shard]) if groups[shard] else state for shard, state in whole.items()}
+
+
 def sessions(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
     """Deal out sessions. The numbers of the items in them stay, because only those of one key are compared."""
     numbers = renumbered((session[0] for mine in state[2].values() for session in mine) for state in states)

@@ -229,6 +229,21 @@ class OpenWindows:
     def __len__(self) -> int:
         return len(self._windows)
 
+    @property
+    def frontier(self) -> float:
+        """The latest frontier that the windows have had."""
+        return self._frontier
+
+    def add(self, made: OpenWindow) -> None:
+        """Add the panes of a window that was made elsewhere, unless it is closed. Their keys must be new to it."""
+        if made.panes and self._closes_at(made.end) > self._frontier:
+            window = self._open(made.start, made.end)
+            window.touch(made.panes)
+            window.panes.update(made.panes)
+            window.held += made.held
+            if isinstance(window.panes, TrackedAccumulators):
+                window.panes.changed.update(dict.fromkeys(made.panes))
+
     def is_closed(self, instant: float) -> bool:
         """Return whether the last window of `instant` is closed, so that an item of that time is late."""
         return self._accepts_nothing(*self._size.bounds(instant))

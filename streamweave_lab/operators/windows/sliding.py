@@ -6,9 +6,10 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Any
 
-from streamweave_lab.errors import user_failure
+from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.operators.holding import do_in_turns
+from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.late_rule import report_partly_late
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow, panes_of
 from streamweave_lab.operators.windows.sizes import Sliding
@@ -23,12 +24,14 @@ _PIECE = 64
 class SlidingState(EventTimeState):
     """Puts each item into a pane of every window that it belongs to and that still accepts items."""
 
+    dealt = staticmethod(dealing.sliding_windows)
+
     def take(self, batch: Batch) -> None:
         """Put each item into its panes. It is late if all its windows are closed."""
         if batch.times is None:
             self.reject_timeless(batch.items)
         elif self.options.size.overlap < MANY:
-            self._take(batch.items, batch.times)
+            self.take_rows(batch.items, batch.times)
         else:
             self.node.holds += len(batch.items)
             do_in_turns(self.node, self._taking(batch.items, batch.times))
@@ -39,7 +42,8 @@ class SlidingState(EventTimeState):
         cell.add(self.windows.among(every), len(every))
         return cell
 
-    def _take(self, items: list[Any], times: list[float]) -> None:
+    def take_rows(self, items: list[Any], times: list[float]) -> None:
+        """Put each item into its panes, within this turn."""
         size: Sliding = self.options.size
         key, step = self.options.key, self.fold.step
         grain, cells = size.cell_seconds, dict[float, _Cell]()
@@ -78,10 +82,19 @@ class SlidingState(EventTimeState):
         self.partly_late += len(items)
         report_partly_late(self.node, items, times)
 
+    def restore(self, state: Any) -> None:
+        """Continue with these windows. Raises: StateError if they are in slices."""
+        if len(state) > 2:
+            raise StateError(
+                f"{self.node.name}: its saved windows are in slices, which this fold cannot merge; draw the old fold "
+                f"again, or give the node another name and pass allow_changed=True to start it empty"
+            )
+        super().restore(state)
+
     # The same over several turns, because an item may have a hundred thousand windows.
 
     def _taking(self, items: list[Any], times: list[float]) -> Iterator[None]:
-        """Do what `_take` does, but yield after every few windows."""
+        """Do what `take_rows` does, but yield after every few windows."""
         cell: _Cell | None = None
         for item, time in zip(items, times, strict=True):
             try:

@@ -40,6 +40,8 @@ from streamweave_lab.operators.windows.quiet_keys import QuietKeys
 from streamweave_lab.operators.windows.result_rows import RowLayout, learned_by_all
 from streamweave_lab.operators.windows.session import SessionState
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Size, Sliding, Tumbling
+from streamweave_lab.operators.windows.slices.merging import merges_slices
+from streamweave_lab.operators.windows.slices.state import SlicedState
 from streamweave_lab.operators.windows.sliding import MANY, SlidingState
 from streamweave_lab.operators.windows.tumbling import TumblingState
 from streamweave_lab.operators.windows.window_state import Pane, WindowOptions, WindowState
@@ -227,7 +229,9 @@ class Window(Step[I_contra, O_co], TakesColumns, HasTables, Divisible, Shelved):
             raise GraphError(f"{self!r} needs a size such as Tumbling(seconds=60), not {show(size, 80)}")
         allowed_lateness = checked_lateness(self, size, allowed_lateness)
         early, empty_for = checked_early(self, early, final), checked_empty_for(self, size, empty_for)
-        if isinstance(size, Sliding) and size.overlap >= MANY:
+        self._is_sliced = isinstance(size, Sliding) and merges_slices(how)
+        # With slices, only the number of results grows with the overlap.
+        if isinstance(size, Sliding) and size.overlap >= (10 * MANY if self._is_sliced else MANY):
             warnings.warn(
                 f"{self!r}: each item belongs to {size.overlap:,} windows, because windows of {size.seconds:g} s begin "
                 f"every {size.every:g} s; that is much work for each item, so choose a greater every=",
@@ -244,13 +248,15 @@ class Window(Step[I_contra, O_co], TakesColumns, HasTables, Divisible, Shelved):
         """Start without windows."""
         self._saved_size = repr(self._size)
         self._resumed = False
-        self._state = _STATES[type(self._size)](self, self._options)
+        kind = SlicedState if self._is_sliced else _STATES[type(self._size)]
+        self._state = kind(self, self._options)
         self._early_at: float | None = None
 
     @property
     def judges_rows(self) -> bool:  # type: ignore[override]
-        """Whether it decides itself which items are late. Tumbling windows do, unless they allow lateness."""
-        return isinstance(self._size, Tumbling) and not (self._options.allowed_lateness or self._options.wait)
+        """Whether it decides itself which items are late. Tumbling and sliced windows do, without allowed_lateness."""
+        waits = self._options.allowed_lateness or self._options.wait
+        return (isinstance(self._size, Tumbling) or self._is_sliced) and not waits
 
     @property
     def partly_late(self) -> int:

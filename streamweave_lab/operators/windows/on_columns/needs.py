@@ -5,6 +5,7 @@ from __future__ import annotations
 from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.operators.windows.sizes import Size, Sliding, Tumbling
+from streamweave_lab.operators.windows.slices.merging import merges_slices
 from streamweave_lab.operators.windows.sliding import MANY
 
 _AGGREGATES = ("count", "count_distinct", "first", "last", "max", "max_by", "mean", "min", "min_by", "std", "sum")
@@ -14,7 +15,7 @@ def fields_needed(size: Size, how: object, key: object) -> frozenset[str] | str:
     """Return the fields that a Window with these arguments reads, or else why it needs rows."""
     if not isinstance(size, Tumbling | Sliding):
         return f"{type(size).__name__} windows take only rows"
-    if isinstance(size, Sliding) and size.overlap >= MANY:
+    if isinstance(size, Sliding) and size.overlap >= MANY and not merges_slices(how):
         return f"each item is in {size.overlap:,} windows"
     if not isinstance(how, Fold):
         return "its function is given the items of each pane"

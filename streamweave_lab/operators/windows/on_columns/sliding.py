@@ -1,21 +1,67 @@
-"""Put the rows of a batch of columns into the panes of sliding windows."""
+"""Put the rows of a batch of columns into the panes of sliding windows whose aggregates do not merge."""
 
 from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
 
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
-from streamweave_lab.columns.groups import Groups
+from streamweave_lab.columns.groups import Groups, by_key
 from streamweave_lab.columns.times import Times
+from streamweave_lab.columns.vector import Array
+from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.placing import add_to_panes, intervals, send_late
 from streamweave_lab.operators.windows.sliding import SlidingState
 
+S = TypeVar("S", bound=SlidingState)
+
+_MOST_COPIES = 32_768
+"""Each row is copied for each of its windows. So many copies are made at a time."""
+_FEWEST_COPIES = 512
+_ROWS_OF_A_PANE = 6
+"""With fewer copies, or fewer rows for each pane, it is quicker to make the rows than to work on their columns."""
+
 
 def take_sliding(state: SlidingState, columns: Columns, times: Times) -> None:
-    """Do what `state.take` does with the rows. Raises: NeedsRows."""
+    """Do what `state.take` does with the rows."""
+    overlap = state.options.size.overlap
+    for start in range(0, len(columns), most := _MOST_COPIES // overlap):
+        part = slice(start, start + most)
+        take_part(state, _take, columns[part], times[part], _FEWEST_COPIES // overlap)
+
+
+def take_part(state: S, take: Callable[[S, Columns, Times], None], columns: Columns, times: Times, fewest: int) -> None:
+    """Take a part of a batch as columns, or else as rows. It cannot raise NeedsRows, as other parts may be done."""
+    if len(columns) >= fewest:
+        try:
+            return take(state, columns, times)
+        except NeedsRows as reason:
+            state.node._columns_problem = str(reason)  # type: ignore[attr-defined]
+    return state.take_rows(columns.tolist(), times.tolist())
+
+
+def report_late(
+    state: SlidingState, columns: Columns, times: Times, interval: Array, partly: list[bool], wholly: list[bool]
+) -> None:
+    """Report the rows in the intervals that are `partly` late, and send those in the ones that are `wholly` late."""
+    if any(partly):
+        rows = np.flatnonzero(np.array(partly)[interval])
+        state.note_partly_late(columns.at(rows), times.at(rows))
+    if any(wholly):
+        send_late(state, columns, times, np.flatnonzero(np.array(wholly)[interval]))
+
+
+def _take(state: SlidingState, columns: Columns, times: Times) -> None:
     bounds, interval = intervals(times.seconds, state.options.size.cell)
-    by_cell = Groups.of_codes(interval, len(bounds))
+    by_cell = by_pane = Groups.of_codes(interval, len(bounds))
+    if (key := expression_of(state.options.key)) is not None:
+        by_pane, _ = by_key(by_cell, key, columns)
+    if len(columns) < _ROWS_OF_A_PANE * len(by_pane.first_rows):
+        state.take_rows(columns.tolist(), times.tolist())
+        return
     cells = [state.cell_of(time) for time in times.seconds[by_cell.first_rows].tolist()]
     if any(cell.sent for cell in cells):
         raise NeedsRows("an item within allowed_lateness sends its windows again")
@@ -34,7 +80,5 @@ def take_sliding(state: SlidingState, columns: Columns, times: Times) -> None:
         if cell.last is not None:
             cell.last.held += count
             state.node.holds += count
-    if any(cell.partly_late for cell in cells):
-        partly = np.flatnonzero(np.array([cell.partly_late for cell in cells])[by_cell.of_row])
-        state.note_partly_late(columns.at(partly), times.at(partly))
-    send_late(state, columns, times, np.flatnonzero(repeats == 0))
+    partly, wholly = [bool(cell.partly_late) for cell in cells], [cell.last is None for cell in cells]
+    report_late(state, columns, times, by_cell.of_row, partly, wholly)

@@ -6,7 +6,9 @@ from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.times import Times
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.placing import take_tumbling
+from streamweave_lab.operators.windows.on_columns.slices import take_sliced
 from streamweave_lab.operators.windows.on_columns.sliding import take_sliding
+from streamweave_lab.operators.windows.slices.state import SlicedState
 from streamweave_lab.operators.windows.sliding import SlidingState
 from streamweave_lab.operators.windows.tumbling import TumblingState
 from streamweave_lab.operators.windows.window_state import WindowState
@@ -16,6 +18,8 @@ def take_columns(state: WindowState, columns: Columns, times: Times | None) -> N
     """Do what `state.take` does with the rows. Raises: NeedsRows."""
     if times is not None and isinstance(state, TumblingState):
         take_tumbling(state, columns, times)
+    elif times is not None and isinstance(state, SlicedState):
+        take_sliced(state, columns, times)
     elif times is not None and isinstance(state, SlidingState):
         take_sliding(state, columns, times)
     else:

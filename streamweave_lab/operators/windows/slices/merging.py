@@ -1,0 +1,120 @@
+"""Merge the accumulators of slices without changing them, because each slice is in many windows."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from copy import deepcopy
+from itertools import islice
+from typing import Any, NamedTuple
+
+from streamweave_lab.errors import user_failure
+from streamweave_lab.operators.windows.folds import Fold
+from streamweave_lab.operators.windows.several import compiled, listed
+from streamweave_lab.operators.windows.slices.slice import Entry
+
+FAILED = -1
+"""Stands for the number in an Entry whose accumulators could not be merged. The error stands for the accumulator."""
+
+_MAY_CLASH = ("min", "max", "sum", "mean")
+"""The folds that take values of several kinds, but not together: numbers and text, or floats and decimals."""
+
+
+def merges_slices(how: object) -> bool:
+    """Return whether sliding windows with this `how` are merged from slices.
+
+    A user's fold must begin with numbers. A collection would be copied for each window, which saves nothing, and would
+    no longer have its items in the order in which they arrived.
+    """
+    if not isinstance(how, Fold) or how.merge is None:
+        return False
+    return all(part.plain or part.check is not None or _are_numbers(part.initial) for part in _parts(how))
+
+
+class Merging(NamedTuple):
+    """How the slices of one fold are merged."""
+
+    merge: Callable[[Entry, Entry], Entry]
+    """Returns the Entry for the items of an earlier and a later one. It does not raise: see `FAILED`."""
+    copy: Callable[[Any], Any] | None
+    """Returns an accumulator that may be changed, for that of an Entry. None if accumulators never change."""
+    check: Callable[[Any, Any], object] | None
+    """Raises if two accumulators have values that do not go together. None if all values do."""
+
+
+def merging_of(fold: Fold[Any, Any]) -> Merging:
+    """Return the Merging of a fold for which `merges_slices` is true."""
+    parts = _parts(fold)
+    names: dict[str, Any] = {"user_failure": user_failure}
+    for n, part in enumerate(parts):
+        names[f"merge{n}"], names[f"copy{n}"] = _without_changes(part)
+    numbers = range(len(parts))
+    if fold.parts is None:
+        ones, others, shape = "a0", "b0", "{}"
+    else:
+        ones, others, shape = listed("a", len(parts)), listed("b", len(parts)), "({},)"
+    merged = shape.format(", ".join(f"merge{n}(a{n}, b{n})" for n in numbers))
+    copied = shape.format(", ".join(f"copy{n}(a{n})" for n in numbers))
+    checks = [f"merge{n}(a{n}, b{n})" for n in numbers if parts[n].name in _MAY_CLASH]
+    lines = [
+        f"if one[0] == {FAILED}: return one",
+        f"if other[0] == {FAILED}: return other",
+        f"m, ({ones}) = one",
+        f"n, ({others}) = other",
+        f"try: return m if m < n else n, {merged}",
+        f"except user_failure() as error: return {FAILED}, error",
+    ]
+    return Merging(
+        compiled("one, other", lines, names),
+        None if fold.plain else compiled("one", [f"{ones} = one", f"return {copied}"], names),
+        compiled("one, other", [f"{ones} = one", f"{others} = other", *checks], names) if checks else None,
+    )
+
+
+def _parts(fold: Fold[Any, Any]) -> list[Fold[Any, Any]]:
+    return [fold] if fold.parts is None else list(fold.parts.values())
+
+
+def _are_numbers(value: object) -> bool:
+    if isinstance(value, tuple):
+        return bool(value) and all(map(_are_numbers, value))
+    return isinstance(value, int | float)
+
+
+def _without_changes(part: Fold[Any, Any]) -> tuple[Callable[[Any, Any], Any], Callable[[Any], Any]]:
+    """Return a merge that changes neither accumulator, and a function that copies one."""
+    merge = part.merge
+    assert merge is not None  # noqa: S101 - see `merges_slices`
+    if part.plain:
+        return merge, lambda seen: seen
+    if part.name == "count_distinct":
+        return _union, _as_set
+    return lambda one, other: merge(deepcopy(one), deepcopy(other)), deepcopy
+
+
+class _FirstValues(NamedTuple):
+    """The distinct values of some slices: the first `size` keys of `shared`.
+
+    The unions of ever more slices share one dict. With a set for each, every value would be kept once for each window.
+    """
+
+    shared: dict[Any, None]
+    size: int
+
+
+def _union(one: set[Any] | _FirstValues, other: set[Any] | _FirstValues) -> set[Any] | _FirstValues:
+    """Return the values of both. Unions that were made of the same `_FirstValues` before become invalid."""
+    if isinstance(one, _FirstValues):
+        return _extended(one, other) if isinstance(other, set) else _as_set(one) | _as_set(other)
+    return _extended(other if isinstance(other, _FirstValues) else _FirstValues(dict.fromkeys(other), len(other)), one)
+
+
+def _extended(known: _FirstValues, values: set[Any]) -> _FirstValues:
+    shared = known.shared
+    while len(shared) > known.size:
+        shared.popitem()
+    shared.update(dict.fromkeys(values))
+    return _FirstValues(shared, len(shared))
+
+
+def _as_set(values: set[Any] | _FirstValues) -> set[Any]:
+    return set(islice(values.shared, values.size) if isinstance(values, _FirstValues) else values)
