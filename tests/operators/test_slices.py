@@ -166,3 +166,15 @@ def test_a_fold_that_collects_items_has_them_in_the_order_in_which_they_arrived(
     how = sw.fold([], lambda seen, item: [*seen, item], merge=add)
     drive = Drive(sw.Window("w", how, sw.Sliding(seconds=2, every=1))).batch(["a", "b"], [1.0, 0.0]).finish()
     assert [each.value for each in drive.out["out"]] == [["b"], ["a", "b"], ["a"]]
+
+
+@pytest.mark.filterwarnings("ignore:.*late")
+def test_empty_panes_are_the_same_if_windows_are_sent_within_a_batch() -> None:
+    rows = [{"at": at, "k": k} for at, k in [(0, "a"), (1, "b"), (9, "b"), (7, "a"), (15, "b"), (12, "b"), (30, "a")]]
+    window = sw.Window("w", sw.count(), sw.Sliding(seconds=4, every=2), key="k", empty_for=4)
+    one_by_one = Drive(window)
+    for row in rows:
+        one_by_one.batch([row], [row["at"]]).advance(max(one_by_one.frontier, row["at"]))
+    run = sw.Graph("g", sw.Replay("rows", pd.DataFrame(rows), time="at") >> window >> sw.Collect("out")).run_to_end()
+    assert list(run["out"].items) == one_by_one.finish().out["out"]
+    assert ("a", 2, 6, 0) in run["out"].items

@@ -106,7 +106,7 @@ class SlicedState(SlidingState):
         start = 0
         for end, watermark in cuts:
             do_in_turns(self.node, taking(start, end))
-            self.advanced(watermark)
+            self.advance(watermark)
             start = end
         do_in_turns(self.node, taking(start, length))
 
