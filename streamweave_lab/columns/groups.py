@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
 
 import numpy as np
 
@@ -16,13 +18,19 @@ _SPARSE = 8
 """With more possible codes than this for each row, sorting the rows is quicker than a table of all codes."""
 
 
-class Groups(NamedTuple):
+@dataclass
+class Groups:
     """A division of rows."""
 
     of_row: Array
     """The number of each row's group."""
     first_rows: Array
     """The index of each group's first row, ascending."""
+
+    @cached_property
+    def sizes(self) -> Array:
+        """How many rows each group has."""
+        return np.bincount(self.of_row)
 
     @classmethod
     def of_codes(cls, codes: Array, bound: int) -> Groups:

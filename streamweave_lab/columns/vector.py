@@ -75,14 +75,14 @@ def vector_of(name: str, column: Any, known: KnownLabels | None = None) -> Vecto
     kind, types = column.type, pa.types
     missing = _nulls(column) if column.null_count else None
     if types.is_floating(kind) and not types.is_float16(kind):
-        return Vector.of_floats(_numbers(_cast(column, pa.float64()), np.float64), missing)
+        return Vector.of_floats(numbers_of(_cast(column, pa.float64()), np.float64), missing)
     if types.is_integer(kind):
         try:
-            return Vector("int", _zero_where(missing, _numbers(_cast(column, pa.int64()), np.int64)), missing)
+            return Vector("int", _zero_where(missing, numbers_of(_cast(column, pa.int64()), np.int64)), missing)
         except pa.ArrowInvalid:
             raise NeedsRows(f"{name!r} has numbers of more than 63 bits") from None
     if types.is_boolean(kind):
-        return Vector("bool", _numbers(column.cast(pa.uint8()), np.uint8) != 0, missing)
+        return Vector("bool", numbers_of(column.cast(pa.uint8()), np.uint8) != 0, missing)
     if types.is_null(kind):
         return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
     if types.is_timestamp(kind):
@@ -115,7 +115,7 @@ def microseconds_of(moment: datetime) -> int:
 
 
 def _times(name: str, column: Any, missing: Array | None) -> Vector:
-    ticks, unit = _zero_where(missing, _numbers(column, np.int64)), column.type.unit
+    ticks, unit = _zero_where(missing, numbers_of(column, np.int64)), column.type.unit
     kind: Kind = "local time" if column.type.tz is None else "instant"
     if unit == "ns":
         values = ticks // 1000
@@ -149,7 +149,7 @@ def _labels(name: str, column: Any, missing: Array | None, known: KnownLabels) -
     labels = known[name][1]
     if not labels:
         return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
-    codes = _numbers(coded.indices, np.dtype(str(coded.type.index_type))).astype(np.int64, copy=False)
+    codes = numbers_of(coded.indices, np.dtype(str(coded.type.index_type))).astype(np.int64, copy=False)
     return Vector("label", _zero_where(missing, codes), missing, labels)
 
 
@@ -167,7 +167,7 @@ def _nulls(column: Any) -> Array:
     return nulls
 
 
-def _numbers(column: Any, dtype: DTypeLike) -> Array:
+def numbers_of(column: Any, dtype: DTypeLike) -> Array:
     """Return the buffer of an array without a copy. Arrow's own `to_numpy` imports pandas, and refuses nulls."""
     if not len(column):
         return np.empty(0, dtype)

@@ -7,7 +7,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from streamweave_lab.columns.vector import vector_of
+from streamweave_lab.columns.vector import numbers_of
 from streamweave_lab.connectors.formats.arrow.pandas_metadata import period_frequency
 from streamweave_lab.connectors.formats.arrow.values import fields_in, leaves, values_for
 
@@ -62,7 +62,9 @@ def _check(column: Any) -> None:
             continue
         if _types.is_dictionary(kind):
             _check(leaf.dictionary if len(leaf.dictionary) <= len(leaf) else leaf.dictionary_decode())
-            leaf.validate(full=len(leaf.dictionary) <= len(leaf))
+            leaf.validate()
+            if any(index not in range(len(leaf.dictionary)) for index in _extremes(leaf.indices)):
+                raise ValueError
         elif any(test(kind) for test in _IF_VALID):
             leaf.validate(full=True)
         elif _types.is_time(kind):
@@ -91,12 +93,13 @@ def _check_times(column: Any) -> None:
 
 def _extremes(whole_numbers: Any) -> list[int]:
     """Return the least and the greatest number, if there are any. NumPy is many times as fast as Arrow at this."""
-    values = vector_of("", whole_numbers.drop_null() if whole_numbers.null_count else whole_numbers).values
+    there = whole_numbers.drop_null() if whole_numbers.null_count else whole_numbers
+    values = numbers_of(there, str(there.type))
     return [int(values.min()), int(values.max())] if len(values) else []
 
 
 def _has_nanoseconds(column: Any) -> bool:
-    ticks = vector_of("", column.view(pa.int64())).values
+    ticks = numbers_of(column.drop_null() if column.null_count else column, "int64")
     return bool((ticks // 1000 * 1000 != ticks).any())
 
 

@@ -31,7 +31,7 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
     afters: list[Sequence[Any]] = []
     for part, accumulators in zip(parts, befores, strict=True):
         if (expression := expression_of(part.of)) is None:
-            afters.append(list(map(operator.add, accumulators, np.bincount(groups.of_row).tolist())))
+            afters.append(list(map(operator.add, accumulators, groups.sizes.tolist())))
             continue
         if (values := known.get(name := repr(expression))) is None or values.expression.symbol != "field":
             values = known[name] = _Values(expression, groups, columns)
@@ -57,12 +57,13 @@ class _Values:
             there = np.flatnonzero(~missing)
             vector, of_row, columns = vector.at(there), of_row[there], columns.at(there)
         self.expression, self.vector, self.of_row, self.columns = expression, vector, of_row, columns
-        self.groups = len(groups.first_rows)
+        self.groups, self._all = len(groups.first_rows), groups
 
     @cached_property
     def counts(self) -> Array:
         """How many values each group has."""
-        return np.bincount(self.of_row, minlength=self.groups)
+        has_all_rows = self.of_row is self._all.of_row
+        return self._all.sizes if has_all_rows else np.bincount(self.of_row, minlength=self.groups)
 
     @cached_property
     def filled(self) -> Array:

@@ -38,7 +38,7 @@ def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
         groups = Groups.of_codes(interval, len(bounds))
         opened = [windows.at(bounds[index][0]) for index in interval[groups.first_rows].tolist()]
         add_to_panes(state, on_time, groups, opened)
-        for window, count in zip(opened, np.bincount(groups.of_row).tolist(), strict=True):
+        for window, count in zip(opened, groups.sizes.tolist(), strict=True):
             window.held += count
         state.node.holds += len(on_time)
     if len(behind) and state.options.allowed_lateness:
