@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import csv
 import os
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -18,10 +19,12 @@ import streamweave_lab as sw
 from streamweave_lab.connectors import CSV, Parquet
 
 SENSORS = 16
+DISORDER = 60
+FIVE_MINUTES, LAST_HOUR = sw.Tumbling("5min"), sw.Sliding("1h", every="1min")
 _ROWS_AT_ONCE = 200_000
 _EPOCH = datetime(1970, 1, 1)
 
-Rows = list[tuple[str, float, float, float, int]]
+Rows = list[tuple[Any, ...]]
 
 
 @dataclass
@@ -37,27 +40,36 @@ class Reading:
 
 
 def write_tables(folder: Path, rows: int) -> tuple[Path, Path]:
-    """Write the same readings as CSV, with times without a zone, and as Parquet. Each sensor reports once a second."""
+    """Write readings as CSV and as Parquet.
+
+    Each sensor reports once a second. A reading is delayed by up to `DISORDER` seconds, and 2 % of values are missing.
+    """
+    import numpy as np
+
+    chance = np.random.default_rng(1)
+
+    def readings(n: Any) -> dict[str, Any]:
+        n = n[np.argsort(n // SENSORS + chance.uniform(0, DISORDER, len(n)))]
+        columns = {"at": np.datetime64("2024-03-01", "us") + (n // SENSORS).astype("timedelta64[s]")}
+        columns["sensor"] = np.array([f"sensor-{each:02}" for each in range(SENSORS)])[n % SENSORS]
+        for name, spread in {"temp": (20, 30), "humidity": (50, 10), "pressure": (1e3, 20), "volts": (3, 1)}.items():
+            columns[name] = np.where(chance.random(len(n)) < 0.02, np.nan, chance.normal(*spread, len(n)).round(2))
+        columns["signal"] = chance.integers(1000, size=len(n))
+        columns["status"] = chance.choice(["ok", "ok", "warn", "fail"], len(n))
+        return columns
+
+    return write_frames(folder / str(rows), rows, readings)
+
+
+def write_frames(stem: Path, rows: int, columns_of: Callable[[Any], dict[str, Any]]) -> tuple[Path, Path]:
+    """Write the same rows as CSV, with times without a zone, and as Parquet. `columns_of` gets some rows' numbers."""
     import numpy as np
     import pyarrow.parquet as pq
 
-    pl, chance = _polars(), np.random.default_rng(1)
-    text, packed, writer = folder / f"{rows}.csv", folder / f"{rows}.parquet", None
+    pl, text, packed, writer = polars(), stem.with_suffix(".csv"), stem.with_suffix(".parquet"), None
     with text.open("wb") as file:
         for first in range(0, rows, _ROWS_AT_ONCE):
-            n = np.arange(first, min(rows, first + _ROWS_AT_ONCE))
-            columns = {"at": np.datetime64("2024-03-01", "us") + (n // SENSORS).astype("timedelta64[s]")}
-            columns["sensor"] = np.array([f"sensor-{each:02}" for each in range(SENSORS)])[n % SENSORS]
-            for name, spread in {
-                "temp": (20, 30),
-                "humidity": (50, 10),
-                "pressure": (1e3, 20),
-                "volts": (3, 1),
-            }.items():
-                columns[name] = np.where(chance.random(len(n)) < 0.01, np.nan, chance.normal(*spread, len(n)).round(2))
-            columns["signal"] = chance.integers(1000, size=len(n))
-            columns["status"] = chance.choice(["ok", "ok", "warn", "fail"], len(n))
-            frame = pl.DataFrame(columns, nan_to_null=True)
+            frame = pl.DataFrame(columns_of(np.arange(first, min(rows, first + _ROWS_AT_ONCE))), nan_to_null=True)
             frame.write_csv(file, include_header=not first, datetime_format="%Y-%m-%dT%H:%M:%S", float_precision=2)
             table = frame.with_columns(pl.col("at").dt.replace_time_zone("UTC")).to_arrow()
             writer = writer or pq.ParquetWriter(packed, table.schema)
@@ -66,31 +78,40 @@ def write_tables(folder: Path, rows: int) -> tuple[Path, Path]:
     return text, packed
 
 
-def _stats(source: sw.Source[Any], is_valid: Any, temp: Any, sensor: Any, size: str = "5min") -> Any:
-    aggregates = {"mean": sw.mean(temp), "max": sw.max(temp), "n": sw.count()}
-    return source >> sw.Filter("valid", is_valid) >> sw.Window("stats", aggregates, sw.Tumbling(size), key=sensor)
-
-
-def _collected(stats: Any, key: str = "key") -> Rows:
-    async def live() -> list[Any]:
-        run = sw.Graph("sensors", stats >> sw.Collect("out")).start()
-        await run.done()
-        return run["out"].items
-
-    rows = asyncio.run(live())
-    return [(row[key], row["start"].timestamp(), row["mean"], row["max"], row["n"]) for row in rows]
-
-
-def stats_by_names(path: Path, size: str = "5min", *, as_rows: bool = False) -> Any:
-    """Return the job without a sink, written with names. It runs on columns unless `as_rows` says otherwise."""
+def source_of(path: Path, *, as_rows: bool = False) -> sw.Source[Any]:
+    """Return the source of a table. It gives columns unless `as_rows` says otherwise."""
     kind: Any = CSV if path.suffix == ".csv" else Parquet
     if as_rows:
         kind = type(kind.__name__, (kind,), {"_why_rows": lambda *_: "the benchmark wants them"})
-    source = kind("rows", path, time="at", zone="UTC", lag="2min")
-    return _stats(source, sw.col("temp") > -50, "temp", "sensor", size)
+    return kind("rows", path, time="at", zone="UTC", lag="2min")
 
 
-def with_names(path: Path, size: str = "5min", *, as_rows: bool = False) -> Rows:
+def collected(job: Any) -> list[Any]:
+    """Run a job with `start()`, and return its results."""
+
+    async def live() -> list[Any]:
+        run = sw.Graph("job", job >> sw.Collect("out")).start()
+        await run.done()
+        return run["out"].items
+
+    return asyncio.run(live())
+
+
+def _stats(source: sw.Source[Any], is_valid: Any, temp: Any, sensor: Any, size: Any = FIVE_MINUTES) -> Any:
+    aggregates = {"mean": sw.mean(temp), "max": sw.max(temp), "n": sw.count()}
+    return source >> sw.Filter("valid", is_valid) >> sw.Window("stats", aggregates, size, key=sensor)
+
+
+def _collected(stats: Any, key: str = "key") -> Rows:
+    return [(row[key], row["start"].timestamp(), row["mean"], row["max"], row["n"]) for row in collected(stats)]
+
+
+def stats_by_names(path: Path, size: Any = FIVE_MINUTES, *, as_rows: bool = False) -> Any:
+    """Return the job without a sink, written with names."""
+    return _stats(source_of(path, as_rows=as_rows), sw.col("temp") > -50, "temp", "sensor", size)
+
+
+def with_names(path: Path, size: Any = FIVE_MINUTES, *, as_rows: bool = False) -> Rows:
     """Run the graph that is written with names."""
     return _collected(stats_by_names(path, size, as_rows=as_rows), "sensor")
 
@@ -152,16 +173,32 @@ def by_hand_with_lists(path: Path) -> Rows:
     return [(*key, total / n, most, n) for key, (total, most, n) in panes.items()]
 
 
-def with_polars(path: Path) -> Rows:
+def with_polars(path: Path, size: str = "5m") -> Rows:
     """Run a lazy query of Polars."""
-    pl = _polars()
-    rows = pl.scan_csv(path, schema_overrides={"at": pl.Datetime}) if path.suffix == ".csv" else pl.scan_parquet(path)
-    temp, start = pl.col("temp"), pl.col("at").dt.truncate("5m")
-    panes = rows.filter(temp > -50).group_by("sensor", start).agg(mean=temp.mean(), max=temp.max(), n=pl.len())
+    pl = polars()
+    temp, start = pl.col("temp"), pl.col("at").dt.truncate(size)
+    panes = scanned(path).filter(temp > -50).group_by("sensor", start).agg(mean=temp.mean(), max=temp.max(), n=pl.len())
     return panes.with_columns(pl.col("at").dt.epoch("s")).collect().rows()
 
 
-def _polars() -> Any:
+def sliding_with_polars(path: Path) -> Rows:
+    """Return the right rows for `LAST_HOUR`."""
+    pl = polars()
+    temp = pl.col("temp")
+    valid = scanned(path).filter(temp > -50).sort("at")
+    panes = valid.group_by_dynamic("at", every="1m", period="1h", offset="-1h", group_by="sensor")
+    stats = panes.agg(mean=temp.mean(), max=temp.max(), n=pl.len())
+    return stats.with_columns(pl.col("at").dt.epoch("s")).collect().rows()
+
+
+def scanned(path: Path) -> Any:
+    """Return a table as a lazy frame."""
+    pl = polars()
+    return pl.scan_csv(path, schema_overrides={"at": pl.Datetime}) if path.suffix == ".csv" else pl.scan_parquet(path)
+
+
+def polars() -> Any:
+    """Return Polars, with one thread."""
     os.environ["POLARS_MAX_THREADS"] = "1"  # it is read at the import
     import polars
 

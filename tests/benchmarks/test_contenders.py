@@ -4,7 +4,7 @@ import tempfile
 
 import pytest
 
-from tests.benchmarks import aggregates, flights, keys, one, table_jobs, tables
+from tests.benchmarks import aggregates, flights, keys, one, shop_jobs, table_jobs, tables
 from tests.benchmarks.report import Result, table
 from tests.benchmarks.workloads import SIZES
 
@@ -63,6 +63,14 @@ def test_all_ways_to_do_the_job_on_tables_agree(tmp_path):
         found = {name: way() for name, way in ways.items()}
         for name, rows in found.items():
             tables.check_same(name, rows, next(iter(found.values())))
+
+
+def test_the_sliding_job_and_that_of_the_shop_agree_with_polars(tmp_path):
+    readings, sales = table_jobs.write_tables(tmp_path, 3000), shop_jobs.write_tables(tmp_path, 3000)
+    for name, way in tables.sliding_ways(*readings).items():
+        tables.check_same(name, way(), table_jobs.sliding_with_polars(readings[1]))
+    for name, way in tables.shop_ways(*sales).items():
+        tables.check_same(name, way(), shop_jobs.with_polars(sales[1]))
 
 
 def test_the_graph_of_the_quickstart_says_what_the_loop_written_by_hand_says():
