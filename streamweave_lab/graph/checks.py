@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import warnings
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from difflib import get_close_matches
 from itertools import pairwise
 from typing import Any
@@ -23,6 +25,14 @@ from streamweave_lab.typehints import signature_of
 
 _MAY_BE_OPEN = {"error", "late", "left_only", "right_only", "excess"}
 """Output ports that need no edge. Items that leave there are failures, or are dropped on purpose and counted."""
+
+
+class JudgesItsGraph:
+    """A built-in node that may see from the graph alone that the nodes after it will go wrong."""
+
+    def _doubt_about(self, edges: Sequence[Edge]) -> str | None:
+        """Return a warning, or None."""
+        raise NotImplementedError
 
 
 def check_drawing(graph: str, paths: tuple[Any, ...]) -> tuple[dict[str, Node], tuple[Edge, ...]]:
@@ -76,6 +86,15 @@ def check_start(graph: str, nodes: Iterable[Node], config: object) -> None:
             f"not {config!r:.80}"
         )
     warn_of_old_code(graph, nodes)
+
+
+def warn_of_doubts(graph: str, nodes: Iterable[Node], edges: Sequence[Edge]) -> None:
+    """Show the warnings of the nodes that judge their graph."""
+    for node in nodes:
+        if isinstance(node, JudgesItsGraph) and (doubt := node._doubt_about(edges)):
+            with suppress(RuntimeWarning):  # where warnings are errors, the graph still starts
+                # Without a registry, it is shown at each start.
+                warnings.warn_explicit(f"graph {graph!r}: {doubt}", RuntimeWarning, "streamweave_lab", 0)
 
 
 def _message(graph: str, problems: list[str]) -> str:
@@ -265,4 +284,4 @@ def _misspelt(node: Node, name: str) -> str:
     return f"; it defines {close[0]} instead" if close else ""
 
 
-__all__ = ["check_drawing", "check_start"]
+__all__ = ["JudgesItsGraph", "check_drawing", "check_start", "warn_of_doubts"]

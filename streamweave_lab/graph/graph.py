@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal, overload
 
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StreamweaveError
-from streamweave_lab.graph.checks import check_drawing, check_start
+from streamweave_lab.graph.checks import check_drawing, check_start, warn_of_doubts
 from streamweave_lab.graph.functions import check_callback
 from streamweave_lab.graph.names.tracing import field_uses
 from streamweave_lab.graph.node import Node
@@ -91,6 +91,8 @@ class Graph(OwnNames):
         check_callback(f"graph {name!r}", "redact", redact)
         self.name, self.redact, self.drills = name, redact, drills
         self.nodes, self.edges = check_drawing(name, paths)
+        self._all_edges = self.edges
+        """The same, but the graph of a shard keeps those of the whole graph here."""
         self._field_uses = field_uses(self.nodes.values(), self.edges)
         self.supervise = as_supervisions(name, self.nodes, supervise or {})
 
@@ -215,6 +217,7 @@ class Graph(OwnNames):
 
         checkpoint_every = seconds_if_duration(f"graph {self.name!r}", "checkpoint_every", checkpoint_every)
         check_start(self.name, self, config)
+        warn_of_doubts(self.name, self, self.edges)
         store = given_store(store)
         if workers is not None or cluster is not None or shards is not None:
             from streamweave_lab.cluster.spread import check_numbers
@@ -286,6 +289,7 @@ class Graph(OwnNames):
         from streamweave_lab.engine.to_end import run_to_end
 
         check_start(self.name, self, config)
+        warn_of_doubts(self.name, self, self.edges)
         store = given_store(store)
         if shards is not None:
             from streamweave_lab.cluster.virtual import run_shards_to_end

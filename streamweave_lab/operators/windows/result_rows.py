@@ -41,10 +41,11 @@ class RowLayout:
 
     def __init__(self, owner: object, parts: Aggregates, key: Callable[[Any], Any] | None, *, timed: bool) -> None:
         self._parts, self._timed = parts, timed
-        self._keys = () if key is None else names_of(key) or ("key",)
+        self.keys = () if key is None else names_of(key) or ("key",)
+        """The columns of the key."""
         self._splits_key = (expression := expression_of(key)) is not None and expression.symbol == "tuple"
         taken: dict[str, str] = {}
-        origins = [(name, "the key") for name in self._keys]
+        origins = [(name, "the key") for name in self.keys]
         origins += [(name, f"the window's {name}") for name in ("start", "end") if timed]
         for name, part in parts.items():
             origins += [(column, f"the aggregate {show(name, 80)}") for column in _columns(name, part)]
@@ -62,8 +63,8 @@ class RowLayout:
         """Return what makes the rows of one run. With `copies`, a row has copies of values that may change later."""
         moment = lru_cache(maxsize=64)(lambda seconds: as_datetime(seconds, zone))  # panes share their window's times
         names: dict[str, Any] = {"moment": moment, "deepcopy": deepcopy}
-        names |= {f"key{n}": name for n, name in enumerate(self._keys)}
-        cells = [f"key{n}: key[{n}]" if self._splits_key else f"key{n}: key" for n in range(len(self._keys))]
+        names |= {f"key{n}": name for n, name in enumerate(self.keys)}
+        cells = [f"key{n}: key[{n}]" if self._splits_key else f"key{n}: key" for n in range(len(self.keys))]
         cells += ['"start": moment(start)', '"end": moment(end)'] if self._timed else []
         lines = [f"{listed('a', len(self._parts))} = seen"]
         learners: dict[str, _ItemColumns | _Sum] = {}

@@ -19,6 +19,7 @@ from streamweave_lab.operators.looking.facts import Held, Items
 from streamweave_lab.operators.looking.shelves import SeveralShelf, Shelf
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows import dealing
+from streamweave_lab.operators.windows.arrival_order import folds_by_arrival, warn_of_arrival_order
 from streamweave_lab.operators.windows.closed_sessions import ClosedSessions
 from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.operators.windows.late_rule import report_partly_late
@@ -74,6 +75,7 @@ class SessionState(WindowState):
         self._closed = -inf
         """Sessions that end by then accept no more items."""
         self.memory = self._earlier = ClosedSessions()
+        self._watches_order = bool(folds_by_arrival(options.how))
         self._promised = -inf
         self._changes: list[tuple[float, int, Any]] = []
         """When the sessions of each key change next: a heap. Entries that are not in `_next_change` are outdated."""
@@ -147,7 +149,9 @@ class SessionState(WindowState):
         number, held = self._number, 0
         if touched:
             number, start, held = touched[0][0], min(start, touched[0][1]), sum([s[4] for s in touched])
-            end = max(end, touched[-1][2])
+            if end < touched[-1][2]:
+                end = touched[-1][2]
+                self._note_disorder()
         sent = end <= self._passed
         session = (number, start, end, sent, held + (not sent), value)
         self._number += 1
@@ -165,6 +169,11 @@ class SessionState(WindowState):
             if self.options.early:
                 self._changed[number] = key
         return True
+
+    def _note_disorder(self) -> None:
+        if self._watches_order:
+            self._watches_order = False
+            warn_of_arrival_order(self.node, self.options.how)
 
     def _keep(self, key: Any, mine: tuple[OpenSession, ...]) -> None:
         """Store the sessions of a key in the container that suits their number."""

@@ -27,6 +27,9 @@ ZONE_GRAIN = 900
 class _WithUnits:
     """A size whose numbers must be named, because `Tumbling(10)` would not say 10 of what. `"10s"` does."""
 
+    has_chosen_offset = False
+    """Whether `offset=` was given, even as 0. Then nobody is warned of where the windows begin."""
+
     if not TYPE_CHECKING:  # type checkers refuse unnamed numbers already
 
         def __new__(cls, *unnamed: Any, **named: Any) -> Self:
@@ -36,7 +39,10 @@ class _WithUnits:
                 given |= {name: repr(value) for name, value in named.items()}
                 meant = ", ".join(f"{name}={given.get(name, '…')}" for name in dict.fromkeys([*names, *named]))
                 raise TypeError(f'{cls.__name__} takes keywords: {cls.__name__}({meant}), or text such as "5min"')
-            return super().__new__(cls)
+            size = super().__new__(cls)
+            if "offset" in named:
+                object.__setattr__(size, "has_chosen_offset", True)
+            return size
 
     def _check(self, argument: str) -> None:
         """Make this argument an int or a float. Raises: NotSecondsError if it is not a duration."""
@@ -95,7 +101,7 @@ class Tumbling(_WithUnits):
     @property
     def grain(self) -> float:
         """A length in seconds of which the start and the end of every window are multiples."""
-        return _grain(self.seconds, self.offset, ZONE_GRAIN if self.zone else 0)
+        return _grain(self.seconds, self.offset, 0 if self.zone in (None, "UTC") else ZONE_GRAIN)
 
     def bounds(self, instant: float) -> tuple[float, float]:
         """Return the start and the end, in seconds, of the window that `instant` belongs to.

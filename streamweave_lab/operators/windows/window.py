@@ -12,15 +12,17 @@ from typing_extensions import TypeVar
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.checks import JudgesItsGraph
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
-from streamweave_lab.graph.port import I_contra, O_co, Out
+from streamweave_lab.graph.port import Edge, I_contra, O_co, Out
 from streamweave_lab.operators.copies import copy_state, returns_copy
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, Table
 from streamweave_lab.operators.looking.shelves import Shelf, Shelved
 from streamweave_lab.operators.reduce import no_key
+from streamweave_lab.operators.windows.arrival_order import ArrivalOrder, folds_by_arrival
 from streamweave_lab.operators.windows.calendar import Calendar
 from streamweave_lab.operators.windows.closed_sessions import ClosedSessions
 from streamweave_lab.operators.windows.counting import CountingState
@@ -62,7 +64,7 @@ _STATES: dict[type, type[WindowState]] = {
 }
 
 
-class Window(Step[I_contra, O_co], TakesColumns, HasTables, Divisible, Shelved):
+class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divisible, Shelved):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -99,6 +101,7 @@ class Window(Step[I_contra, O_co], TakesColumns, HasTables, Divisible, Shelved):
     decides which early results there are, but does not change the due ones.
 
     `final=True` sends each pane only once, when `allowed_lateness` is over, so that later nodes can add the results up.
+    Otherwise the start warns of each later node that does not replace results by a key; `final=False` turns that off.
 
     `empty_for="1h"` also sends the empty panes of a key that has gone quiet, until an hour after the end of its last
     window with items. Their count and sum are 0, and their mean is None. When the input ends, a key gets none for a
@@ -237,7 +240,7 @@ class Window(Step[I_contra, O_co], TakesColumns, HasTables, Divisible, Shelved):
                 f"every {size.every:g} s; that is much work for each item, so choose a greater every=",
                 stacklevel=2,
             )
-        self._size, self._key = size, key
+        self._size, self._key, self._final = size, key, final
         self._early, self._row_layout = early, layout
         corrects, waits = (0.0, allowed_lateness) if final else (allowed_lateness, 0.0)
         self._options = WindowOptions(size, how, key or no_key, corrects, early is not None, layout, waits, empty_for)
@@ -251,6 +254,16 @@ class Window(Step[I_contra, O_co], TakesColumns, HasTables, Divisible, Shelved):
         kind = SlicedState if self._is_sliced else _STATES[type(self._size)]
         self._state = kind(self, self._options)
         self._early_at: float | None = None
+        self._order: ArrivalOrder | None = None
+        if isinstance(self._size, Tumbling | Sliding) and folds_by_arrival(self._options.how):
+            self._order = ArrivalOrder(self, self._options)
+
+    def _doubt_about(self, edges: Sequence[Edge]) -> str | None:
+        if self._final is not None or not self._options.resends:
+            return None
+        from streamweave_lab.operators.windows.replaced_results import doubt_about_replaced_results  # it imports sinks
+
+        return doubt_about_replaced_results(self, self._options, edges)
 
     @property
     def judges_rows(self) -> bool:  # type: ignore[override]
@@ -280,6 +293,8 @@ class Window(Step[I_contra, O_co], TakesColumns, HasTables, Divisible, Shelved):
         """Put each item into its panes."""
         self._expect(batch.items)
         self._state.take(batch)
+        if self._order and batch.times:
+            self._order.watch(batch.items, batch.times)
 
     def _expect(self, items: Sequence[Any]) -> None:
         if self._resumed:
@@ -294,14 +309,19 @@ class Window(Step[I_contra, O_co], TakesColumns, HasTables, Divisible, Shelved):
         return fields_needed(self._size, self._options.how, self._key)
 
     def _take_columns(self, columns: Any, times: Any) -> None:
+        from streamweave_lab.operators.windows.on_columns.arrival_order import watch_columns
         from streamweave_lab.operators.windows.on_columns.taking import take_columns
 
         self._expect(columns)
         take_columns(self._state, columns, times)
+        if self._order:
+            watch_columns(self._order, columns, times)
 
     def advanced(self, frontier: float) -> None:
         """Send the panes that are due."""
         self._state.advance(frontier)
+        if self._order:
+            self._order.advance(frontier)
 
     def finished(self) -> None:
         """Send every pane that was not sent yet."""
