@@ -14,7 +14,6 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.code.edits import warn_of_old_code
 from streamweave_lab.graph.functions import Kind, kind_of
 from streamweave_lab.graph.later_names import FORMER_HOOKS
-from streamweave_lab.graph.names.ordered import note_ordered_fields
 from streamweave_lab.graph.names.times import not_plain_error
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.own_names import declares, keep_attributes_apart
@@ -59,7 +58,6 @@ def check_drawing(graph: str, paths: tuple[Any, ...]) -> tuple[dict[str, Node], 
         )
     if problems:
         raise GraphError(_message(graph, problems))
-    note_ordered_fields(nodes, edges)
     return {node.name: node for node in ordered}, edges
 
 

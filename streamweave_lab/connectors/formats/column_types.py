@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from datetime import date, datetime
 from difflib import get_close_matches
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connectors.formats import cell_values as values
@@ -21,6 +22,7 @@ from streamweave_lab.connectors.formats.columns import (
 from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.guessing import (
     BY_CELL,
+    GIVEN_KINDS,
     KINDS,
     UNREAD,
     UndecidedColumn,
@@ -83,8 +85,15 @@ class RowTypes:
         self._build = builder(types, [field.name for _, field in self._fields])
         self._learned: list[list[Any]] = []
         """For each field: the guessed kind, the decimal mark, and whether the day comes first."""
-        self.columns: list[Column] = []
+        self._columns: list[Column] = []
+        self._are_cells_values = self._types is None and not (self._added or any(map(uses.needs_missing, names)))
+        """Whether each cell is sent as it is. Then a very wide table needs no Column for each."""
         self._assumes_point = False
+
+    @property
+    def has_values(self) -> bool:
+        """Whether some column may be more than text."""
+        return self._types is not None
 
     def _match(self, types: type) -> list[tuple[int, Field]]:
         """Return the fields of the class that have a column, each with its index."""
@@ -121,6 +130,9 @@ class RowTypes:
         """
         if not rows:
             return
+        if self._types is None:
+            self._learned = [[UNREAD, None, None]] * len(self._fields)
+            return
         cells = [[] if field.name in self._unread else self._cells(rows, index) for index, field in self._fields]
         absent = self._spelling.absent
         spelled = [{cell.strip() for cell in set(each)} - absent for each in map(_spelled, cells)]
@@ -129,7 +141,7 @@ class RowTypes:
             names = [getattr(kind, "__name__", "") for kind in kinds]
         else:
             names = self._guessed_kinds(cells)
-            kinds = [BY_CELL if name == BY_CELL else KINDS.get(name, str) for name in names]
+            kinds = [BY_CELL if name == BY_CELL else GIVEN_KINDS.get(name, str) for name in names]
         pairs = list(zip(kinds, spelled, strict=True))
         marks = self._decimal_marks([texts if kind in (*NUMBERS, BY_CELL) else None for kind, texts in pairs])
         orders = self._date_orders([texts if kind in (date, datetime, BY_CELL) else None for kind, texts in pairs])
@@ -144,7 +156,9 @@ class RowTypes:
         named = zip(self._names, columns, strict=True)
         own = {name: self._guessed_kind(name, cells) for name, cells in named if name not in known}
         if self._is_by_use:  # such as a prefix and a number, which `+` has always joined up
-            own |= {name: "str" for pair in self._uses.pairs if "str" in map(own.get, pair) for name in pair}
+            filled = {name for name, cells in zip(self._names, columns, strict=True) if any(cells)}
+            texts = {name for name, kind in own.items() if kind in ("str", "") and name in filled}
+            own |= {name: "str" for pair in self._uses.pairs if texts.intersection(pair) for name in pair}
         found = (self._others.kinds(own) if own else {}) | known
         return [found[name] or BY_CELL for name in self._names]
 
@@ -197,12 +211,22 @@ class RowTypes:
         """Continue from a snapshot, also if the class has other fields now."""
         if not state:
             return
-        known, given = {int(index): each for index, each in state.items()}, self._spelling
-        self._learned, self.columns = [known.get(index, ["str", None, None]) for index, _ in self._fields], []
-        for (index, field), (kind, decimal, day_first) in zip(self._fields, self._learned, strict=True):
-            prefer_point = given.prefer_point and decimal != _UNDECIDED
-            spelling = Spelling(given.decimal or decimal or None, *given[1:3], prefer_point, day_first)
-            self.columns.append(self._new_column(index, field, kind, spelling))
+        known = {int(index): each for index, each in state.items()}
+        self._learned, self._columns = [known.get(index, ["str", None, None]) for index, _ in self._fields], []
+
+    @property
+    def columns(self) -> list[Column]:
+        """The reader of each field; none before `learn` or `restore`."""
+        if self._learned and not self._columns:
+            spelled = cache(self._spelling_with)
+            pairs = zip(self._fields, self._learned, strict=True)
+            self._columns = [self._new_column(*field, kind, spelled(*found)) for field, (kind, *found) in pairs]
+        return self._columns
+
+    def _spelling_with(self, decimal: str | None, day_first: bool | None) -> Spelling:
+        given = self._spelling
+        prefer_point = given.prefer_point and decimal != _UNDECIDED
+        return Spelling(given.decimal or decimal or None, *given[1:3], prefer_point, day_first)
 
     def _new_column(self, index: int, field: Field, guessed: str, spelling: Spelling) -> Column:
         types, make, use = self._types, Column, self._uses.of(field.name)
@@ -241,7 +265,7 @@ class RowTypes:
         return {key: text for key, text in found.items() if text}
 
     def _begin(self, row: Sequence[str]) -> None:
-        if not self.columns:
+        if not self._learned:
             self.learn([row])
         self.note_reading()
 
@@ -253,8 +277,10 @@ class RowTypes:
 
     def convert(self, cells: Sequence[str]) -> Any:
         """Return the item of one row. Raises: ValueError, which names the column and the value."""
-        if self._assumes_point or not self.columns:
+        if self._assumes_point or not self._learned:
             self._begin(cells)
+        if self._are_cells_values:
+            return dict(zip(self._names, map(str, cells), strict=False))
         fields = {}
         for column in self.columns:
             try:
@@ -279,8 +305,10 @@ class RowTypes:
 
     def convert_columns(self, columns: Sequence[Sequence[str]]) -> list[Any] | None:
         """Return the items of many rows, given as columns; None if some row needs `convert`."""
-        if self._assumes_point or not self.columns:
+        if self._assumes_point or not self._learned:
             self._begin([column[0] for column in columns])
+        if self._are_cells_values:
+            return self._build(columns[: self._width])
         try:
             return self._build([column.read_all(columns[column.index]) for column in self.columns])
         except ValueError:

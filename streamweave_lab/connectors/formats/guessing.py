@@ -6,15 +6,20 @@ import re
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime
+from decimal import Decimal
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 from streamweave_lab.connectors.formats import cell_values as values
 from streamweave_lab.connectors.formats.columns import Column, Spelling, bare
 from streamweave_lab.connectors.formats.record_types import Field
-from streamweave_lab.graph.names.uses import Use
+from streamweave_lab.graph.names.uses import FieldUses, Use
+
+Item = TypeVar("Item")
 
 KINDS: dict[str, Any] = {kind.__name__: kind for kind in (str, int, float, bool, date, datetime)}
+GIVEN_KINDS = KINDS | {"Decimal": Decimal}
+"""The types that a mapping may give a column."""
 BY_CELL = "by cell"
 """Stands for the kind of a column that has no value in the first rows."""
 UNREAD = "text"
@@ -85,8 +90,9 @@ def given_types_problem(given: Mapping[Any, Any]) -> str | None:
         if not isinstance(name, str):
             return f"the keys of types= must be the names of columns, not {name!r}"
         plain, _, is_annotated = bare(kind)
-        if is_annotated or plain not in KINDS.values():
-            return f"types= has {kind!r} for {name!r}; give one of the types {', '.join(KINDS)}, or a class as types="
+        if is_annotated or plain not in GIVEN_KINDS.values():
+            known = ", ".join(GIVEN_KINDS)
+            return f"types= has {kind!r} for {name!r}; give one of the types {known}, or a class as types="
     return None
 
 
@@ -121,3 +127,25 @@ class UndecidedColumn(Column):
             raise
         except ValueError:  # such as a note that begins with a date
             return str(cell)
+
+
+class UsedTexts:
+    """Converts the texts in dicts that the graph calculates with or orders, where no first rows decide a type."""
+
+    def __init__(self, uses: FieldUses) -> None:
+        self._columns = {
+            name: UndecidedColumn(0, Field(name, name, Any), Spelling(), "guess", lambda: None, use)
+            for name, use in uses.by_name.items()
+            if uses.needs_values(name)
+        }
+
+    def convert(self, item: Item) -> Item:
+        """Change a dict in place, and return it. Raises: ValueError, which names the field and the text."""
+        if type(item) is dict:
+            for name, column in self._columns.items():
+                if type(text := item.get(name)) is str:
+                    try:
+                        item[name] = column.read(text)
+                    except ValueError as error:
+                        raise ValueError(f"field {name!r}: {text[:80]!r} {error}") from None
+        return item

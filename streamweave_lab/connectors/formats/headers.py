@@ -50,6 +50,8 @@ class HeaderOptions(NamedTuple):
     skip_rows: int | None = None
     fields: Sequence[str] = ()
     pad_rows: bool = False
+    units_row: bool | None = None
+    totals_row: bool | None = None
 
     def problem(self) -> str | None:
         """Return what is wrong with these options."""
@@ -62,6 +64,9 @@ class HeaderOptions(NamedTuple):
                 return f"columns has two columns named {most[0]!r}"
         if type(self.header) not in (bool, type(None)):
             return f"header must be True or False, not {self.header!r}; skip_rows= skips lines above the header"
+        for option, value in (("units_row", self.units_row), ("totals_row", self.totals_row)):
+            if type(value) not in (bool, type(None)):
+                return f"{option} must be True or False, not {value!r}"
         if self.skip_rows is not None and (type(self.skip_rows) is not int or self.skip_rows < 0):
             return f"skip_rows must be a number of lines, not {self.skip_rows!r}"
         return None
@@ -85,6 +90,18 @@ def unique_names(given: Sequence[str]) -> list[str]:
         taken.add(unique)
         names.append(unique)
     return names
+
+
+def trimmed(names: list[str], named: Collection[str], *, always: bool) -> list[str]:
+    """Return the names without spaces around them, if the graph names one that way or wants them so `always`.
+
+    Otherwise they stay, because a function may know a column as "at ". So does one that is `named` with its spaces.
+    """
+    taken = set(names)
+    short = {name: name.strip() for name in names if name.strip() not in taken and name not in named}
+    if not always and not any(name in named for name in short.values()):
+        return names
+    return unique_names([short.get(name) or name for name in names])
 
 
 def find_header(

@@ -7,6 +7,7 @@ from functools import cached_property
 from io import BytesIO
 from typing import Any
 
+from streamweave_lab.connectors.formats.json_dates import JSONDates
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.text_parser import TextParser
 from streamweave_lab.errors import GraphError
@@ -17,12 +18,12 @@ class JSONLinesParser(TextParser[Any]):
 
     sample_size = 64 * 1024
 
-    def __init__(self, types: Any, *, guess: bool) -> None:
-        self._guess, self._types = guess, types
+    def __init__(self, types: Any, dates: JSONDates, *, guess: bool) -> None:
+        self._guess, self._types, self._dates = guess, types, dates
 
     @cached_property
     def _rows(self) -> JSONRows:
-        return JSONRows(self._types, self.added)
+        return JSONRows(self._types, self.added, self._dates)
 
     def begin(self, sample: str, *, complete: bool) -> None:
         """Check that the file is not one JSON array. Raises: GraphError."""
@@ -41,6 +42,16 @@ class JSONLinesParser(TextParser[Any]):
         if alone:
             self.detected_format = {"first line": "an array, read as one item (JSONArray reads its elements)"}
         self._rows.inspect(sample, self.findings, self.path)
+        self._rows.learn_dates(sample.split("\n"), self.findings, self.path)
+
+    def snapshot(self) -> dict[str, Any]:
+        """Return what the sample has shown about dates."""
+        return {"dates": [self._dates.is_needed, self._dates.day_first]}
+
+    def restore(self, state: dict[str, Any]) -> None:
+        """Continue from a snapshot."""
+        is_needed, self._dates.day_first = state.get("dates", (False, None))
+        self._dates.is_needed |= is_needed
 
     def parse_bytes(self, data: bytes, line: int) -> list[Any]:
         """Return the values of a block, without making text of it if every line is good."""

@@ -6,20 +6,23 @@ import json
 import re
 import sys
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from itertools import islice
 from math import isinf
 from typing import Any
 
 import msgspec
 
 from streamweave_lab.connectors.formats.findings import Findings
+from streamweave_lab.connectors.formats.json_dates import JSONDates
 from streamweave_lab.connectors.formats.record_types import is_model, with_added
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 
 ERRORS = (msgspec.DecodeError, ValueError, RecursionError)
 
 _SAMPLED = 5
+_SAMPLED_FOR_DATES = 1000
 _LONGEST_SAMPLED = 64 * 1024
 _SHAPES = bytes.maketrans(b"123456789E", b"000000000e")
 _HUGE_EXPONENT = re.compile(rb"e000++(?![^\s,\]}])")
@@ -28,7 +31,8 @@ _HUGE_EXPONENT = re.compile(rb"e000++(?![^\s,\]}])")
 class JSONRows:
     """Converts JSON to `types`, with the `added` columns."""
 
-    def __init__(self, types: Any, added: Mapping[str, Any]) -> None:
+    def __init__(self, types: Any, added: Mapping[str, Any], dates: JSONDates | None = None) -> None:
+        self._dates = dates or JSONDates()
         self._added, self._is_model = added, is_model(types)
         self._spellings: dict[int, tuple[float, str]] = {}
         """The texts of the floats of one value, by their id, because a Decimal can hold more digits."""
@@ -40,7 +44,7 @@ class JSONRows:
 
     def fast_decoder(self, text: str | bytes) -> Callable[[Any], Any]:
         """Return a function for the JSON texts in `text`. It is right if it succeeds; if not, ask `item`."""
-        if self._typed is not None and not self._typed.is_plain(text):
+        if self._dates.is_needed or (self._typed is not None and not self._typed.is_plain(text)):
             return self._exact
         if self._direct is None:
             return self._exact if self._has_decimals else self._from_value
@@ -51,7 +55,7 @@ class JSONRows:
 
     def from_values(self, values: list[Any], text: str) -> list[Any] | None:
         """Return the items for the values that `json` has found in `text`; None if they must be made from the text."""
-        if self._has_decimals or _may_overflow(text):
+        if self._has_decimals or self._dates.is_needed or _may_overflow(text):
             return None
         if self._typed is None:
             return None if self._added else values
@@ -72,10 +76,30 @@ class JSONRows:
         self._spellings = {}
         try:
             value = self._checked(self._parse(text if isinstance(text, str) else text.decode()))
-            return with_added(value, self._added) if self._typed is None else self._typed.convert(value)
+            if self._dates.is_needed:
+                value = self._dates.in_iso(value)
+            return with_added(value, self._added) if self._typed is None else self._converted(self._typed, value)
         except RecursionError:
             limit = sys.getrecursionlimit()
             raise ValueError(f"this is nested too deeply; Python's limit is about {limit:,} levels") from None
+
+    def _converted(self, typed: TypedRows, value: Any) -> Any:
+        try:
+            return typed.convert(value)
+        except ValueError:
+            if not self._dates.has_fields:
+                raise
+        return typed.convert(self._dates.in_iso(value))
+
+    def learn_dates(self, texts: Iterable[str], findings: Findings, path: str) -> None:
+        """Find how the first values of a file write their dates."""
+        if not self._dates.has_fields:
+            return
+        values = []
+        for text in islice(texts, _SAMPLED_FOR_DATES):
+            with suppress(*ERRORS):
+                values.append(self._untyped(text))
+        self._dates.learn([each for each in values if type(each) is dict], findings, path)
 
     def _float(self, text: str) -> float:
         number = float(text)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from streamweave_lab.connectors.formats.extra_rows import Row, Totals, has_label, is_units_row
 from streamweave_lab.connectors.formats.typed_rows import TypedRows, has_defaults
 
 if TYPE_CHECKING:
@@ -58,6 +59,36 @@ class TableFindings:
     def doubt_header(self, doubt: str) -> None:
         """Warn that the first row is taken for the header, although another row may be it."""
         self._findings.warn("source.header_unclear", f"{self._path} is read from its first row, but {doubt}", "")
+
+    def leaves_out_units(self, given: bool | None, rows: Sequence[Row], place: str) -> bool:
+        """Return whether the first of these rows has units. Warn of it, unless `units_row` is `given`."""
+        if given is not None or not rows:
+            return bool(given and rows)
+        if is_left_out := is_units_row(rows[0], rows[1:]):
+            self._tell_of_left_out("units", place)
+        return is_left_out
+
+    def leaves_out_totals(self, given: bool | None, totals: Totals, row: Row, place: str) -> bool:
+        """Return whether this last row has totals. Warn of it, or of a doubt, unless `totals_row` is `given`."""
+        if given is not None:
+            return given and has_label(row)
+        verdict = totals.judge(row)
+        if verdict == "totals":
+            self._tell_of_left_out("totals", place)
+        elif verdict == "unclear":
+            text = (
+                f"{self._path}, {place} is read as data, but may have totals; "
+                f"give totals_row=True to leave it out, or totals_row=False if it is data"
+            )
+            self._findings.warn("source.row_unclear", text, "totals")
+        return verdict == "totals"
+
+    def _tell_of_left_out(self, what: str, place: str) -> None:
+        text = (
+            f"{self._path}, {place} is left out, because it has {what}, and so is such a row in any other file; "
+            f"give {what}_row=True to confirm that, or {what}_row=False if it is data"
+        )
+        self._findings.warn("source.row_left_out", text, what)
 
     def decimal_marks(self, own: Collection[str]) -> set[str]:
         """Return the decimal marks that the files of this style prove."""

@@ -20,11 +20,12 @@ from streamweave_lab.connectors.base.json_values import to_json_line, to_jsonabl
 from streamweave_lab.connectors.base.row_fields import row_fields
 from streamweave_lab.connectors.formats.column_types import RowTypes
 from streamweave_lab.connectors.formats.columns import Spelling
-from streamweave_lab.connectors.formats.guessing import BY_CELL
+from streamweave_lab.connectors.formats.guessing import BY_CELL, UsedTexts
 from streamweave_lab.connectors.formats.json_rows import ERRORS
 from streamweave_lab.connectors.formats.record_types import fields_of
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.graph.dict_rows import dict_builder
+from streamweave_lab.graph.names.uses import NO_USES, FieldUses
 from streamweave_lab.showing import show
 
 Fields = list[bytes]
@@ -85,7 +86,8 @@ def as_dict(fields: Fields) -> dict[str | bytes, Any]:
 class EntryValues:
     """Makes values of whole entries. `types` is None, "guess" or a class; `given` has types that are not guessed."""
 
-    def __init__(self, types: Any, given: Mapping[str, Any]) -> None:
+    def __init__(self, types: Any, given: Mapping[str, Any], uses: FieldUses = NO_USES) -> None:
+        self._used = UsedTexts(uses) if types is None and any(map(uses.needs_values, uses.by_name)) else None
         self._layout = lru_cache(_REMEMBERED_LAYOUTS)(lambda *key: _Layout(*key, types=types, given=given))
 
     def of(self, entries: Sequence[Fields]) -> list[Any]:
@@ -95,7 +97,8 @@ class EntryValues:
             names, marker = _layout_of(entries[0])
             columns = [flat[place::width] for place in range(1, width, 2)]
             if flat[::2] == [*names] * len(entries) and (marker is None or set(columns[-1]) == {marker}):
-                return self._layout(names, marker).values(columns)
+                items = self._layout(names, marker).values(columns)
+                return items if self._used is None or marker else list(map(self._used.convert, items))
         places, values = defaultdict(list), [None] * len(entries)
         for place, fields in enumerate(entries):
             places[_layout_of(fields)].append(place)

@@ -26,6 +26,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, named_time_of, time_function
+from streamweave_lab.graph.names.uses import FieldUses, GivesTexts, Use
 from streamweave_lab.showing import show
 
 T = TypeVar("T", default=Any)
@@ -34,11 +35,11 @@ _LATEST_SECONDS = 10**11
 """A larger `start` is in milliseconds, by mistake."""
 
 
-class Redis(MessageSource[T, RedisServer]):
+class Redis(MessageSource[T, RedisServer], GivesTexts):
     """Reads the entries of Redis streams. Checkpoints keep its place; it changes nothing on the server.
 
-    An item is a dict of an entry's texts, which `types` converts as for CSV. With `field`, the item is the content of
-    that one field, in `format`.
+    An item is a dict of an entry's texts, which `types` converts as for CSV. Without `types`, texts that the graph
+    calculates with by name are converted. With `field`, the item is the content of that one field, in `format`.
 
     `start` is "earliest", "latest", a time, or an id such as "1700000000000-0", after which to begin. With
     `follow=False`, the source ends at the entries that were the last when it began. A stream that does not exist fails
@@ -91,6 +92,7 @@ class Redis(MessageSource[T, RedisServer]):
             raise GraphError(f"{self!r}: types=list is for the JSON in one field; add field=")
         if field is None and (isinstance(types, Mapping) or (types is None and named_time_of(self.time))):
             self.types = "guess"
+        self._types_by_use = types is None and self.types is None and field is None
         self.streams, self.start, self.field = list(dict.fromkeys(names)), start, field
         self.follow, self.wait_for_streams, self._start = follow, wait_for_streams, self._place_of(start, zone)
 
@@ -102,7 +104,13 @@ class Redis(MessageSource[T, RedisServer]):
         """See `SplitSource`."""
         from streamweave_lab.connectors.redis.reader import StreamReader  # it needs the extra
 
-        return StreamReader(self, EntryValues(self.types, self._given))
+        # Not those that are only ordered: a checkpoint may hold the greatest of their texts.
+        needed = {name: use for name, use in self._uses.by_name.items() if use & (Use.CALCULATED | Use.TRUTH)}
+        uses = FieldUses(needed if self._types_by_use else {})
+        return StreamReader(self, EntryValues(self.types, self._given, uses))
+
+    def _keeps_text(self, name: str) -> bool | None:
+        return None if self._types_by_use else self.types != "guess"
 
     def _place_of(self, start: Any, zone: Zone | None) -> tuple[Id | None, bool]:
         """Return the id after which to begin, None for the end, and whether the user has named this very id."""

@@ -46,6 +46,7 @@ from streamweave_lab.engine.core.watermarks import Frontier, judge_by_row
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Failure
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.names.uses import tell_of_uses
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.values.doubts import WORKING
@@ -99,6 +100,7 @@ class Core:
         self.sinks = {state.index for state in self.states if isinstance(state.node, Sink)}
         self.progress = Frontier(self.sinks)
         """The frontier of the run: the minimum over all sinks."""
+        tell_of_uses(nodes, graph._field_uses)
         self.columns = ColumnPlan(ordered, graph.edges)
         self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]
         if self.columns.on_columns:

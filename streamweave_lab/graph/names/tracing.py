@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import fields, is_dataclass
 from datetime import date
-from decimal import Decimal
 from itertools import islice
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, get_args
@@ -36,7 +36,16 @@ _USE_IN_FOLD = {
     **dict.fromkeys(("sum", "mean", "std", "quantiles"), Use.CALCULATED),
     **dict.fromkeys(("min", "max", "min_by", "max_by"), Use.ORDERED),
 }
-_USE_IN_CAST = {str: Use.TEXT, Decimal: Use.TEXT, bool: Use.TRUTH, int: Use.CALCULATED, float: Use.CALCULATED}
+_USE_IN_CAST = {
+    "str": Use.TEXT,
+    "Decimal": Use.TEXT,  # a float would lose digits
+    "bool": Use.TRUTH,
+    "int": Use.CALCULATED,
+    "float": Use.CALCULATED,
+}
+
+_Route = tuple["Node", ...] | None
+"""The nodes for tables that an item has passed; None once another node may have changed its fields."""
 
 
 def field_uses(nodes: Iterable[Node], edges: Sequence[Edge]) -> dict[str, FieldUses]:
@@ -71,6 +80,7 @@ class _Trace:
             for name in _texts_in(source.time) or ():
                 self.by_name[name] |= Use.TEXT
             self._note_function(source.time)
+            self._shows_all = True
         self._follow(leaving)
 
     def uses(self) -> FieldUses:
@@ -90,65 +100,80 @@ class _Trace:
 
     def _follow(self, leaving: Mapping[str, list[Edge]]) -> None:
         """Visit the later nodes. Once items may have changed, names say nothing, but functions may still get cells."""
-        waiting = [(edge, True) for edge in leaving[self.source.name] if edge.source.name != "error"]
+        waiting: list[tuple[Edge, _Route]] = [
+            (edge, ()) for edge in leaving[self.source.name] if edge.source.name != "error"
+        ]
         seen = set()
         while waiting:
-            edge, is_unchanged = waiting.pop()
+            edge, route = waiting.pop()
             node, port = edge.target.node, edge.target.name
-            if (node.name, port, is_unchanged) in seen:
+            if (node, port, route) in seen:
                 continue
-            seen.add((node.name, port, is_unchanged))
-            hides_rows = self._visit(node, port, is_unchanged=is_unchanged)
+            seen.add((node, port, route))
+            hides_rows = self._visit(node, port, route)
             passes_on = _passes_fields_on(node)
-            self._shows_all |= not hides_rows and not (passes_on and leaving[node.name])
+            if not hides_rows and not (passes_on and leaving[node.name]):
+                self._note_whole_rows(route)
+            after = route if passes_on else None
+            if after is not None and _is_for_tables(node):
+                after = (*after, node)
             for later in leaving[node.name]:
                 if later.source.name == "late":
-                    waiting.append((later, is_unchanged))
+                    waiting.append((later, route))
                 elif later.source.name != "error" and not hides_rows:
-                    waiting.append((later, is_unchanged and passes_on))
+                    waiting.append((later, after))
 
-    def _visit(self, node: Node, port: str, *, is_unchanged: bool) -> bool:
+    def _visit(self, node: Node, port: str, route: _Route) -> bool:
         """Note what a node reads. Return whether it sends on only the fields that it names."""
         if not _is_ours(type(node)):
-            self._has_unknown_code = self._shows_all = True
+            self._has_unknown_code = True
             return False
-        kind, is_join = type(node).__name__, len(node.inputs) > 1
         readers = list(_readers_in(node))
-        for use, reader in readers:
-            if (expression := expression_of(reader)) is None:
-                self._note_function(reader)
-            elif is_unchanged and not is_join:
-                self._note(expression, use)
-        if is_unchanged and is_join:
-            self._note_join_key(node, port)
-        self._is_table |= is_unchanged and _is_for_tables(node)
-        if any(expression_of(reader) is None for _, reader in readers):
+        functions = [reader for _, reader in readers if expression_of(reader) is None]
+        for function in functions:
+            self._note_function(function)
+            self._note_whole_rows(route)
+        if route is not None:
+            self._is_table |= _is_for_tables(node)
+            self._note_names(node, port, readers, route)
+        if functions:
             return False
         folds = [fold for value in vars(node).values() for fold in _members(value) if _is_fold(fold)]
-        return kind == "Map" or (kind in _AGGREGATING and bool(folds) and not any(map(_keeps_items, folds)))
+        return node.kind == "Map" or (node.kind in _AGGREGATING and bool(folds) and not any(map(_keeps_items, folds)))
 
-    def _note_join_key(self, node: Node, port: str) -> None:
-        key = node.key_for(port)
-        if (expression := expression_of(key)) is not None:
-            self._note(expression, Use.KEY)
-        self.join_keys += [((node.name, place), name) for place, name in enumerate(names_of(key) or ())]
+    def _note_whole_rows(self, route: _Route) -> None:
+        if route is not None and not any(node.kind == "Select" for node in route):
+            self._shows_all = True
+
+    def _note_names(self, node: Node, port: str, readers: list[tuple[Use, object]], route: Sequence[Node]) -> None:
+        if len(node.inputs) > 1:  # a join, which has a key for each side
+            readers = [(Use.KEY, key := node.key_for(port))]
+            names = (_name_at_source(name, route) for name in names_of(key) or ())
+            self.join_keys += [((node.name, place), name) for place, name in enumerate(names) if name is not None]
+        if node.kind == "Lookup":
+            readers = list(_keys_of_lookup(node))
+        for use, reader in readers:
+            if (expression := expression_of(reader)) is not None:
+                self._note(expression, use, route)
 
     def _note_function(self, function: object) -> None:
         texts = _texts_in(function)
         self._in_functions |= texts or set()
         self._has_unknown_code |= texts is None
-        self._shows_all = True
 
-    def _note(self, expression: Expression, use: Use) -> None:
+    def _note(self, expression: Expression, use: Use, route: Sequence[Node]) -> None:
         """Note the fields of an expression whose own value is used in this way."""
         if expression.symbol == "field":
-            self.by_name[expression.operands[0]] |= use
+            if (name := _name_at_source(expression.operands[0], route)) is not None:
+                self.by_name[name] |= use
             return
         parts = [each for each in expression.operands if isinstance(each, Expression)]
         if expression.symbol in (*COMPARISONS, "+", "fill_null") and [each.symbol for each in parts] == ["field"] * 2:
-            self._pairs.append((parts[0].operands[0], parts[1].operands[0]))
+            one, other = (_name_at_source(each.operands[0], route) for each in parts)
+            if one is not None and other is not None:
+                self._pairs.append((one, other))
         for part in parts:
-            self._note(part, _use_of_operands(expression, parts, use))
+            self._note(part, _use_of_operands(expression, parts, use), route)
 
 
 # --- Expressions ---
@@ -210,7 +235,7 @@ def _is_text(expression: Expression) -> bool:
 def _readers_in(node: Node) -> Iterator[tuple[Use, object]]:
     """Yield the expressions and the user's functions that a built-in node keeps, each with the use of its value."""
     for attribute, value in vars(node).items():
-        use = Use.TRUTH if type(node).__name__ == "Filter" else _USE_IN_ATTRIBUTE.get(attribute, Use.VALUE)
+        use = Use.TRUTH if node.kind == "Filter" else _USE_IN_ATTRIBUTE.get(attribute, Use.VALUE)
         for member in _members(value):
             if _is_fold(member):
                 yield from _readers_in_fold(member)
@@ -221,15 +246,25 @@ def _readers_in(node: Node) -> Iterator[tuple[Use, object]]:
 def _readers_in_fold(fold: Any) -> Iterator[tuple[Use, object]]:
     for part in (fold.parts or {}).values():
         yield from _readers_in_fold(part)
+    if fold.name in ("first_by", "last_by") and (pair := expression_of(fold.of)) is not None:
+        yield Use.SKIPS_MISSING | Use.ORDERED, pair.operands[0]
     if fold.of is not None:
         yield Use.SKIPS_MISSING | _USE_IN_FOLD.get(fold.name, Use.NONE), fold.of
     elif not _is_ours(fold.step):
         yield Use.VALUE, fold.step
-    if (by := getattr(fold, "by", None)) is not None:
-        yield Use.SKIPS_MISSING | Use.ORDERED, by
+
+
+def _keys_of_lookup(node: Any) -> Iterator[tuple[Use, object]]:
+    """Yield each field by which a Lookup finds rows. It stays text if the keys of the table are."""
+    examples = [key if isinstance(key, tuple) else (key,) for key in node._table.key_examples]
+    for place, name in enumerate(node._on):
+        is_text = bool(examples) and all(isinstance(key[place], str) for key in examples)
+        yield Use.TEXT if is_text else Use.CALCULATED, Expression("field", name)
 
 
 def _members(value: object) -> Iterable[Any]:
+    if is_dataclass(value) and _is_ours(type(value)) and not _is_fold(value):  # such as the options of a Window
+        return [getattr(value, each.name) for each in fields(value)]
     if isinstance(value, dict | tuple):
         return islice(value.values() if isinstance(value, dict) else value, _MOST_SEARCHED)
     return (value,)
@@ -260,6 +295,21 @@ def _passes_fields_on(node: Node) -> bool:
         return False
     item_types = {each for base in getattr(kind, "__orig_bases__", ()) for each in get_args(base)}
     return _is_for_tables(node) or len(item_types) == 1
+
+
+def _name_at_source(name: str, route: Sequence[Node]) -> str | None:
+    """Return what the source calls a field that has come along this route; None if a node has made the field."""
+    for node in reversed(route):
+        kept = vars(node)
+        if node.kind == "Assign" and name in kept["_expressions"]:
+            return None
+        if node.kind == "Lookup" and name in kept["_table"].added:
+            return None
+        if node.kind == "Select":
+            if name not in kept["_sources"]:
+                return None
+            name = kept["_sources"][name]
+    return name
 
 
 def _texts_in(function: object) -> set[str] | None:

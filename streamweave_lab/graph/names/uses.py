@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Flag, auto
+from typing import TYPE_CHECKING
 
 from streamweave_lab.graph.names.times import named_time_of
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.node import Node
 
 
 class Use(Flag):
@@ -87,3 +91,10 @@ class GivesTexts:
     def _keeps_text(self, name: str) -> bool | None:
         """Return whether a field stays text whatever it holds; None if that depends on its uses."""
         return None
+
+
+def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
+    """Give the sources among the nodes of a run their uses, which are by name."""
+    for node in nodes:
+        if isinstance(node, GivesTexts):
+            node._uses = uses.get(node.name, NO_USES)

@@ -19,6 +19,7 @@ from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.records.batches import Records, bad_record
 from streamweave_lab.connectors.files.read.records.source import RecordSource
+from streamweave_lab.connectors.formats.json_dates import JSONDates
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
@@ -48,7 +49,7 @@ class JSONArray(RecordSource):
     a list of keys if one has a dot. `types` is a dataclass, TypedDict, Struct or pydantic model for the elements. An
     element that is not JSON, or does not fit, leaves by `error`. With `follow`, new files are read as they arrive.
 
-    Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`.
+    Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`, and dates as for `JSONLines`.
     """
 
     def __init__(
@@ -58,6 +59,7 @@ class JSONArray(RecordSource):
         *,
         key: str | Sequence[str] | None = None,
         types: type | None = None,
+        date_format: str | None = None,
         encoding: str | None = None,
         follow: bool = False,
         time: Callable[[Any], float | datetime] | Names | None = None,
@@ -89,15 +91,16 @@ class JSONArray(RecordSource):
         except LookupError:
             raise GraphError(f'{self!r}: the encoding {encoding!r} is unknown; give one such as "cp1252"') from None
         check_types(self, types)
-        self.key, self.types, self.encoding = key, types, encoding
+        self.key, self.types, self.encoding, self.date_format = key, types, encoding, date_format
         self._judges_together = has_defaults(types)
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
         keys = self.key.split(".") if isinstance(self.key, str) else list(self.key or ())
-        rows = JSONRows(self.types, content.added)
+        rows = JSONRows(self.types, content.added, JSONDates(self.types, self.time, self.date_format))
         with closing(content.pieces(stop)) as pieces:
             document = _Document(pieces, content.name, self.encoding, rows)
             document.enter(keys)
+            rows.learn_dates(document.texts_ahead(), self._findings, content.name)
             for records in document.elements():
                 content.estimate_records(records.first + len(records.items), document.offset)
                 if document.first_texts:
@@ -176,6 +179,18 @@ class _Document:
             if text.startswith('"'):
                 return str(json.loads(text))
         return None
+
+    def texts_ahead(self) -> Iterator[str]:
+        """Yield the texts of the next elements, as far as they have been read. The position stays."""
+        self._peek()
+        at = self._at
+        with suppress(ValueError, RecursionError, StopIteration):
+            while True:
+                end = _decode(self._text, at)[1]
+                yield self._text[at:end]
+                if not (comma := _COMMA.match(self._text, end)):
+                    return
+                at = comma.end()
 
     def elements(self) -> Iterator[Records]:
         """Yield the elements of the array that has begun, and move past its end."""

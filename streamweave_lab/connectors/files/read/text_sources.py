@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from decimal import Decimal
 from types import GenericAlias
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -16,6 +17,7 @@ from streamweave_lab.connectors.formats.csv.plain_cells import types_problem
 from streamweave_lab.connectors.formats.encodings import GuessingParser
 from streamweave_lab.connectors.formats.guessing import given_types_problem
 from streamweave_lab.connectors.formats.headers import HeaderOptions
+from streamweave_lab.connectors.formats.json_dates import JSONDates
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
 from streamweave_lab.connectors.formats.record_types import check_types, field_names, fields_of, with_added
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
@@ -74,6 +76,9 @@ class JSONLines(FileSource[Value]):
     With `types` (a dataclass, TypedDict, msgspec Struct or pydantic model) each item is of that class. A line that is
     not JSON, or does not fit the class, leaves by the port `error`, as text. Everything else is as for `Lines`, but
     cp1252 is not detected. A file that is one array of objects fails the run, unless it is one line with a line end.
+
+    Dates in the field of `time` and in the fields of `types` are read as by `CSV`, also with `date_format`. In a dict
+    they become ISO text.
     """
 
     def __init__(
@@ -82,6 +87,7 @@ class JSONLines(FileSource[Value]):
         path: Paths,
         *,
         types: type[Value] | Literal["guess"] | None = None,
+        date_format: str | None = None,
         encoding: str | None = None,
         follow: bool = False,
         time: Callable[[Value], float | datetime] | Names | None = None,
@@ -109,12 +115,14 @@ class JSONLines(FileSource[Value]):
         )
         if types is not list:
             check_types(self, types)
-        self._types, self._judges_together = types, has_defaults(types)
+        self._types, self._judges_together, self.date_format = types, has_defaults(types), date_format
         if isinstance(types, type):
             _declare_items(self, types)
 
     def _new_parser(self) -> TextParser[Value]:
-        return JSONLinesParser(self._types, guess=not self.encoding)
+        return JSONLinesParser(
+            self._types, JSONDates(self._types, self.time, self.date_format), guess=not self.encoding
+        )
 
 
 class CSV(FileSource[Row], GivesColumns, GivesTexts):
@@ -126,6 +134,8 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
       spaces after a delimiter.
     - `skip_rows` is the number of lines above the table. `header` says whether the table's first row has names.
     - `columns` names the columns of a file without a header. With `header=True` it replaces the names in the file.
+    - `units_row` and `totals_row` say whether the row below the header and a last row such as "Total,…" are left out.
+      They are looked for unless all columns are text, and a warning names them.
 
     With `pad_rows`, a row that has too few fields gets empty ones.
 
@@ -155,6 +165,8 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         escape: str | None = None,
         skip_spaces: bool | None = None,
         pad_rows: bool = False,
+        units_row: bool | None = None,
+        totals_row: bool | None = None,
         decimal: Literal[".", ","] | None = None,
         date_format: str | None = None,
         missing: Collection[str] | None = None,
@@ -193,7 +205,7 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         elif types is None and (named_time_of(self.time) is not None or spelling != Spelling()):
             given_types, types = {}, "guess"
         check_types(self, types)
-        table = HeaderOptions(header, columns, skip_rows, field_names(types), pad_rows)
+        table = HeaderOptions(header, columns, skip_rows, field_names(types), pad_rows, units_row, totals_row)
         dialect = {"delimiter": delimiter, "quote": quote, "escape": escape, "skip_spaces": skip_spaces}
         given = {option: value for option, value in dialect.items() if value is not None}
         if (
@@ -210,9 +222,10 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
 
     def _new_parser(self) -> TextParser[Row]:
         wanted = self._columns_wanted
-        options = self._csv_options
+        options, uses = self._csv_options, self._uses.with_time(self.time)
+        options = options._replace(named={*uses.by_name, *(options.given_types or ())})
         if not self._wants_texts:
-            options = options._replace(uses=self._uses.with_time(self.time))
+            options = options._replace(uses=uses)
         return CSVParser(options, guess=not self.encoding, wanted=None if wanted is None else wanted.fields)
 
     def _keeps_text(self, name: str) -> bool | None:
@@ -229,6 +242,8 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
             return "it reads a pipe"
         if wanted.becomes_rows:
             return "a later node needs rows, and text becomes those sooner without columns"
+        if any(bare(kind)[0] is Decimal for kind in (self._csv_options.given_types or {}).values()):
+            return "types= has a Decimal"
         return types_problem(self._csv_options.types, self._csv_options.spelling)
 
 

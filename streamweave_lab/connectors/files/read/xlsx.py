@@ -5,22 +5,22 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
-from datetime import date, datetime
-from decimal import Decimal
+from datetime import datetime
 from functools import cache
 from importlib import import_module
-from itertools import chain, islice, starmap, zip_longest
+from itertools import chain, islice
 from threading import Event
 from typing import IO, Any, Literal
 
 from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.records.batches import Records, bad_record, identify
+from streamweave_lab.connectors.files.read.records.batches import Records, identify
 from streamweave_lab.connectors.files.read.records.source import RecordSource
-from streamweave_lab.connectors.formats.cell_values import Exact, is_continental
-from streamweave_lab.connectors.formats.column_types import RowTypes, Spelling
-from streamweave_lab.connectors.formats.headers import HeaderOptions, find_header
+from streamweave_lab.connectors.files.read.sheet_rows import SheetRows, texts_of
+from streamweave_lab.connectors.formats.cell_values import is_continental
+from streamweave_lab.connectors.formats.column_types import Spelling
+from streamweave_lab.connectors.formats.headers import HeaderOptions, find_header, trimmed
 from streamweave_lab.connectors.formats.record_types import check_types, field_names
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.durations import Duration
@@ -28,6 +28,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.graph.names.uses import GivesTexts
 
 _SAMPLE = 200
 """How many rows are used to find the header and to guess types."""
@@ -36,13 +37,14 @@ _ESCAPED = re.compile(r"_x([0-9A-Fa-f]{4})_")
 """How a workbook spells a character that XML cannot hold, and the underscore of a text that looks like this."""
 
 
-class XLSX(RecordSource):
+class XLSX(RecordSource, GivesTexts):
     """Reads the rows of an Excel sheet as dicts of numbers, texts, dates and None. Needs the extra "tables".
 
     `path` is a file, folder, pattern or URL. `sheet` is a name, or a number from 0; by default the first visible sheet
-    is read. The header and title rows are detected as for `CSV`, and `header`, `columns`, `skip_rows` and `types` mean
-    the same. `decimal`, `date_format` and `missing` describe values that are stored as text. A formula gives its saved
-    result. With `follow`, new files are read as they arrive.
+    is read. The header and title rows are detected as for `CSV`, and `header`, `columns`, `skip_rows`, `units_row`,
+    `totals_row` and `types` mean the same. `decimal`, `date_format` and `missing` describe values that are stored as
+    text. Without `types`, such texts are read as values only in `time` and where the graph calculates or orders by
+    name. A formula gives its saved result. With `follow`, new files are read as they arrive.
 
     Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`.
     """
@@ -56,6 +58,8 @@ class XLSX(RecordSource):
         header: bool | None = None,
         columns: Sequence[str] | None = None,
         skip_rows: int | None = None,
+        units_row: bool | None = None,
+        totals_row: bool | None = None,
         decimal: Literal[".", ","] | None = None,
         date_format: str | None = None,
         missing: Collection[str] | None = None,
@@ -85,9 +89,9 @@ class XLSX(RecordSource):
         )
         check_types(self, types)
         names = columns if columns is None or isinstance(columns, str) else list(map(str, columns))
-        table = HeaderOptions(None, names, skip_rows, field_names(types))
+        table = HeaderOptions(None, names, skip_rows, field_names(types), units_row=units_row, totals_row=totals_row)
         self._spelling = Spelling(decimal, date_format, missing)
-        if problem := table.problem() or Spelling(decimal, missing=missing).problem(types):
+        if problem := table.problem() or self._spelling.problem("guess"):
             raise GraphError(f"{self!r}: {problem}")
         self._judges_together = types is not None
         self.sheet, self.header, self.skip_rows, self.types = sheet, header, skip_rows, types
@@ -97,6 +101,9 @@ class XLSX(RecordSource):
         with needing("connectors.XLSX", "tables"):
             import_module("defusedxml")  # with it, openpyxl refuses XML that expands without a bound
             import_module("openpyxl")  # a missing extra is reported when the graph is drawn
+
+    def _keeps_text(self, name: str) -> bool | None:
+        return False
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
         with content.seekable(stop) as file:
@@ -141,36 +148,28 @@ class XLSX(RecordSource):
             return 0, iter(())
         margin = min(next(at for at, cell in enumerate(row) if cell is not None) for _, row in sample if row)
         width = max(len(row) for _, row in sample) - margin
-        numbers, texts = [number for number, _ in sample], [_texts(row[margin:], width) for _, row in sample]
-        others, typed = TableFindings(self._findings, place), None
+        numbers, texts = [number for number, _ in sample], [texts_of(row[margin:], width) for _, row in sample]
+        others, uses = TableFindings(self._findings, place), self._uses.with_time(self.time)
         # Only with types has every shard looked at the same files first.
         known = others.header if self.types is not None else ()
         try:
             found = find_header(texts, numbers, self._table, added=added, known=known, warn=others.doubt_header)
-            names, data = found.names, [(number, row) for number, row in sample[found.start :] if row]
-            if self.types is not None:
-                spelling = self._spelling._replace(prefer_point=not is_continental(texts[found.start :]))
-                typed = RowTypes(self.types, names, spelling, added=added, others=others)
-                typed.learn([_texts(row[margin:], len(names)) for _, row in data])
+            if found.present and self.columns is None:
+                found = found._replace(names=trimmed(found.names, uses.by_name, always=uses.is_table))
+            spelling = self._spelling._replace(prefer_point=not is_continental(texts[found.start :]))
+            body = SheetRows(place, found.names, margin, self.types, spelling, added, others, uses)
+            data = [(number, row) for number, row in sample[found.start :] if row]
+            filled = [row for row, (_, values) in zip(texts, sample, strict=True) if values]
+            above = self._once_items(filled, len(data))
+            if found.present and body.begins_with_units(data, self._table.units_row):
+                detected["units"] = f"row {data.pop(0)[0]}"
+                above += 1  # earlier releases have counted it
+            body.learn(data, self._table.totals_row, is_whole=len(filled) < _SAMPLE)
         except ValueError as error:
             raise ValueError(f"{place}: {error}") from None
         others.note_header(found, texts)
         detected["header"] = f"row {numbers[found.start - 1]}" if found.present else "none"
-        added = {name: value for name, value in added.items() if name not in names}
-
-        def item(number: int, row: list[Any]) -> Any:
-            try:
-                if len(row) > margin + len(names) or any(cell is not None for cell in row[:margin]):
-                    raise ValueError(f"a cell is outside the {len(names)} columns; give its column a name")
-                inside = row[margin:]
-                if typed is None:
-                    return dict(zip_longest(names, inside), **added)
-                return typed.convert(_texts(inside, len(names)))
-            except ValueError as error:
-                return bad_record(row, f"{place}, row {number}: {error}")
-
-        filled = [row for row, (_, values) in zip(texts, sample, strict=True) if values]
-        return self._once_items(filled, len(data)), starmap(item, chain(data, rows))
+        return above, body.items(chain(data, rows))
 
     def _once_items(self, filled: list[list[str]], items: int) -> int:
         """Return how many rows above the data were items in the releases that saw no empty row below a title.
@@ -239,20 +238,6 @@ def _rows(sheet: Any, place: str) -> Generator[list[Any], None, None]:
 def _unescaped(text: str) -> str:
     units = _ESCAPED.sub(lambda found: chr(int(found[1], 16)), text)
     return units.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
-
-
-def _texts(row: list[Any], width: int) -> list[str]:
-    return [*map(_text, row[:width]), *[""] * (width - len(row))]
-
-
-def _text(value: Any) -> str:
-    if value is None or isinstance(value, str):
-        return value or ""
-    if isinstance(value, date):
-        return Exact(value.isoformat())
-    if isinstance(value, float) and value.is_integer() and abs(value) < 1e19:
-        return Exact(int(Decimal(repr(value))))
-    return Exact(value)
 
 
 @contextmanager

@@ -12,8 +12,9 @@ from streamweave_lab.connectors.formats.csv.detection import detect_dialect, is_
 from streamweave_lab.connectors.formats.csv.earlier_records import EarlierRecords
 from streamweave_lab.connectors.formats.csv.records import CSVRecords, Dialect, Record
 from streamweave_lab.connectors.formats.encodings import GuessingParser
+from streamweave_lab.connectors.formats.extra_rows import Totals, may_be_totals
 from streamweave_lab.connectors.formats.findings import Findings
-from streamweave_lab.connectors.formats.headers import Header, HeaderOptions, find_header, simplified
+from streamweave_lab.connectors.formats.headers import Header, HeaderOptions, find_header, simplified, trimmed
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.names.uses import NO_USES, FieldUses
@@ -42,6 +43,8 @@ class CSVOptions(NamedTuple):
     given_types: Mapping[str, Any] | None = None
     """The types of the columns that "guess" shall not guess."""
     uses: FieldUses = NO_USES
+    named: Collection[str] = ()
+    """The columns that the source or the graph asks for by name."""
 
 
 class CSVParser(GuessingParser[Any]):
@@ -67,6 +70,10 @@ class CSVParser(GuessingParser[Any]):
         self._layout: dict[str, str] = {}
         self._open_header: list[str] = []
         """The lines of a header whose quote is still open. They begin at `_start`."""
+        self._totals: Totals | None = None
+        """None if a row of totals is not looked for."""
+        self._last_lines: tuple[str, int] | None = None
+        """A line that has totals if it is the last, with the empty ones after it; and its number."""
         self._complete = self._is_continental = False
         self._undecodable: dict[int, bytes] = {}
         """The lines of the open record that could not be decoded, by their numbers."""
@@ -112,14 +119,35 @@ class CSVParser(GuessingParser[Any]):
             records[-1] = splitter.give_up()[0]
         if header.present and options.columns is None:
             self._check_header(records[header.start - 1])
-        self._start = records[header.start].line if header.start < len(records) else first + len(lines)
+            names = trimmed(header.names, self._options.named, always=self._options.uses.is_table)
+            header = header._replace(names=names)
         self._layout = _described(dialect, header, records)
         self._is_continental = dialect.delimiter != "," and is_continental(rows[header.start :])
         self._use(dialect, header.names)
         others.note_header(header, rows)
-        width = len(header.names)
-        data = [self._padded(each).fields for each in records[header.start : len(records) - len(cut)]]
-        self._types.learn([row for row in data if len(row) >= width and any(row) and not any(row[width:])])
+        start = header.start + self._count_units_rows(header, records[header.start : len(records) - len(cut)])
+        self._start = records[start].line if start < len(records) else first + len(lines)
+        self._learn([self._padded(each).fields for each in records[start : len(records) - len(cut)]])
+
+    def _count_units_rows(self, header: Header, below: list[Record]) -> int:
+        """Return 1 if the first record below the header is left out, and else 0."""
+        given = self._options.table.units_row
+        if not (below and header.present and (given or self._types.has_values)):
+            return 0
+        others, place = TableFindings(self.findings, self.path), f"line {below[0].line}"
+        if not others.leaves_out_units(given, [each.fields for each in below], place):
+            return 0
+        self._layout["units"] = place
+        return 1
+
+    def _learn(self, rows: Sequence[Sequence[str]]) -> None:
+        """Find the types of the columns in the first rows, and what a row of totals would look like."""
+        width, given = len(self._names), self._options.table.totals_row
+        rows = list(filter(any, rows))
+        if given or (given is None and self._types.has_values):
+            self._totals = Totals.of(rows, width, is_whole=self._complete)
+            rows = self._totals.without_totals(rows, is_sure=bool(given))
+        self._types.learn([row for row in rows if len(row) >= width and not any(row[width:])])
         self._report()
 
     def _find_dialect(self, lines: list[str], names: Sequence[str]) -> Dialect:
@@ -173,6 +201,38 @@ class CSVParser(GuessingParser[Any]):
             text, line = self._from_first_row(text, line)
             if not text:
                 return []
+        if self._last_lines is not None:
+            text, line, self._last_lines = self._last_lines[0] + text, self._last_lines[1], None
+        if (start := self._start_of_totals(text)) is None:
+            return self._parse_rows(text, line)
+        items = self._parse_rows(text[:start], line) if start else []
+        line += text.count("\n", 0, start)
+        if self._records.open:
+            return items + self._parse_rows(text[start:], line)
+        self._last_lines = text[start:], line
+        return items
+
+    def _start_of_totals(self, text: str) -> int | None:
+        """Return where the last line that is not empty begins, if it may have totals."""
+        if self._totals is None:
+            return None
+        start = text.rstrip(f"{self._records.dialect.delimiter} \r\n").rfind("\n") + 1
+        return start if may_be_totals(text[start:]) else None
+
+    def _parse_last_lines(self, *, are_last: bool) -> list[Any]:
+        """Return the items of the lines that were held because they may have totals."""
+        if self._last_lines is None or self._totals is None:
+            return []
+        (text, line), self._last_lines = self._last_lines, None
+        if are_last and (records := CSVRecords(self._records.dialect).feed(text.split("\n")[:1], line)):
+            others, row = TableFindings(self.findings, self.path), self._padded(records[0]).fields
+            if others.leaves_out_totals(self._options.table.totals_row, self._totals, row, f"line {line}"):
+                self._layout = self._layout | {"totals": f"line {line}"}
+                self._report()
+                return []
+        return self._parse_rows(text, line)
+
+    def _parse_rows(self, text: str, line: int) -> list[Any]:
         items = None if self._records.open else self._regular(self._records.dialect.columns(text))
         if items is None:
             items = self._items(self._records.feed(text.split("\n")[:-1], line))
@@ -189,6 +249,8 @@ class CSVParser(GuessingParser[Any]):
         self._blocks = self._blocks or self._new_blocks(self._records.dialect, self._names, self._types, self._wanted)
         if (lines := self._in_utf8(data)) is None:
             raise NeedsRows(f"some lines are not {self.encoding}")
+        if self._totals is not None and may_be_totals(_last_line(lines, self._records.dialect.delimiter)):
+            return None
         above = max(0, self._start - line)
         if columns := self._blocks.read(lines.split(b"\n", above)[-1], line + above):
             self._types.note_reading()
@@ -281,33 +343,34 @@ class CSVParser(GuessingParser[Any]):
             return []
         if not self._names or self._as_earlier:
             return self.end() + super().undecodable(raw, line)
+        held = self._parse_last_lines(are_last=False)
         if not self._records.open:
             self._undecodable.clear()
         self._undecodable[line] = raw
-        return self._items(self._records.feed([raw.decode(self.encoding, "replace")], line))
+        return held + self._items(self._records.feed([raw.decode(self.encoding, "replace")], line))
 
     @property
     def in_record(self) -> bool:
-        """Whether a quote is open."""
-        return self._records.open or bool(self._open_header)
+        """Whether a quote is open, or a line waits because it may have totals."""
+        return self._records.open or bool(self._open_header or self._last_lines)
 
     def quiet(self) -> list[Any]:
         """Give up an open quote if rows have followed it. A field that is still being written keeps waiting."""
-        return self.end() if self._records.holds_rows() else []
+        return self.end() if self._records.holds_rows() else self._parse_last_lines(are_last=True)
 
     def end(self) -> list[Any]:
         """Refuse the line with an open quote, and read the lines after it."""
         if self._open_header:
             held, self._open_header, self._complete = self._open_header, [], True
             return self.parse("\n".join([*held, ""]), self._start) + self.end()
-        return self._items(self._records.give_up())
+        return self._parse_last_lines(are_last=True) + self._items(self._records.give_up())
 
     def snapshot(self) -> dict[str, Any]:
         """Return all findings, so that a resumed run detects nothing anew."""
         state = super().snapshot() | {"start": self._start, "columns": self._names, "dialect": self._given}
         if self._names:
             state |= {"dialect": self._records.dialect._asdict(), "layout": self._layout, "types": self._learned}
-        state["follows_uses"] = self.findings.follows_uses()
+        state |= {"follows_uses": self.findings.follows_uses(), "totals": self._totals and list(self._totals)}
         return state | {"dotted_dates": self._is_continental, "as_earlier": self._as_earlier}
 
     def restore(self, state: dict[str, Any]) -> None:
@@ -317,12 +380,19 @@ class CSVParser(GuessingParser[Any]):
         self._given = state.get("dialect", {}) | self._given
         self._is_continental = state.get("dotted_dates", False)
         self._as_earlier = state.get("as_earlier", True)
+        self._totals = Totals(*state["totals"]) if state.get("totals") else None
         if not state.get("follows_uses"):
             self.findings.note_earlier_release()
         if state.get("columns"):
             self._use(Dialect(**self._given), state["columns"])
             self._types.restore(state.get("types"))
             self._report()
+
+
+def _last_line(data: bytes, delimiter: str) -> str:
+    """Return the last line that is not empty."""
+    end = len(data.rstrip(f"{delimiter} \r\n".encode()))
+    return data[data.rfind(b"\n", 0, end) + 1 : end].decode(errors="replace")
 
 
 def _described(dialect: Dialect, header: Header, records: list[Record]) -> dict[str, str]:
