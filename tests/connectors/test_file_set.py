@@ -97,9 +97,10 @@ def test_a_row_carries_the_name_of_its_file_and_the_columns_of_its_folders(tmp_p
     place = in_bucket(tmp_path) if where == "bucket" else tmp_path
     drive = polled(form.source("in", place, file_column="file", follow=where == "followed"))
     rows = drive.now() if where == "followed" else drive.to_end()
+    kind = str if form is FORMATS["csv"] else int  # without types=, all cells of CSV are text
     assert [(each["month"], each["city"], each["file"]) for each in rows] == [
-        ("7", "São Paulo", f"month=7/city=S%C3%A3o Paulo/a{form.suffix}"),
-        ("8", None, f"month=8/city=__HIVE_DEFAULT_PARTITION__/b{form.suffix}"),
+        (kind(7), "São Paulo", f"month=7/city=S%C3%A3o Paulo/a{form.suffix}"),
+        (kind(8), None, f"month=8/city=__HIVE_DEFAULT_PARTITION__/b{form.suffix}"),
     ]
 
 
@@ -182,8 +183,8 @@ def test_a_file_that_is_replaced_while_it_is_shut_is_not_read_on(tmp_path, polle
 
 
 def test_a_folder_or_pattern_without_files_is_named_also_in_a_list(tmp_path):
-    log = FORMATS["jsonl"].put(tmp_path, "host/a", row(1))
-    with pytest.raises(FileNotFoundError, match="to read its subfolders"):
+    log = FORMATS["jsonl"].put(tmp_path, "done/a", row(1))
+    with pytest.raises(FileNotFoundError, match="put aside such as done/; to read those, give a pattern"):
         Lines("in", tmp_path)
     with pytest.raises(FileNotFoundError, match=r"no file matches .*\*\.txt"):
         Lines("in", [log, tmp_path / "*.txt"])

@@ -5,17 +5,20 @@ from __future__ import annotations
 import glob
 import os
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from threading import Event
 from typing import Any, NamedTuple
-from urllib.parse import unquote
 
 from streamweave_lab.connectors.base.checks import check_file, check_folder
 from streamweave_lab.connectors.base.splits.in_splits import InSplits, part_of
 from streamweave_lab.connectors.files.follow.rotated_names import log_of, name_before_rotation, uncompressed_name
-from streamweave_lab.connectors.files.not_data import is_data, is_unfinished
+from streamweave_lab.connectors.files.left_out import PASSING, Notices, described
+from streamweave_lab.connectors.files.not_data import FolderRule, LeftOut, reason_by_name
+from streamweave_lab.connectors.files.partitions import PartitionTypes, as_text, texts_of_folders
 from streamweave_lab.connectors.files.places import is_pipe
+from streamweave_lab.connectors.files.subfolders import Found, walk
 from streamweave_lab.connectors.files.urls import Url, warn_nobody
 from streamweave_lab.errors import GraphError
 
@@ -42,9 +45,14 @@ class Listing(NamedTuple):
 
     files: dict[str, File]
     """By name, in the order in which a source without event times reads them."""
-    unfinished: list[str]
+    left_out: dict[LeftOut, list[str]]
     empty: list[Path | Url]
     """The folders and patterns that have no file."""
+
+    def leave_out(self, name: str, why: LeftOut) -> None:
+        """Note a file that is not read, unless nobody would take it for data."""
+        if why is not LeftOut.BOOKKEEPING:
+            self.left_out.setdefault(why, []).append(as_text(name))
 
 
 @dataclass(frozen=True)
@@ -56,14 +64,17 @@ class FileSet:
     is_list: bool = False
     base: Path = Path()
     """A relative path begins here."""
-    is_deep: bool = False
-    """Whether a folder includes all its subfolders, and not only those that are named like `year=2024`."""
+    rule: FolderRule = field(default_factory=FolderRule)
     partitions: bool | None = None
     file_column: str | None = None
     part: tuple[int, int] | None = None
     """Which part of the files is this source's, and how many parts there are."""
     follow: bool = False
     keeps_logs_together: bool = False
+    notices: Notices | None = None
+    """Set in a run."""
+    types: PartitionTypes | None = None
+    """None if the columns of folders are text."""
 
     def __str__(self) -> str:
         first = self.places[0]
@@ -95,20 +106,26 @@ class FileSet:
 
     def may_mean(self, name: str) -> bool:
         """Return False for a file that is not data. A checkpoint of an earlier version may name such files."""
-        return is_data(name) or any(is_data(name, str(place).replace(os.sep, "/")) for place in self.places)
+        patterns = (str(place).replace(os.sep, "/") for place in self.places)
+        if reason_by_name(name) and all(reason_by_name(name, pattern) for pattern in patterns):
+            return False
+        is_folder = not self.is_list and not glob.has_magic(str(self.places[0]))
+        return not (is_folder and self.rule.reason(name) is LeftOut.BACKUP and self.means_several)
 
     def find(self, stop: Event | None = None, warn: Warn = warn_nobody) -> Listing:
         """Return the files of all parts. `stop` and `warn` are for the waits of a URL.
 
         Raises: OSError; ValueError for a Delta table; GraphError for too many files.
         """
-        listing = Listing({}, [], [])
+        listing = Listing({}, {}, [])
         for place in self.places:
-            if not (files := [*self._files_of(place, listing.unfinished, stop, warn)]):
+            if not (files := [*self._files_of(place, listing, stop, warn)]):
                 listing.empty.append(place)
             for file in files:
                 listing.files.setdefault(file.name, file)  # two patterns of a list may mean the same file
         self.check_count(len(listing.files))
+        if self.types is not None:
+            self.types.learn(map(self._folders_of, listing.files.values()))
         return listing
 
     def check(self) -> None:
@@ -131,10 +148,10 @@ class FileSet:
         """Raise FileNotFoundError if a folder or pattern has no file."""
         for place in listing.empty:
             folder = self.base / place if isinstance(place, Path) and (self.base / place).is_dir() else None
-            left_out = f", except unfinished copies such as {listing.unfinished[0]}" if listing.unfinished else ""
+            left_out = f", except {described(listing.left_out)}" if listing.left_out else ""
             remedy = "; to wait for files, give follow=True" if isinstance(place, Path) else ""
-            if folder is not None and not self.is_deep and any(each.is_file() for each in folder.glob("[!._]*/*")):
-                remedy = f'; to read its subfolders, give "{place}/**/*"'
+            if listing.left_out.keys() - PASSING:
+                remedy = "; to read those, give a pattern that spells out their suffix"
             shown = place if isinstance(place, Url) else (self.base / place).absolute()
             raise FileNotFoundError(
                 f"{self.node!r}: no file {'is in' if folder else 'matches'} {shown}{left_out}{remedy}"
@@ -142,12 +159,14 @@ class FileSet:
 
     def columns_of(self, file: File) -> dict[str, Any]:
         """Return the columns that the rows of a file get: those of folders such as `year=2024`, and its name."""
-        folders = "" if self.partitions is False else str(file.place) if self.partitions else file.folders
-        pairs = (
-            folder.split("=", 1) for folder in _as_text(folders.replace(os.sep, "/")).split("/")[:-1] if "=" in folder
-        )
-        columns = {unquote(key): None if text == "__HIVE_DEFAULT_PARTITION__" else unquote(text) for key, text in pairs}
-        return columns if self.file_column is None else columns | {self.file_column: _as_text(file.name)}
+        texts = texts_of_folders(self._folders_of(file))
+        columns = texts if self.types is None else self.types.values(texts)
+        return columns if self.file_column is None else columns | {self.file_column: as_text(file.name)}
+
+    def _folders_of(self, file: File) -> str:
+        if self.partitions is None:
+            return file.folders
+        return str(file.place) if self.partitions else ""
 
     def tell_of_removed(self, names: Sequence[str]) -> None:
         """Report files that are gone although they were not read to their ends."""
@@ -156,20 +175,25 @@ class FileSet:
             text = f"files were removed before they were read to their ends: {self._shown(names[0])}{more}"
             self.node.tell("source.file_removed", f"{text}; the run continues with the others", "warning")
 
-    def tell_of_renamed(self, begun: Collection[str], new: Iterable[str]) -> None:
-        """Warn if a file that is new after a resume has the name that a rotation gives to one that was begun."""
+    def tell_of_renamed(self, begun: Collection[str], new: Iterable[str], there: Collection[str]) -> None:
+        """Warn if a new file has the name that a rotation, or a move into a subfolder, gives to one that was begun."""
         for name in new:
-            if (before := name_before_rotation(name)) in begun or (before := uncompressed_name(name)) in begun:
+            earlier = [name_before_rotation(name), uncompressed_name(name)]
+            if (in_parent := name.rpartition("/")[2]) not in there:
+                earlier.append(in_parent)
+            if before := next((each for each in earlier if each in begun), None):
                 text = f"{self._shown(name)} is new and is read in full; if it was {before}, those rows come twice"
                 self.node.tell("source.file_renamed", f"{text}; move rotated files away before a resume", "warning")
                 return
 
-    def tell_of_unfinished(self, listing: Listing) -> None:
-        """Report the unfinished copies that a source without `follow` will never read."""
-        if names := [name for name in listing.unfinished if self.is_mine(name)]:
-            more = f" and {len(names) - 1} more" if names[1:] else ""
-            text = f"unfinished copies are not read: {self._shown(names[0])}{more}"
-            self.node.tell("source.file_left_out", f"{text}; to read such files, name their suffix in a pattern")
+    def tell_of_listing(self, listing: Listing) -> None:
+        """Name once what is left out, and what seems to be there twice. The first part speaks for all."""
+        if self.notices is None or (self.part is not None and self.part[0] != 0):
+            return
+        lasting = {why: names for why, names in listing.left_out.items() if not (self.follow and why in PASSING)}
+        self.notices.tell_of_left_out(self, lasting)
+        if not self.is_list and not self.follow:
+            self.notices.tell_of_copies(self, listing.files)
 
     # --- For a source that follows local files ---
 
@@ -181,18 +205,27 @@ class FileSet:
 
     def names_from_root(self) -> Iterator[str]:
         """Yield the paths from `root` of all parts, as they are found. Some may be folders."""
-        top = self.root
+        top, listing = self.root, Listing({}, {}, [])
         for place in self.places:
             if isinstance(place, Path):
                 root, pattern = self._divided(place)
                 before = "".join(f"{part}/" for part in root.absolute().relative_to(top).parts)
-                names = self._names(root, pattern) if self._is_several(place) else [pattern]
-                yield from (before + name for name in names if is_data(name, pattern))
+                names = self._names(root, pattern) if self._is_several(place) else [(pattern, None)]
+                for name, why in names:
+                    if why is None:
+                        yield before + name
+                    else:
+                        listing.leave_out(before + name, why)
+        self.tell_of_listing(listing)
 
     def followed(self, root: Path, name: str) -> File:
         """Return the file that has this path from `root`."""
         is_folder = "=" in name and all(isinstance(each, Path) and (self.base / each).is_dir() for each in self.places)
-        return File(name, root / name, name if is_folder else "")
+        file = File(name, root / name, name if is_folder else "")
+        if self.types is not None and self.types.has_new_column(self._folders_of(file)):
+            others = (File(each, root / each, each if is_folder else "") for each in self.names_from_root())
+            self.types.learn(map(self._folders_of, [file, *others]))
+        return file
 
     # --- Finding them ---
 
@@ -212,55 +245,40 @@ class FileSet:
             root /= parts.pop(0)
         return root, "/".join(parts)
 
-    def _names(self, root: Path, pattern: str) -> Iterator[str]:
-        if pattern or self.is_deep:
-            names = glob.iglob(pattern or "**/*", root_dir=root, recursive=True)  # noqa: PTH207 - skips hidden files
-            yield from (name.replace(os.sep, "/") for name in names)
-        else:
-            yield from _with_partitions(root, "")
+    def _names(self, root: Path, pattern: str) -> Iterator[Found]:
+        if not pattern:
+            return walk(root, self.rule)
+        found = glob.iglob(pattern, root_dir=root, recursive=True)  # noqa: PTH207 - skips hidden files
+        names = (name.replace(os.sep, "/") for name in found)
+        return ((name, reason_by_name(name, pattern)) for name in names)
 
-    def _files_of(self, place: Path | Url, unfinished: list[str], stop: Event | None, warn: Warn) -> Iterator[File]:
+    def _files_of(self, place: Path | Url, listing: Listing, stop: Event | None, warn: Warn) -> Iterator[File]:
         if not self._is_several(place):
             name = (place.as_posix() if isinstance(place, Path) else str(place)) if self.is_list else place.name
             yield File(name, place if isinstance(place, Url) else self.base / place)
             return
-        found: Iterable[tuple[str, Path | Url]]
+        found: list[tuple[str, LeftOut | None, Path | Url]]
         if isinstance(place, Url):
-            pattern = "" if str(place).partition("::")[0].endswith("/") else str(place)
-            found, before = [(file.name, file) for file in place.find(deep=True, stop=stop, warn=warn)], ""
+            before, pattern = "", "" if str(place).partition("::")[0].endswith("/") else str(place)
+            reason = partial(reason_by_name, pattern=pattern) if pattern else self.rule.reason
+            found = [(url.name, reason(url.name), url) for url in place.find(deep=True, stop=stop, warn=warn)]
         else:
             root, pattern = self._divided(place)
             folder = Path(*place.parts[: len(place.parts) - len(Path(pattern).parts)])
             before = f"{folder.as_posix()}/".removeprefix("./") if self.is_list else ""
-            names = sorted(set(self._names(root, pattern)), key=lambda name: name.split("/"))
-            found = ((name, path) for name in names if (path := root / name).is_file())
-        for inside, file in found:
-            if inside.startswith("_delta_log/") and not pattern:
+            names = sorted(set(self._names(root, pattern)), key=lambda each: each[0].split("/"))
+            found = [(name, why, root / name) for name, why in names if why or (root / name).is_file()]
+        for inside, why, file in found:
+            if inside.startswith("_delta_log/") and not pattern and self.rule.is_columnar:
                 raise ValueError(f"{place} is a Delta table, whose files also hold deleted rows; export it to Parquet")
-            if not (pattern or self.is_deep or all("=" in folder for folder in inside.split("/")[:-1])):
-                continue
             name = before + inside if isinstance(file, Path) or not self.is_list else str(file)
-            if is_data(inside, pattern):
-                yield File(name, file, inside if self.is_deep or not pattern else "")
-            elif is_unfinished(inside):
-                unfinished.append(name)
+            if why is None:
+                yield File(name, file, inside if self.rule.is_columnar or not pattern else "")
+            else:
+                listing.leave_out(name, why)
 
     def _shown(self, name: str) -> str:
         if self.is_list:
             return name
         place = self.places[0]
         return f"{str(place).rpartition('/')[0] if isinstance(place, Url) else self._divided(place)[0]}/{name}"
-
-
-def _as_text(name: str) -> str:
-    """Escape the bytes of a name that are not UTF-8, because sinks cannot write them."""
-    return name.encode(errors="surrogateescape").decode(errors="backslashreplace")
-
-
-def _with_partitions(root: Path, folder: str) -> Iterator[str]:
-    """Yield the names in a folder, and in those of its subfolders that are named like `year=2024`."""
-    for name in glob.iglob("*", root_dir=root / folder):  # noqa: PTH207 - skips hidden files, and a folder that is gone
-        if "=" in name and (root / folder / name).is_dir():
-            yield from _with_partitions(root, f"{folder}{name}/")
-        else:
-            yield folder + name

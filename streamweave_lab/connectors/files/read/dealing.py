@@ -22,6 +22,8 @@ def dealt_places(states: Sequence[State], parts: int, part_of: Callable[[str], i
     findings = {name: value for state in reversed(states) for name, value in state.get("findings", {}).items()}
     position = sum(state["position"] for state in states)
     common = {"skip": 0} | ({"findings": findings} if findings else {})
+    if all(state.get("partitions") is not None for state in states):
+        common["partitions"] = {name: kind for state in states for name, kind in state["partitions"].items()}
     return [each | common | {"position": 0 if part else position} for part, each in enumerate(dealt)]
 
 

@@ -96,11 +96,11 @@ class ListReader(TextReader):
         if len(listing.files) > 1:
             yield from self._judge_together(listing.files.values)
         saved = saved_files(self._saved or {}, list(files), are_several=self._are_several)
-        self._files.tell_of_unfinished(listing)
+        self._files.tell_of_listing(listing)
         gone = [name for name, (_, _, is_done) in saved.items() if name not in files and not is_done]
         self._files.tell_of_removed(gone)
         was_begun = {name for name, (_, place, is_done) in saved.items() if place or is_done}
-        self._files.tell_of_renamed(was_begun, files.keys() - saved.keys())
+        self._files.tell_of_renamed(was_begun, files.keys() - saved.keys(), listing.files)
         self._texts, self._saved = [], None
         for rank, name in enumerate(name for name in {**saved, **files} if name in files):
             marks, place, is_done = saved.get(name, ([], None, False))

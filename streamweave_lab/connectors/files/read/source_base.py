@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import copy
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from itertools import islice
@@ -16,6 +17,9 @@ from streamweave_lab.connectors.base.splits.in_splits import InSplits
 from streamweave_lab.connectors.base.splits.split import Steps
 from streamweave_lab.connectors.base.splits.splits import Splits
 from streamweave_lab.connectors.files.file_set import FileSet, Paths
+from streamweave_lab.connectors.files.left_out import Notices
+from streamweave_lab.connectors.files.not_data import FolderRule
+from streamweave_lab.connectors.files.partitions import PartitionTypes
 from streamweave_lab.connectors.files.places import STDIN, is_pipe, locate
 from streamweave_lab.connectors.files.read.dealing import dealt_places
 from streamweave_lab.connectors.files.read.reader import Reader
@@ -25,6 +29,7 @@ from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.names.picking import Names
 from streamweave_lab.graph.names.times import Zone, time_function
+from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import lag_and_idle_after
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.showing import show
@@ -41,11 +46,18 @@ class FileSourceBase(InSplits[T], Divisible):
     """The base of FileSource and RecordSource."""
 
     _reads_subfolders = False
+    """Whether a folder also includes subfolders such as "archive", as a data set of Parquet or Arrow does."""
     _follows_logs = False
     """Whether `follow` also reads what is appended to a file, through rotations."""
     _judges_together = False
     """Whether a file may be read differently because of what the others show."""
     _reader: Reader | None = None
+    _partition_types: PartitionTypes | None = None
+    _notices: Notices | None = None
+    _outputs: tuple[Path, ...] = ()
+    """The files that its graph writes."""
+    _texts_in_code: frozenset[str] = frozenset()
+    """The constants of its graph's functions."""
 
     def __init__(
         self,
@@ -91,9 +103,42 @@ class FileSourceBase(InSplits[T], Divisible):
     @property
     def _files(self) -> FileSet:
         return FileSet(
-            self, self._places, self._is_list, self._base, self._reads_subfolders, self.partitions, self.file_column,
-            self._part, self.follow, keeps_logs_together=self.follow and self._follows_logs,
-        )  # fmt: skip
+            self,
+            self._places,
+            self._is_list,
+            self._base,
+            FolderRule(self._class_names, self._reads_subfolders, self._outputs),
+            self.partitions,
+            self.file_column,
+            self._part,
+            self.follow,
+            keeps_logs_together=self.follow and self._follows_logs,
+        )
+
+    @property
+    def _class_names(self) -> tuple[str, ...]:
+        return tuple(kind.__name__ for kind in type(self).__mro__)
+
+    @property
+    def _converts_texts(self) -> bool:
+        """Whether the columns of folders get their types as the other cells do: from `types=`."""
+        types = getattr(self, "types", getattr(self, "_types", None))
+        if "XLSX" in self._class_names:
+            return types is not None
+        return "CSV" in self._class_names or isinstance(types, type)
+
+    def _conflicts_with(self, nodes: Sequence[Node]) -> Iterable[str]:
+        """Note what the graph writes, and which texts it looks for. A worker may get only a part of the graph."""
+        if self._has_several:
+            sinks = [node for node in nodes if isinstance(node, Sink) and isinstance(getattr(node, "path", None), Path)]
+            if self._reads_subfolders:  # the file may be input too, and then its sink refuses to start
+                sinks = [sink for sink in sinks if getattr(sink, "mode", None) != "replace"]
+            self._outputs = tuple(map(_output_of, sinks))
+        if (self._has_several or self.partitions) and not self._converts_texts:
+            from streamweave_lab.graph.code.texts import texts_in_functions
+
+            self._texts_in_code = texts_in_functions(nodes)
+        return ()
 
     @property
     def files(self) -> list[Path]:
@@ -127,6 +172,7 @@ class FileSourceBase(InSplits[T], Divisible):
 
     def opened(self) -> None:
         """Begin at the first item. Raises: FileNotFoundError."""
+        self._notices = Notices(self)
         self._begin(position=0, skip=0)
 
     def closed(self) -> None:
@@ -148,7 +194,8 @@ class FileSourceBase(InSplits[T], Divisible):
             return None
         self._splits.settle()
         findings = {"findings": known} if self._has_several and (known := dict(self._findings.known)) else {}
-        return {**self._reader.snapshot(), **findings, "position": self.position, "skip": self._skip}
+        types = {} if self._partition_types is None else {"partitions": self._partition_types.known}
+        return {**self._reader.snapshot(), **findings, **types, "position": self.position, "skip": self._skip}
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue at the place of a checkpoint.
@@ -173,6 +220,12 @@ class FileSourceBase(InSplits[T], Divisible):
         files = self._files
         self.position, self._skip, self._sent_before = position, skip, position - skip
         self._has_several, self._findings = files.means_several, Findings(state and state.get("findings"))
+        # A checkpoint of an earlier version has no types, and the state of later nodes has these columns as text.
+        known = {} if state is None else state.get("partitions")
+        self._partition_types = None
+        if known is not None and (self._has_several or self.partitions) and not self._converts_texts:
+            self._partition_types = PartitionTypes(known, self._findings, self._texts_in_code)
+        files = replace(files, notices=self._notices or Notices(self), types=self._partition_types)
         self._reader = reader = self._new_reader(files, self._new_splits())
         if state is not None:
             reader.restore(state)
@@ -204,6 +257,11 @@ class FileSourceBase(InSplits[T], Divisible):
         """About how many items there are altogether."""
         items = self._reader.items_in_all() if self._reader else None
         return None if items is None else max(self.position - self._skip, self._sent_before + round(items))
+
+
+def _output_of(sink: Any) -> Path:
+    path: Path = getattr(sink, "_drawn_in", Path()) / sink.path
+    return path.parent.resolve() / path.name
 
 
 def _listed(source: FileSourceBase[Any], paths: Any) -> list[Any]:

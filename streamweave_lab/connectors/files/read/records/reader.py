@@ -174,14 +174,15 @@ class RecordReader(Reader):
         files = {(name if self._are_several else ""): (listing.files[name], each) for name, each in versions.items()}
         self._forget_gone(files.keys())
         if has_arrivals := bool(new := files.keys() - self._known.keys()):
-            self._files.tell_of_renamed({name for name, known in self._known.items() if known.progress.taken}, new)
+            begun = {name for name, known in self._known.items() if known.progress.taken}
+            self._files.tell_of_renamed(begun, new, listing.files)
+        self._files.tell_of_listing(listing)
         for count, name in enumerate({**self._known, **files}, 1):
             if name in files:
                 self._wake(self._known.get(name) or self._add(name, Progress(), None), *files[name])
             if not count % 256:
                 yield 0
         if not self._files.follow:
-            self._files.tell_of_unfinished(listing)
             due = {name: known for name, known in self._known.items() if known.file and not known.split.has_ended}
             self._size = InputSize({name: files[name][0].place for name in due})
             self._sent_before = sum(known.progress.taken for known in due.values())

@@ -1,0 +1,40 @@
+"""Find the texts that the user's functions have as constants."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from itertools import islice
+from types import FunctionType
+from typing import Any
+
+from streamweave_lab.graph.code.definitions import Definitions
+from streamweave_lab.graph.code.instructions import with_inner
+from streamweave_lab.graph.code.origins import origin_of
+from streamweave_lab.graph.node import Node
+
+_MOST_ELEMENTS = 1000
+
+
+def texts_in_functions(nodes: Iterable[Node]) -> frozenset[str]:
+    """Return the texts in the code, defaults, closures and global variables of the user's functions of these nodes."""
+    subjects = (each.subject for used in Definitions(nodes).used.values() for each in used)
+    functions = (each for each in subjects if type(each) is FunctionType)
+    own = (each for each in functions if origin_of(each.__globals__.get("__name__")) == "user")
+    return frozenset(text for each in own for value in _values_of(each) for text in _texts_in(value))
+
+
+def _values_of(function: FunctionType) -> Iterator[Any]:
+    yield from function.__defaults__ or ()
+    yield from (function.__kwdefaults__ or {}).values()
+    for cell in function.__closure__ or ():
+        with suppress(ValueError):  # nothing was assigned yet
+            yield cell.cell_contents
+    for code in with_inner(function.__code__):
+        yield from code.co_consts
+        yield from map(function.__globals__.get, code.co_names)
+
+
+def _texts_in(value: Any) -> list[str]:
+    members = [*islice(value, _MOST_ELEMENTS)] if type(value) in (tuple, list, set, frozenset, dict) else [value]
+    return [each for each in members if type(each) is str]
