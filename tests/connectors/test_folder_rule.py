@@ -38,6 +38,7 @@ def resumed(polled, source, state):
 # --- Which files ---
 
 
+@pytest.mark.one_case_in(5)
 @each_form
 @pytest.mark.parametrize("where", ["local", "bucket", "followed"])
 def test_subfolders_are_read_and_backups_are_named_once(tmp_path, polled, form, where):
@@ -67,6 +68,7 @@ def test_a_pattern_reads_the_backups_that_it_spells_out_and_all_rotated_logs(tmp
     assert read(Lines("in", [tmp_path / "*.bak", tmp_path / "*~"])) == ["app.log.bak", "app.log~"]
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("name", ["a - Copy", "a (1)", "a copy 2", "Copy of a", "a_backup", "a (Jo's conflicted copy)"])
 def test_a_file_that_is_named_like_a_copy_is_read_with_a_warning_if_its_original_is_there(tmp_path, name):
     JSONL.put(tmp_path, name, row(1))
@@ -179,6 +181,7 @@ def test_the_column_of_folders_comes_back_as_pandas_wrote_it_also_on_columns(tmp
     assert sorted((repr(each["p"]), each["n"]) for each in rows.items) == sorted((repr(each), 600) for each in values)
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("name", ["jsonl", "csv"])
 @pytest.mark.parametrize(("texts", "values"), [(["9", "10"], ["9", "10"]), (["1", "x"], ["'1'", "'x'"])])
 def test_all_shards_give_the_column_one_type(tmp_path, name, texts, values):

@@ -10,6 +10,7 @@ from decimal import Decimal
 from enum import Enum
 from typing import Any
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import psycopg
 import pytest
@@ -36,11 +37,13 @@ STORED: list[tuple[str, Any]] = [
     ("bytea", b"\x00\xff\\"), ("bytea", bytearray(b"a")), ("uuid", UUID(int=5)), ("boolean", True), ("text", True),
     ("text[]", [*TEXTS, "NULL", None]), ("integer[]", [[1, 2], [3, None]]), ("integer[]", []), ("numbers", [1]),
     ("float8[]", [math.nan, 1.5]), ("timestamp[]", [EAST]), ("bytea[]", [b"a\\"]),
+    ("integer", 3.0), ("bigint", -1e18), ("smallint", Decimal("3.00")), ("integer", Decimal("3E+2")),
+    ("numbers", [1.0, None]), ("text", "3.0"),
     ("jsonb", '{"a": 1}'), ("json", "[1,  2]"), ("mood", "glad"), ("short", "abc"), ("char(3)", "ab"),
 ]  # fmt: skip
 AS_JSON: list[Any] = [{"a": ["ü", None, 'x"\\']}, [1, {"b": 2.5}], [], 5, True]
 REFUSED: list[tuple[str, Any]] = [
-    ("integer", 1.5), ("integer", math.nan), ("integer", 2**40), ("integer", True), ("text", "a\0b"),
+    ("integer", 1.5), ("integer", math.inf), ("integer", 2**40), ("integer", True), ("text", "a\0b"),
     ("text", "\ud800"), ("text[]", ["\0"]), ("jsonb", {"a": math.nan}), ("jsonb", {"a": "\0"}), ("jsonb", "no JSON"),
     ("mood", "odd"), ("short", "abcd"), ("short", None), ("varchar(3)", "abcd"), ("integer[]", [[1], [2, 3]]),
     ("numeric(3, 1)", 1000), ("tsquery", "a b &"),
@@ -110,6 +113,31 @@ def test_a_row_that_the_table_refuses_leaves_by_error(table: Table, way: str, ma
     bad = {"n": 2, "s": random.Random(1).randbytes(2000).hex()}
     assert write(table, way, [{"n": 1, "s": "a"}, bad]) == [bad]
     assert table.numbers() == [1]
+
+
+@WAYS
+def test_the_floats_and_gaps_of_pandas_enter_columns_of_other_types(table: Table, way: str) -> None:
+    items = [{"n": 1.0, "v": math.nan, "b": 1.0, "d": math.nan}, {"n": 2, "v": 4.0, "b": math.nan, "d": "2024-03-01"}]
+    assert write(table, way, items, {"n": "int", "v": "int", "b": "boolean", "d": "date"}) == []
+    assert table.execute("SELECT * FROM t ORDER BY n") == [(1, None, True, None), (2, 4, None, date(2024, 3, 1))]
+
+
+def test_a_whole_float_replaces_the_row_of_its_integer(table: Table) -> None:
+    assert write(table, "INSERT", [{"n": 1, "v": "old"}, {"n": 1.0, "v": "new"}]) == []
+    assert table.execute("SELECT * FROM t") == [(1, "new")]
+
+
+@pytest.mark.parametrize(
+    ("kind", "rows", "words"),
+    [("timestamptz", 2, []), ("timestamp", 1, ["share one row"]), ("date", 1, ["drops the time of day"])],
+)
+def test_two_instants_of_the_repeated_hour_are_two_keys_or_get_a_warning(
+    table: Table, kind: str, rows: int, words: list[str]
+) -> None:
+    items = [{"at": datetime(2024, 11, 3, 1, 30, fold=fold, tzinfo=ZoneInfo("America/New_York"))} for fold in (0, 1)]
+    said = warnings_of(table.driven({"at": kind}, key="at").batch(items).batch(items).finish())
+    assert table.execute("SELECT count(*) FROM t") == [(rows,)]
+    assert all(word in each for word, each in zip(words, said, strict=True))
 
 
 def test_texts_without_commas_differ_from_none_and_none_from_nan(table: Table) -> None:

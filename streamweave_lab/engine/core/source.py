@@ -252,7 +252,7 @@ class SourceRunner(NodeRunner):
         # A zone means nothing for seconds, so whoever gave one expects dates.
         if numbers and (found := likely_format(numbers, field, expects_dates=named.zone is not None)):
             self._warned_of_unit = True
-            advice = date_advice(*found, field, takes_format=hasattr(self.source, "date_format"))
+            advice = date_advice(*found, field, takes_format=getattr(self.source, "_takes_date_format", False))
             self.core.report("source.time_unit", f"{self.node.name}: {advice}", level="warning", node=self.node.name)
 
     def _look_for_repeated_hour(self, zone: tzinfo, times: list[float]) -> None:

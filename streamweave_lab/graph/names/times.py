@@ -10,6 +10,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.event_time import from_iso, seconds_since, to_seconds
 from streamweave_lab.graph.functions import function_name, kind_of
 from streamweave_lab.graph.names.expressions import Expression
+from streamweave_lab.graph.names.on_rows import function_of
 from streamweave_lab.graph.names.picking import Names, expression_of, picker
 from streamweave_lab.showing import show
 
@@ -49,7 +50,9 @@ def time_function(
     if expression is None and zone is None:
         return read
     known = None if zone is None else _checked(owner, zone)
-    function = _in_zone(read, known, has_parts=expression is not None and expression.symbol == "tuple")
+    # Only keys need settled times. These become seconds.
+    quick = read if expression is None else function_of(expression, settle=False)
+    function = _in_zone(quick, known, has_parts=expression is not None and expression.symbol == "tuple")
     if expression is not None:
         vars(function)["named_time"] = NamedTime(expression, known)
     if known is not None and known.utcoffset(None) is None:

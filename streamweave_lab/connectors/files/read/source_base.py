@@ -120,6 +120,10 @@ class FileSourceBase(InSplits[T], Divisible):
         return tuple(kind.__name__ for kind in type(self).__mro__)
 
     @property
+    def _takes_date_format(self) -> bool:
+        return hasattr(self, "date_format")
+
+    @property
     def _converts_texts(self) -> bool:
         """Whether the columns of folders get their types as the other cells do: from `types=`."""
         types = getattr(self, "types", getattr(self, "_types", None))
@@ -130,7 +134,7 @@ class FileSourceBase(InSplits[T], Divisible):
     def _conflicts_with(self, nodes: Sequence[Node]) -> Iterable[str]:
         """Note what the graph writes, and which texts it looks for. A worker may get only a part of the graph."""
         if self._has_several:
-            sinks = [node for node in nodes if isinstance(node, Sink) and isinstance(getattr(node, "path", None), Path)]
+            sinks = [node for node in nodes if isinstance(node, Sink) and isinstance(vars(node).get("path"), Path)]
             if self._reads_subfolders:  # the file may be input too, and then its sink refuses to start
                 sinks = [sink for sink in sinks if getattr(sink, "mode", None) != "replace"]
             self._outputs = tuple(map(_output_of, sinks))

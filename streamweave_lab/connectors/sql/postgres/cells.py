@@ -41,6 +41,12 @@ _BACKSLASH, _QUOTE = b"\1", b"\2"
 """Stand for these characters inside a text. JSON has no control characters."""
 
 
+def kind_of(name: str) -> str:
+    """Return the kind of a column whose type has this name, such as "timestamp" or "array jsonb"."""
+    array, space, element = name.rpartition(" ")
+    return array + space + KINDS.get(element, "")
+
+
 def type_of(value: Any) -> str:
     """Return the SQL type of a new column for this value; "" for None."""
     value = value.value if isinstance(value, Enum) else value

@@ -7,6 +7,7 @@ import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from copy import copy
+from datetime import tzinfo
 from functools import partial
 from operator import itemgetter
 from typing import Any
@@ -15,6 +16,7 @@ import psycopg
 
 from streamweave_lab.connectors.sql.destination import BOOKKEEPING, COMMITS, REPLACED, Row, TableDestination, TableSink
 from streamweave_lab.connectors.sql.postgres import cells
+from streamweave_lab.connectors.sql.postgres.fitting import fitted, loss_in
 from streamweave_lab.connectors.sql.postgres.rights import Needs, lacking, may_in_schema
 from streamweave_lab.connectors.sql.postgres.target import Target, look_up
 from streamweave_lab.connectors.sql.statements import listed, on_conflict, quote
@@ -46,6 +48,9 @@ class PostgresDestination(TableDestination[Statements]):
         self._commits, self._has_existed, self._may_copy = "", False, True
         self._needs_kinds = False
         """Whether rows may have cells that depend on the kinds of their columns."""
+        self._column_types: list[str] = []
+        self._lossy: set[str] = set()
+        """The columns of which there was a warning."""
 
     def row(self, item: Any) -> Row:
         """Return the cells of the columns."""
@@ -112,9 +117,11 @@ class PostgresDestination(TableDestination[Statements]):
                     f"were None; to have another type, name it, as in columns={{{untyped[0]!r}: 'BIGINT', ...}}",
                     "sink.type_unknown",
                 )
+            self._column_types = self.target.types(db, names)
             self._fitting = self.target, names
-        kinds = self.target.kinds(db, names) if self._needs_kinds else [""] * len(names)
-        return partial(self._insert, db, names, kinds)
+        elif self._needs_kinds:  # another program may have changed a type
+            self._column_types = self.target.types(db, names)
+        return partial(self._insert, db, names, self._column_types)
 
     def close(self) -> None:
         """Close the connection."""
@@ -181,10 +188,12 @@ class PostgresDestination(TableDestination[Statements]):
             return types
         return {name: kind or cells.type_of(value) for (name, kind), value in zip(types.items(), values, strict=True)}
 
-    def _insert(self, db: Statements, names: Sequence[str], kinds: Sequence[str], _first: int, rows: list[Row]) -> int:
+    def _insert(self, db: Statements, names: Sequence[str], types: Sequence[str], _first: int, rows: list[Row]) -> int:
         if _is_json(rows[0]):  # those come first
             rows = [[*map(cells.from_json, json.loads(row[1]).values())] if _is_json(row) else row for row in rows]
         into, key, zone = f"{self.target.sql} ({listed(names)})", self.sink.key, db.raw.info.timezone
+        rows, kinds = fitted(rows, types), list(map(cells.kind_of, types))
+        self._warn_of_losses(rows, names, types, zone)
         parts = (rows[start : start + _ROWS_AT_ONCE] for start in range(0, len(rows), _ROWS_AT_ONCE))
         texts = (cells.copy_text(part, kinds, zone) for part in parts)
         with db.raw.cursor() as cursor:
@@ -202,6 +211,13 @@ class PostgresDestination(TableDestination[Statements]):
                 start, end = f"INSERT INTO {into} VALUES ".encode(), on_conflict(names, key).encode()
                 stored += cursor.execute(start + cells.values_text(lines) + end).rowcount
             return stored
+
+    def _warn_of_losses(self, rows: list[Row], names: Sequence[str], types: Sequence[str], zone: tzinfo) -> None:
+        for place, (name, kind) in enumerate(zip(names, types, strict=True)):
+            column = map(itemgetter(place), rows)
+            if name not in self._lossy and (loss := loss_in(column, kind, zone, is_key=name in self.sink.key)):
+                self._lossy.add(name)
+                self.warn(f"the column {name!r} of {self.where} {loss}", "sink.values_changed")
 
     def _is_refusal(self, error: Exception) -> bool:
         if not isinstance(error, psycopg.Error):

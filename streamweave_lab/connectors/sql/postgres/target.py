@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from streamweave_lab.connectors.sql.postgres.cells import ARRAY, KINDS
+from streamweave_lab.connectors.sql.postgres.cells import ARRAY
 from streamweave_lab.connectors.sql.statements import quote
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.transactional_store import Database
@@ -62,12 +62,12 @@ class Target(NamedTuple):
         oid: int | None = db.execute(f"SELECT {_IN_SCHEMA}::bigint", (self.schema, table)).fetchone()[0]
         return oid
 
-    def kinds(self, db: Database, names: Sequence[str]) -> list[str]:
-        """Return the kind of each column, as `cells` knows them."""
-        kinds = [""] * len(names)
+    def types(self, db: Database, names: Sequence[str]) -> list[str]:
+        """Return the name of each column's type, such as "int4" or "array text"."""
+        types = [""] * len(names)
         for place, is_array, name in db.execute(_KINDS, (list(names), self.oid)).fetchall():
-            kinds[place - 1] = f"{ARRAY} " * is_array + KINDS.get(name, "")
-        return kinds
+            types[place - 1] = f"{ARRAY} " * is_array + name
+        return types
 
     def create(self, db: Database, table: str, columns: str) -> bool:
         """Create a table in the same schema and return True, unless it exists or another sink creates it just now."""
