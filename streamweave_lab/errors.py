@@ -126,12 +126,13 @@ class NotAwaitedError(StreamweaveError, TypeError):
 class NoEventTimeError(StreamweaveError):
     """An item without an event time came to a node that needs one."""
 
-    def __init__(self, node: str) -> None:
+    def __init__(self, node: str, other_remedy: str = "") -> None:
         self.node = node
-        super().__init__(
+        message = (
             f"{node!r} needs event times, but this item has none; "
             f"give its source a time=: the name of a field, or a function of an item"
         )
+        super().__init__(f"{message}; {other_remedy}" if other_remedy else message)
 
 
 class NoSuchFieldError(StreamweaveError, LookupError):
@@ -152,10 +153,11 @@ class HoldFullError(StreamweaveError):
 class UnmatchedError(StreamweaveError, LookupError):
     """A table has no row for the key of an item, or none that is recent enough."""
 
-    def __init__(self, node: str, key: object) -> None:
+    def __init__(self, node: str, key: object, likely_cause: str = "") -> None:
         self.node, self.key = node, key
+        first = f"{likely_cause}; or else " if likely_cause else ""
         super().__init__(
-            f"{node!r} has no row for the key {show(key, 80)}; give it otherwise=, a function for such items"
+            f"{node!r} has no row for the key {show(key, 80)}; {first}give it otherwise=, a function for such items"
         )
 
 

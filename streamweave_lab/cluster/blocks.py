@@ -18,7 +18,13 @@ class End(NamedTuple):
     run: int
 
 
-Entry = Batch | Watermark | End
+class Example(NamedTuple):
+    """An item that every shard of a join must know of, although only one gets it. See `JoiningNode`."""
+
+    item: Any
+
+
+Entry = Batch | Watermark | End | Example
 """A part of a block."""
 
 
@@ -56,7 +62,8 @@ def decode_entries(data: bytes) -> tuple[Entry, ...]:
 def _problem(entries: Sequence[Entry], any_class: bool) -> str | None:
     """Return what is wrong with the first item that cannot be encoded."""
     writer = Writer(any_class=any_class)
-    for item in (item for entry in entries if isinstance(entry, Batch) for item in entry.items):
+    examples = [entry.item for entry in entries if isinstance(entry, Example)]
+    for item in examples + [item for entry in entries if isinstance(entry, Batch) for item in entry.items]:
         try:
             writer.packable(item)
         except NotStorableError as error:
@@ -73,10 +80,14 @@ def _plain(entry: Entry) -> list[Any]:
         return [entry.items, times if times is None or {int, float} >= set(map(type, times)) else [*map(float, times)]]
     if isinstance(entry, End):
         return [entry.run, "end", None]
+    if isinstance(entry, Example):  # earlier releases take it for the End of another run, and so ignore it
+        return [None, "example", entry.item]
     return [None if entry.time is None else float(entry.time)]
 
 
 def _entry(*parts: Any) -> Entry:
     if len(parts) == 1:
         return Watermark(parts[0])
-    return Batch(*parts) if len(parts) == 2 else End(parts[0])
+    if len(parts) == 2:
+        return Batch(*parts)
+    return Example(parts[2]) if parts[1] == "example" else End(parts[0])

@@ -19,6 +19,7 @@ from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.upstream import upstream_of
 from streamweave_lab.operators.exact_time import granularity
+from streamweave_lab.operators.joining.node import JoiningNode
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 
 
@@ -65,6 +66,8 @@ def graph_of_shard(
                 outgoing.adapting.add(name)
                 outgoing.later_edges |= route.later_edges
             send = sends[f"{name}.send"] = Send(name, outgoing, receivers, finder, cuts[target], route)
+            if each.key is not None and isinstance(join := plan.graph[target], JoiningNode):
+                send.find_examples = join._example_finder(edge.target.name)
             if rule := late_rule_of(plan.graph[target]):
                 send.measure_lateness(rule, upstream_of(plan.graph, target))
             edges.append(Edge(edge.source, send.in_, edge.capacity))
@@ -72,6 +75,8 @@ def graph_of_shard(
             senders = sorted(plan.places[source])
             marks = "shared" if each.marks == "equal" and cuts[target] is None else each.marks  # nothing can be late
             receive = receives[f"{name}.receive"] = Receive(name, blocks, senders, shard, outgoing.run, marks)
+            if isinstance(plan.graph[target], JoiningNode):
+                receive.join_input = edge.target
             edges.append(Edge(receive.out, edge.target, edge.capacity))
     graph = copy(plan.graph)
     graph.name, graph.continues_counts = shard_name(plan.graph.name, shard), True

@@ -23,6 +23,7 @@ from streamweave_lab.graph.shape import GraphShape, shape_of
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.svg import EdgeLook, GraphLook, NodeLook, draw_html_image, draw_svg
 from streamweave_lab.operators import Debounce, Deduplicate, Delay, Filter, Route, Sample, Throttle
+from streamweave_lab.operators.joining.node import JoiningNode, shard_key
 from streamweave_lab.showing import how_many, show
 
 How = Literal["local", "by key", "together"]
@@ -270,6 +271,8 @@ class _Planner:
 
     def _place_by_key(self, node: Node, edges: list[Edge]) -> None:
         keys = [node.key_for(edge.target.name) for edge in edges]
+        if isinstance(node, JoiningNode):
+            keys = [key and shard_key(key) for key in keys]
         if self._shards > 1:
             for edge, key in zip(edges, keys, strict=True):
                 if edge.source.name == "error" or not is_same_pick(self._divided.get(edge.source.node.name), key):

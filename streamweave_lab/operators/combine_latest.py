@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
+from operator import or_
 from typing import Any, Literal, overload
 
 from typing_extensions import TypeVar
@@ -15,9 +16,10 @@ from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.copies import returns_copy
-from streamweave_lab.operators.function import check_key
 from streamweave_lab.operators.holding import WAITING, HoldingNode, do_in_turns, warn_of_no_effect
-from streamweave_lab.operators.joining.flat_rows import FlatRows, Row, fields_of_all, saved_fields
+from streamweave_lab.operators.joining.flat_rows import Row, fields_of_all, saved_fields
+from streamweave_lab.operators.joining.keys import KeyArgument, comparable, rekeyed
+from streamweave_lab.operators.joining.node import JoiningNode
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.looking.facts import Held, Item, Parts
@@ -29,7 +31,7 @@ P = TypeVar("P", default=tuple[Any, ...])
 _Key = Callable[[Any], Hashable] | Names
 
 
-class CombineLatest(ExpiringNode, HoldingNode, Outlet[P]):
+class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
     """Sends a tuple with the latest item of each input whenever an item arrives, once every input has had one.
 
         climate = sw.CombineLatest("climate", "heat", "damp")
@@ -38,7 +40,7 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[P]):
 
     A tuple has the event time of the item that caused it. With `key` each key has its own latest items; give one
     function or name, or a dictionary with one for each input. `expire_after` forgets a key that has had no item for
-    that many seconds of the run's clock.
+    that many seconds of the run's clock. Keys match as in an `IntervalJoin`, so a missing key gives no tuple.
 
     Items are used as they arrive, so the results depend on which input is faster. With `in_order=True` they are first
     sorted by event time, as by a `Merge` with the same `every` and `hold`, and late ones leave by `late`. Items with
@@ -106,7 +108,9 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[P]):
         if not in_order:
             self.window_granularity = None
             warn_of_no_effect(self, "add in_order=True", every=self._every.seconds != 1)
-        self._ports, self._in_order, self._flat = inputs, in_order, flat
+        self._ports, self._in_order = inputs, in_order
+        arguments = {port: KeyArgument("key", pick or no_key) for port, pick in self._keys.items()}
+        self._set_inputs(arguments, {port: f"_{port}" for port in inputs}, flat=flat)
         self.inputs = {port: In(self, port) for port in inputs}
 
     def __getitem__(self, port: str) -> In[Any]:
@@ -125,8 +129,6 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[P]):
         """The items of each key by input."""
         self._waiting: list[tuple[float, int, int, Any]] = []
         self._number = 0
-        suffixes = {port: f"_{port}" for port in self._ports}
-        self._flat_rows = FlatRows(self, suffixes, self._keys) if self._flat else None
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Use the items, or with `in_order` keep them until the frontier has passed them."""
@@ -181,7 +183,7 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[P]):
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
-        self._latest = self._keep_by_key(self._load_key_ages(state["latest"]).copy())
+        self._latest = self._keep_by_key(self._load_key_ages(rekeyed(state["latest"], comparable, or_)))
         self._waiting, self._number, self._reached = state["waiting"][:], state["number"], state["reached"]
         self.holds = len(self._waiting)
         if self._flat_rows:
@@ -212,11 +214,9 @@ class CombineLatest(ExpiringNode, HoldingNode, Outlet[P]):
 
     def _use(self, port: str, item: Any, time: float | None) -> None:
         try:
-            key = (self._keys[port] or no_key)(item)
-            if key not in self._latest:
-                check_key(key)
-                if len(self._latest) >= self._hold:
-                    raise HoldFullError(self.name, self._hold, "keys")
+            key = self._join_keys.of(port, item)
+            if key not in self._latest and len(self._latest) >= self._hold:
+                raise HoldFullError(self.name, self._hold, "keys")
         except user_failure() as error:
             self.reject(item, error, time)
             return

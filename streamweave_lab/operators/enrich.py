@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from heapq import heappop, heappush
 from operator import itemgetter
 from types import CoroutineType
@@ -12,7 +13,7 @@ from typing import Any, Generic
 from typing_extensions import TypeVar
 
 from streamweave_lab.durations import Duration, seconds_above_zero
-from streamweave_lab.errors import GraphError, HoldFullError, UnmatchedError, user_failure
+from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError, UnmatchedError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.names.picking import Names, picker
@@ -20,12 +21,17 @@ from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, In, O_co, Out
 from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.exact_time import plus
-from streamweave_lab.operators.function import NOT_VALUES, check_value
+from streamweave_lab.operators.function import check_value
 from streamweave_lab.operators.holding import HoldingNode, do_in_turns, warn_of_no_effect
-from streamweave_lab.operators.joining.flat_rows import FlatRows, fields_of_all, saved_fields
+from streamweave_lab.operators.joining.answered import Answered
+from streamweave_lab.operators.joining.flat_rows import fields_of_all, saved_fields
+from streamweave_lab.operators.joining.keys import KeyArgument, rekeyed
+from streamweave_lab.operators.joining.node import JoiningNode
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.looking.facts import Held, Item
+from streamweave_lab.operators.waiting import with_times
+from streamweave_lab.operators.windows.late_rule import report_partly_late
 
 R_contra = TypeVar("R_contra", contravariant=True, bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
@@ -36,8 +42,10 @@ Entry = tuple[float, int, Any, Any]
 _PIECE = 100
 """Items to process at a time, so that the loop can do other work in between."""
 
+_USE_LOOKUP = "for a table without times, use sw.Lookup(name, table, on=…) instead, which reads it first"
 
-class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, R_contra, O_co]):
+
+class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Generic[I_contra, R_contra, O_co]):
     """Sends `how(item, row)` for every item, where `row` is the last row of its key from the port `table`.
 
         sw.Enrich("priced", lambda sale, rate: sale.amount * rate.value, key="currency", table_key="currency")
@@ -50,10 +58,10 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
     By default the last row goes by event time: it is the latest one that is not after the item, and with `within` not
     more than that many seconds before it. To find it, an item waits until the frontier of both inputs has passed it. So
     results are in the order of event time, and the same whichever input is faster. A table that has ended or is idle
-    holds nothing back. Both inputs need event times.
+    holds nothing back. Both inputs need event times; for a table without them, use a `Lookup`.
 
     With `as_of=False` it is simply the row that arrived last. Then items wait for nothing, and the results depend on
-    which input is faster.
+    which input is faster. Keys match as in an `IntervalJoin`, so an item whose key is missing has no row.
 
     If there is no row for an item, `otherwise(item)` is sent. Without that function the item leaves by `error`, with an
     UnmatchedError. The last row of every key is kept. `expire_after` forgets a row that was neither replaced nor
@@ -61,8 +69,9 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
 
     By event time, the node advances only when the frontier passes a multiple of `every` seconds, and an item earlier
     than the last of these is late and leaves by `late`. A late row is still used for the items that wait and for later
-    ones, unless its key has a newer row; then it leaves by `late`. An item or row leaves by `error` if a function
-    raises on it, or if it arrives while `hold` of them wait.
+    ones. It counts as partly late if an item that was sent should have had it. If its key has a newer row, it leaves by
+    `late` instead. An item or row leaves by `error` if a function raises on it, or if it arrives while `hold` of them
+    wait.
 
     Raises: GraphError if `within`, `every` or `hold` is out of range, or `within` is given with `as_of=False`.
     """
@@ -89,7 +98,7 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         if flat and how is not None:
             raise GraphError(f"{self!r}: flat=True makes the rows itself; leave out either that or the function")
         if how is None and not flat:
-            raise GraphError(f"{self!r}: how= needs a function of an item and its row; for rows, give flat=True")
+            raise GraphError(f"{self!r}: how= needs a function of an item and its row, not None; or give flat=True")
         check_function(self, "how", how)
         check_function(self, "otherwise", otherwise)
         self._key = picker(self, "key", key, needed=True)
@@ -106,8 +115,9 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
             warn_of_no_effect(
                 self, "let items wait with as_of=True", every=self._every.seconds != 1, hold=hold != HoldingNode._hold
             )
-        self._how, self._flat = how, flat
-        self._otherwise = otherwise if flat else otherwise or self._unmatched
+        arguments = {"in": KeyArgument("key", self._key), "table": KeyArgument("table_key", self._table_key)}
+        self._set_inputs(arguments, {"in": "", "table": "_right"}, flat=flat)
+        self._how, self._otherwise = how, otherwise
         self._as_of = as_of
         self._set_key_expiry(expire_after)
         self._within = math.inf if within is None else within
@@ -119,9 +129,10 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         self._items: list[Entry] = []
         self._rows: list[Entry] = []
         self._number = 0
-        keys = {"in": self._key, "table": self._table_key}
-        self._flat_rows = FlatRows(self, {"in": "", "table": "_right"}, keys) if self._flat else None
-        self._combine: Callable[..., Any] = self._flat_rows.row if self._flat_rows else self._how  # type: ignore[assignment]
+        self._answered = Answered()
+        """By event time: all items that were sent. By arrival: only those that found no row."""
+        self._has_warned_of_table = False
+        self._combine: Any = self._flat_rows.row if self._flat_rows else self._how
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep rows and items until the frontier has passed them, or with `as_of=False` use them at once."""
@@ -130,21 +141,21 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         if not self._as_of:
             self._use_rows(batch) if port == "table" else self._send_items(batch)
         elif port == "table":
-            self._hold_back(self._rows, self._table_key, self._use_late_rows(batch))
+            self._hold_back(port, self._rows, self._use_late_rows(batch))
         else:
-            self._hold_back(self._items, self._key, batch)
+            self._hold_back(port, self._items, batch)
 
     # By event time (`as_of=True`)
 
-    def _hold_back(self, waiting: list[Entry], key_of: Callable[[Any], Any], batch: Batch) -> None:
+    def _hold_back(self, port: str, waiting: list[Entry], batch: Batch) -> None:
+        key_of, plain = self._key_arguments[port].read, self._join_keys.plain[port]
         number = self._number
         full = number + self._hold - self.holds
         for item, time in self._on_time(batch):
             try:
                 key = key_of(item)
-                if type(key) in NOT_VALUES:
-                    check_value(self, "key" if waiting is self._items else "table_key", key)
-                hash(key)
+                if type(key) not in plain:
+                    key = self._join_keys.settled(port, key)
                 if number >= full:
                     raise HoldFullError(self.name, self._hold, "items and rows that wait for the frontier")
             except user_failure() as error:
@@ -156,24 +167,31 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         self._number = number
 
     def _use_late_rows(self, batch: Batch) -> Batch:
-        """Use the late rows whose key has no newer one, and return the rest of the batch."""
-        if batch.times is None or None in batch.times or min(batch.times, default=math.inf) >= self._reached:
+        """Use the late rows whose key has no newer one, reject those without a time, and return the rest."""
+        if batch.times is not None and None not in batch.times and min(batch.times, default=math.inf) >= self._reached:
             return batch
         rest: list[tuple[Any, float]] = []
-        for row, time in zip(batch.items, batch.times, strict=True):
-            if not (time < self._reached and self._use_late_row(row, time)):
+        missed: list[tuple[Any, float]] = []
+        for row, time in with_times(batch):
+            if time is None:
+                self._reject(row, NoEventTimeError(self.name, _USE_LOOKUP))
+            elif not (time < self._reached and self._use_late_row(row, time, missed)):
                 rest.append((row, time))
+        report_partly_late(self, [row for row, _ in missed], [time for _, time in missed])
         return Batch([row for row, _ in rest], [time for _, time in rest])
 
-    def _use_late_row(self, row: Any, time: float) -> bool:
-        """Use a late row or reject it. Return False if its key has a newer one."""
+    def _use_late_row(self, row: Any, time: float, missed: list[tuple[Any, float]]) -> bool:
+        """Use a late row or reject it. Return False if its key has a newer one.
+
+        Add it to `missed` if an item that was sent should have had it.
+        """
         try:
-            key = self._table_key(row)
-            if type(key) in NOT_VALUES:
-                check_value(self, "table_key", key)
+            key = self._join_keys.of("table", row)
             if key in self._current and self._current[key][0] > time:
                 return False
             self._keep_row(key, (time, row))
+            if self._answered.until(key) >= time:
+                missed.append((row, time))
         except user_failure() as error:
             self.reject(row, error, time)
         return True
@@ -184,7 +202,7 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
 
     def _sending(self, reached: float) -> Iterator[None]:
         """Send the results of the items before `reached`, some at a time."""
-        items, find = self._items, self._row_finder()
+        items, find, answered = self._items, self._row_finder(), self._answered.times
         while items and items[0][0] < reached:
             out: list[Any] = []
             times: list[float] = []
@@ -195,6 +213,7 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
                 time, _, key, item = heappop(items)
                 self._use_rows_until(time)
                 found = find(key)
+                answered[key] = time
                 try:
                     recent = found is not None and found[0] >= plus(time, -self._within)
                     out.append(self._combined(item, found if recent else None))
@@ -202,6 +221,7 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
                 except user_failure() as error:
                     self.reject(item, error, time)
             self.holds -= held - len(items) - len(self._rows)
+            self._answered.trim()
             self.send("out", out, times)
             yield
         held = len(self._rows)
@@ -230,26 +250,36 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
     # By arrival (`as_of=False`)
 
     def _use_rows(self, batch: Batch) -> None:
-        for index, row in enumerate(batch.items):
+        for row, time in with_times(batch):
             try:
-                key = self._table_key(row)
-                if type(key) in NOT_VALUES:
-                    check_value(self, "table_key", key)
+                key = self._join_keys.of("table", row)
+                if time is None and key not in self._current and self._answered.until(key) > -math.inf:
+                    self._warn_of_table()
                 self._keep_row(key, (-math.inf, row))
             except user_failure() as error:
-                self.reject(row, error, batch.times[index] if batch.times else None)
+                self.reject(row, error, time)
+
+    def _warn_of_table(self) -> None:
+        if not self._has_warned_of_table:
+            self._has_warned_of_table = True
+            message = f"{self.name}: some items found no row because they came before it, with as_of=False"
+            self.tell("data.row_after_item", f"{message}; {_USE_LOOKUP}", "warning")
 
     def _send_items(self, batch: Batch) -> None:
         find, out, indexes = self._row_finder(), [], []
+        plain, answered = self._join_keys.plain["in"], self._answered.times
         for index, item in enumerate(batch.items):
             try:
                 key = self._key(item)
-                if type(key) in NOT_VALUES:
-                    check_value(self, "key", key)
-                out.append(self._combined(item, find(key)))
+                if type(key) not in plain:
+                    key = self._join_keys.settled("in", key)
+                if (found := find(key)) is None:
+                    answered[key] = math.inf
+                out.append(self._combined(item, found))
                 indexes.append(index)
             except user_failure() as error:
                 self.reject(item, error, batch.times[index] if batch.times else None)
+        self._answered.trim()
         self.send("out", out, [batch.times[index] for index in indexes] if batch.times else None)
 
     def _describe_stored(self, stored: Any) -> Held:
@@ -284,13 +314,16 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
         elif self._otherwise is not None:
             result = self._otherwise(item)
         else:
-            result = self._combine(item, None)
+            result = self._unmatched(item)
         if type(result) is CoroutineType:
             check_value(self, "otherwise" if found is None else "how", result)
         return result
 
     def _unmatched(self, item: Any) -> Any:
-        raise UnmatchedError(self.name, self._key(item))
+        if self._flat_rows:
+            return self._flat_rows.row(item, None)
+        hint = "" if self._as_of else f"its row may still come; {_USE_LOOKUP}"
+        raise UnmatchedError(self.name, self._key(item), self._join_keys.mismatch or hint)
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
@@ -329,8 +362,12 @@ class Enrich(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[I_contra, 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
         self._reached, self._number = state["reached"], state["number"]
-        self._current.update(self._load_key_ages(state["current"]))
-        self._items, self._rows = state["items"][:], state["rows"][:]
+        restored = self._join_keys.restored
+        current = rekeyed(state["current"], partial(restored, "table"), partial(max, key=itemgetter(0)))
+        self._current.update(self._load_key_ages(current))
+        self._items = [(time, number, restored("in", key), item) for time, number, key, item in state["items"]]
+        self._rows = [(time, number, restored("table", key), row) for time, number, key, row in state["rows"]]
+        self._answered = Answered(self._reached)
         self.holds = len(self._items) + len(self._rows)
         if self._flat_rows:
             self._flat_rows.restore(state, self._kept())

@@ -6,6 +6,7 @@ import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict
+from functools import partial
 from itertools import chain, islice
 from operator import itemgetter
 from typing import Any, Generic, Literal, overload
@@ -19,14 +20,16 @@ from streamweave_lab.graph.names.picking import Names, picker
 from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.exact_time import TimeBound, last_instant, plus
-from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import HoldingNode, do_in_turns
-from streamweave_lab.operators.joining.flat_rows import FlatRows, Row, fields_of_all, saved_fields
+from streamweave_lab.operators.joining.flat_rows import Row, fields_of_all, saved_fields
+from streamweave_lab.operators.joining.keys import KeyArgument
+from streamweave_lab.operators.joining.node import JoiningNode
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.join_buffer import JoinBuffer
 from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
 from streamweave_lab.operators.looking.joins import BothSidesShelf, SideShelf
 from streamweave_lab.operators.looking.shelves import Shelf, Shelved
+from streamweave_lab.operators.windows.calendar import tumbling_from
 from streamweave_lab.operators.windows.dealing import renumbered
 from streamweave_lab.operators.windows.sizes import Tumbling
 
@@ -37,7 +40,7 @@ P = TypeVar("P", default=tuple[L, R])
 """What a join sends: pairs, or with `flat=True` rows."""
 
 
-class _Join(HoldingNode, Outlet[P], HasTables, Divisible, Shelved, Generic[L, R, P]):
+class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, Shelved, Generic[L, R, P]):
     """The ports and keys that both joins have."""
 
     left: In[L]
@@ -52,15 +55,11 @@ class _Join(HoldingNode, Outlet[P], HasTables, Divisible, Shelved, Generic[L, R,
         self, name: str, left_key: Callable[[L], K] | Names, right_key: Callable[[R], K] | Names, *, flat: bool
     ) -> None:
         super().__init__(name)
-        self._flat = flat
         left_key = picker(self, "left_key", left_key, needed=True)
         right_key = picker(self, "right_key", right_key, needed=True)
         self._keys: dict[str, Callable[[Any], Any]] = {"left": left_key, "right": right_key}
-
-    def opened(self) -> None:
-        """Start without items."""
-        super().opened()
-        self._flat_rows = FlatRows(self, {"left": "", "right": "_right"}, self._keys) if self._flat else None
+        arguments = {side: KeyArgument(f"{side}_key", key) for side, key in self._keys.items()}
+        self._set_inputs(arguments, {"left": "", "right": "_right"}, flat=flat)
 
     def _send_pairs(self, pairs: list[tuple[Any, Any]], times: list[float]) -> None:
         self.send("out", pairs if self._flat_rows is None else self._flat_rows.rows(pairs), times)
@@ -87,6 +86,9 @@ class IntervalJoin(_Join[L, R, P]):
         sw.IntervalJoin("paid", lambda order: order.id, lambda payment: payment.order, within=(0, 3600))
 
     Draw the two streams to its ports `left` and `right`, and give the key functions in the same order.
+
+    Keys match by their value, so 7 matches 7.0. A missing key matches nothing, except that a None which your own
+    function returns is an ordinary key. Keys that can never match, such as 7 and "7", give a warning.
 
     `within=(before, after)` is in seconds: the right item may come up to `before` seconds before the left one and up to
     `after` seconds after it, both included. Either may be negative: `(-5, 10)` means 5 to 10 seconds after. Event times
@@ -168,7 +170,7 @@ class IntervalJoin(_Join[L, R, P]):
         """Pair each item with those of the other side, and keep it for those that are still to come."""
         if self._flat_rows:
             batch = self._flat_rows.with_fields(port, batch)
-        key, (before, after) = self._keys[port], self._bounds[port]
+        key, plain, (before, after) = self._keys[port], self._join_keys.plain[port], self._bounds[port]
         mine, other = self._buffers[port], self._buffers["right" if port == "left" else "left"]
         pairs: list[tuple[Any, Any]] = []
         times: list[float] = []
@@ -179,8 +181,8 @@ class IntervalJoin(_Join[L, R, P]):
             try:
                 self._check_room("items that may still have a match")
                 k = key(item)
-                if type(k) in NOT_VALUES:
-                    check_value(self, f"{port}_key", k)
+                if type(k) not in plain:
+                    k = self._join_keys.settled(port, k)
                 mine.add(self._number, (time, k, item))
             except user_failure() as error:
                 self.reject(item, error, time)
@@ -234,7 +236,8 @@ class IntervalJoin(_Join[L, R, P]):
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
         self._reached, self._number = state["reached"], state["number"]
-        self._buffers = {port: JoinBuffer.restored(state[port]) for port in ("left", "right")}
+        for port in ("left", "right"):
+            self._buffers[port] = JoinBuffer.restored(state[port], partial(self._join_keys.restored, port))
         self.holds = sum(map(len, self._buffers.values()))
         if self._flat_rows:
             kept = ((port, row[2]) for port, buffer in self._buffers.items() for row in buffer.rows.values())
@@ -281,12 +284,12 @@ class WindowJoin(_Join[L, R, P]):
     order of the right ones. Items whose key the other side does not have in that window then leave by `left_only` and
     `right_only`. All of these have the last instant of the window as their event time.
 
-    With `flat=True` all three ports send rows with named columns, as those of an `IntervalJoin` do.
+    Keys match as in an `IntervalJoin`. As there, all three ports send rows with named columns if `flat=True`.
 
     An item is late, and leaves by `late`, if the frontier has reached the end of its window. An item leaves by `error`
     if it has no event time, if its key function raises, or if it arrives while `hold` items are kept.
 
-    Raises: GraphError if `size` is not a Tumbling, or `hold` is less than 1.
+    Raises: GraphError if `size` is neither a Tumbling nor a Calendar, or `hold` is less than 1.
     """
 
     cut_short_at_end = True
@@ -338,16 +341,15 @@ class WindowJoin(_Join[L, R, P]):
         """Put each item into its window."""
         if self._flat_rows:
             batch = self._flat_rows.with_fields(port, batch)
-        key, left = self._keys[port], port == "left"
+        key, plain, left = self._keys[port], self._join_keys.plain[port], port == "left"
         start = end = -math.inf
         items: _WindowItems = []
         for item, time in self._on_time(batch):
             try:
                 self._check_room("items of windows that are still open")
                 k = key(item)
-                if type(k) in NOT_VALUES:
-                    check_value(self, f"{port}_key", k)
-                hash(k)
+                if type(k) not in plain:
+                    k = self._join_keys.settled(port, k)
             except user_failure() as error:
                 self.reject(item, error, time)
                 continue
@@ -413,7 +415,7 @@ class WindowJoin(_Join[L, R, P]):
     def restore(self, state: Any) -> None:
         """Continue from a snapshot. Raises: StateError if its open windows are not windows of this size."""
         size = self._every
-        saved = Tumbling(**state.get("size", {"seconds": size.seconds}))
+        saved = tumbling_from(state.get("size", {"seconds": size.seconds}))
         if any(saved.bounds(start) != size.bounds(start) for start in state["windows"]):
             why = "" if "size" in state else " (the version that saved them ignored offset= and zone= in a WindowJoin)"
             raise StateError(
@@ -422,11 +424,15 @@ class WindowJoin(_Join[L, R, P]):
                 f"it without windows"
             )
         self._reached = state["reached"]
-        self._windows = {start: GrowingList(items[:]) for start, items in state["windows"].items()}
+        self._windows = {start: GrowingList(self._restored(items)) for start, items in state["windows"].items()}
         self.holds = sum(map(len, self._windows.values()))
         if self._flat_rows:
             entries = chain.from_iterable(state["windows"].values())
             self._flat_rows.restore(state, (("left" if left else "right", item) for left, _, item in entries))
+
+    def _restored(self, items: _WindowItems) -> _WindowItems:
+        restored = self._join_keys.restored
+        return [(left, restored("left" if left else "right", key), item) for left, key, item in items]
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         windows: dict[int, dict[float, _WindowItems]] = {shard: {} for shard in deal.shards}

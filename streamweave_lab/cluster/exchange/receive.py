@@ -7,8 +7,9 @@ from collections.abc import Mapping, Sequence
 from math import inf
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
-from streamweave_lab.cluster.blocks import Block, End
+from streamweave_lab.cluster.blocks import Block, End, Example
 from streamweave_lab.graph.batch import Batch, Watermark
+from streamweave_lab.graph.port import In
 from streamweave_lab.graph.source import END, Poll, Source, Wait
 
 if TYPE_CHECKING:
@@ -65,6 +66,8 @@ class Receive(Source[Any]):
 
     gives_marks = True
     makes_lists = True
+    join_input: In[Any] | None = None
+    """Where the edge ends, if that is at a join."""
 
     def __init__(
         self, edge: str, blocks: Blocks, senders: Sequence[int], receiver: int, run: int = 1, marks: Marks = "own"
@@ -143,6 +146,8 @@ class Receive(Source[Any]):
             sender.items += len(batch)
             if sender.items < len(entry):
                 return True
+        elif isinstance(entry, Example):
+            self._show_to_join(entry.item)
         else:
             if isinstance(entry, End):
                 sender.over = entry.run == self._run
@@ -153,6 +158,12 @@ class Receive(Source[Any]):
             self._promise(answer)
         sender.pass_entry()
         return True
+
+    def _show_to_join(self, item: Any) -> None:
+        """Pass an example on beside the edge, on which it would count as an item."""
+        if (port := self.join_input) is not None:
+            runner: Any = self._outbox
+            runner.core.by_name[port.node.name].node._learn_from_example(port.name, item)
 
     def _promise(self, answer: list[Any]) -> None:
         """Add the watermarks that follow from what the senders have promised."""

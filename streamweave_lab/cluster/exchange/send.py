@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from math import ceil, inf, isfinite
 from typing import Any, NamedTuple
 
-from streamweave_lab.cluster.blocks import End, Entry
+from streamweave_lab.cluster.blocks import End, Entry, Example
 from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, MOST_IN_FLIGHT, Allowance, Passage
 from streamweave_lab.cluster.exchange.outgoing import NOTHING_SENT, Outgoing
 from streamweave_lab.graph.batch import Batch, Watermark
@@ -52,6 +52,8 @@ class Send(Sink[Any]):
     hears_marks = True
     is_full = False
     """Whether as many items are on their way as the receivers can read in a short time."""
+    find_examples: Callable[[list[Any]], list[Any]] | None = None
+    """Before a join: picks the items of a batch that all receivers must know of."""
 
     def __init__(
         self,
@@ -94,6 +96,9 @@ class Send(Sink[Any]):
         if self._has_times != (batch.times is not None):
             self._close_batches()
             self._has_times = not self._has_times
+        if self.find_examples is not None:
+            for item in self.find_examples(batch.items):
+                self._add_to_all(Example(item))
         items, times = self._items, self._times
         if self._shards_of is None:
             items[self._receivers[0]] += batch.items

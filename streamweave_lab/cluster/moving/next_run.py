@@ -12,6 +12,8 @@ from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
+from streamweave_lab.operators.joining.keys import comparable
+from streamweave_lab.operators.joining.node import JoiningNode
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.status.combined import RECEIVE
 
@@ -51,7 +53,7 @@ class NextRun:
         key = _itself if has_keys else None if self.plan is None else self.plan.divided.get(node.name)
         if key is None or len(places) == 1:
             return Deal(places, lambda _: places[0])
-        shards_of = shard_finder(key, self.shards)
+        shards_of = shard_finder(comparable if isinstance(node, JoiningNode) else key, self.shards)
         return Deal(places, lambda each: shards_of([each])[0])
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from streamweave_lab.cluster.moving.marks import merged_marks
 from streamweave_lab.cluster.moving.next_run import NextRun
-from streamweave_lab.cluster.moving.saved import SavedRun
+from streamweave_lab.cluster.moving.saved import BY_VALUE, SavedRun
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.connectors.base.driver.handover import handed_over
 from streamweave_lab.connectors.base.splits.in_splits import InSplits
@@ -28,6 +28,8 @@ def stays(node: Node, saved: SavedRun, to: NextRun) -> bool:
     """Return whether a node continues on each shard with the snapshot that it has there."""
     if saved.places(node.name) != to.places(node.name) or _changes_driver(node, saved, to):
         return False
+    if (note := BY_VALUE.format(node.name)) in (to.layout or ()) and note not in (saved.layout or ()):
+        return not _can_divide(node)
     if isinstance(node, PostponingStep) and to.plan is not None and node.name in to.plan.divided:
         # A new node before it may have divided its items by a key, on which the nodes after it now rely.
         return saved.layout == to.layout or not _can_divide(node)

@@ -8,6 +8,10 @@ from dataclasses import dataclass
 from streamweave_lab.cluster.blocks import Block
 from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.operators.joining.node import JoiningNode
+
+BY_VALUE = "{}: keys by value"
+"""In a layout: all keys that match are on one shard of this join. Earlier releases parted 0.1 and Decimal("0.1")."""
 
 
 @dataclass(frozen=True)
@@ -36,4 +40,6 @@ class SavedRun:
 def layout_of(plan: SpreadPlan) -> dict[str, list[int]]:
     """Return the shards of each node, and the edges between shards. State fits only the layout that wrote it."""
     edges: dict[str, list[int]] = {repr(each.edge): [] for each in plan.exchanged}
-    return {name: sorted(places) for name, places in plan.places.items()} | edges
+    joins = [node.name for node in plan.graph if isinstance(node, JoiningNode) and len(plan.places[node.name]) > 1]
+    notes: dict[str, list[int]] = {BY_VALUE.format(name): [] for name in joins}
+    return {name: sorted(places) for name, places in plan.places.items()} | edges | notes

@@ -12,7 +12,7 @@ from math import inf
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from streamweave_lab.cluster.blocks import Block, End
+from streamweave_lab.cluster.blocks import Block
 from streamweave_lab.cluster.keys import shard_finder
 from streamweave_lab.cluster.moving.marks import edge_in
 from streamweave_lab.cluster.moving.next_edges import next_edges
@@ -21,7 +21,7 @@ from streamweave_lab.cluster.moving.saved import SavedRun
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.node_snapshot import UNREAD
 from streamweave_lab.errors import StateError
-from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.showing import how_many
@@ -126,7 +126,7 @@ def _items_of_blocks(blocks: list[Block], position: Any, reached: float, sender:
         if isinstance(entry, Batch):
             part = Batch(entry.items[items:], entry.times and entry.times[items:])
             yield from _items_in(part, max(after, reached), sender)
-        elif not isinstance(entry, End) and entry.time is not None:
+        elif isinstance(entry, Watermark) and entry.time is not None:
             after = max(after, entry.time)
         items = 0
 

@@ -48,11 +48,13 @@ class FlatRows:
             return batch
         return Batch([batch.items[index] for index in kept], times and [times[index] for index in kept])
 
-    def learn(self, port: str, item: Any) -> None:
-        """Note the fields of an item that has arrived. Raises: TypeError if it has none."""
+    def learn(self, port: str, item: Any) -> bool:
+        """Note the fields of an item, and return whether one was new. Raises: TypeError if it has none."""
         fields = item if type(item) is dict else self._fields(port, item)
-        if not fields.keys() <= self._columns[port].keys():
-            self._add({port: fields})
+        if fields.keys() <= self._columns[port].keys():
+            return False
+        self._add({port: fields})
+        return True
 
     def rows(self, matches: Iterable[Sequence[Any]]) -> list[Row]:
         """Return a row for each match, which has an item of each input."""
@@ -120,7 +122,7 @@ class FlatRows:
                         f"{show(before, 80)}. Now another input has a field of that name, so later rows have it in "
                         f"{show(now, 80)}; rename one of the two before the join"
                     )
-                    self._node.tell("node.column_renamed", message, "warning")
+                    self._node.tell("data.column_renamed", message, "warning")
 
 
 def saved_fields(flat: FlatRows | None) -> dict[str, Any]:

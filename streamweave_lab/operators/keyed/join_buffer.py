@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_left, bisect_right
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from heapq import heappop, heappush
 from typing import Any
 
@@ -102,11 +102,11 @@ class JoinBuffer:
             self._forgotten[key] = forgotten
 
     @classmethod
-    def restored(cls, state: Any) -> JoinBuffer:
+    def restored(cls, state: Any, convert_key: Callable[[Any], Any]) -> JoinBuffer:
         """Return a buffer with what a snapshot has of `tables`."""
         rows, matched = state
         buffer = cls()
-        for number, row in rows.items():
-            buffer.add(number, row)
+        for number, (time, key, item) in rows.items():
+            buffer.add(number, (time, convert_key(key), item))
         buffer.note_matches(matched)
         return buffer
