@@ -3,11 +3,19 @@
 from __future__ import annotations
 
 import math
+from bisect import bisect_right
+from collections.abc import Iterable
 from fractions import Fraction
+from typing import Self
+
+DAY = 86_400
 
 _MILLIONTHS = 10**6
 _LARGEST = 2**53 / _MILLIONTHS
 """Seconds up to which every microsecond has a float of its own."""
+
+_FINEST_DAILY = 900
+"""A granularity in seconds that is finer gains nothing from DailyMarks."""
 
 _DENOMINATORS = [10**digits for digits in range(1, 7)]
 """The largest denominators to try, one after the other, for a length that was calculated."""
@@ -68,9 +76,42 @@ def common(*seconds: float) -> Fraction | None:
 
 
 def granularity(*seconds: float) -> float | None:
-    """Return what `common` returns, as a float: 0.05 for 0.1 and 0.25."""
+    """Return what `common` returns, as a float: 0.05 for 0.1 and 0.25. DailyMarks stay such, if they can."""
     length = common(*seconds)
-    return None if length is None else float(length)
+    if length is None:
+        return None
+    daily = [each for each in seconds if isinstance(each, DailyMarks)]
+    plain = common(DAY, *(each for each in seconds if not isinstance(each, DailyMarks)))
+    if not daily or plain is None or plain % _FINEST_DAILY:
+        return float(length)
+    times = {time for each in daily for time in each.times}
+    if any(each and not isinstance(each, DailyMarks) for each in seconds):
+        times.update(range(0, DAY, int(plain)))
+    return DailyMarks(length, times)
+
+
+class DailyMarks(float):
+    """A granularity of whose multiples only a few are needed: those at some `times` of each day, in seconds of UTC.
+
+    Local days end at one or two times, but their granularity is 15 minutes. To cut batches so often would be slow.
+    """
+
+    times: tuple[int, ...]
+
+    def __new__(cls, length: float | Fraction, times: Iterable[int] = (0,)) -> Self:
+        """Keep the times within one day, ascending."""
+        marks = super().__new__(cls, length)
+        marks.times = tuple(sorted({time % DAY for time in times}))
+        return marks
+
+    def and_later(self, seconds: int) -> DailyMarks:
+        """Return these marks, and those that are `seconds` after them."""
+        return DailyMarks(common(self, seconds) or self, [*self.times, *(time + seconds for time in self.times)])
+
+
+def grid_of(seconds: float) -> Grid:
+    """Return the event times at which a granularity asks for exact watermarks."""
+    return _DailyGrid(seconds.times) if isinstance(seconds, DailyMarks) else Grid(exact(seconds))
 
 
 class Grid:
@@ -96,6 +137,26 @@ class Grid:
     def nearest(self, instant: float) -> float:
         """Return the multiple that is nearest to `instant`."""
         return self.at(round(instant / self._length))
+
+
+class _DailyGrid(Grid):
+    """The instants at some times of each day, numbered in their order."""
+
+    __slots__ = ("_times",)
+
+    def __init__(self, times: tuple[int, ...]) -> None:
+        super().__init__(Fraction(DAY, len(times)))
+        self._times = times
+
+    def at(self, n: int) -> float:
+        """Return instant number `n`."""
+        day, place = divmod(n, len(self._times))
+        return float(day * DAY + self._times[place])
+
+    def passed(self, instant: float) -> int:
+        """Return the number of the last instant that is not after `instant`."""
+        day, time = divmod(math.floor(instant), DAY)
+        return day * len(self._times) + bisect_right(self._times, time) - 1
 
 
 class TimeBound:

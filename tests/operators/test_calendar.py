@@ -1,5 +1,6 @@
 """Windows of the calendar, judged by DuckDB's date_trunc."""
 
+import pickle
 import random
 from dataclasses import asdict
 from datetime import UTC, datetime
@@ -9,6 +10,7 @@ import pyarrow as pa
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.operators.exact_time import grid_of
 from streamweave_lab.operators.windows.calendar import Calendar, tumbling_from
 
 UNITS = ("day", "week", "month", "quarter", "year")
@@ -107,3 +109,44 @@ def test_the_refusal_of_months_as_a_length_names_calendar(length):
 )
 def test_a_size_is_the_same_after_it_was_saved(size):
     assert tumbling_from(asdict(size)) == size
+
+
+@pytest.mark.one_case_in(3)
+@pytest.mark.parametrize("zone", ZONES)
+def test_batches_are_cut_where_days_close_and_only_a_few_times_a_day(zone):
+    size = Calendar("day", zone=zone)
+    needed = sw.Window("days", sw.count(), size, allowed_lateness="5min").window_granularity
+    grid = grid_of(pickle.loads(pickle.dumps(needed)))
+
+    ends = [size.bounds(BEGIN + 86_400 * day)[1] + late for day in range(0, 1000, 3) for late in (0, 300)]
+
+    assert [grid.at(grid.passed(end)) for end in ends] == ends
+    assert [grid.passed(end - 0.001) + 1 for end in ends] == [grid.passed(end) for end in ends]
+    assert grid.passed(BEGIN + 86_400) - grid.passed(BEGIN) <= 10
+
+
+@pytest.mark.parametrize("where", [{}, {"shards": 2}], ids=str)
+def test_windows_of_several_zones_each_find_the_items_late_that_came_after_their_day(where):
+    draw, sizes = random.Random(2), [Calendar("day", zone=zone) for zone in ("Asia/Kolkata", "Europe/Berlin", None)]
+    times = [BEGIN + 700 * n - draw.randrange(4000) for n in range(500)]
+    source, paths = sw.Replay("rows", times, time=float), []
+    for n, size in enumerate(sizes):
+        days = sw.Window(f"days{n}", sw.count(), size, key=lambda at: at % 3, allowed_lateness=60, final=True)
+        paths += [source >> days >> sw.Count(f"sent{n}"), days.late >> sw.Collect(f"late{n}")]
+
+    run = sw.Graph("g", *paths).run_to_end(**where)
+
+    for n, size in enumerate(sizes):
+        late = [at for place, at in enumerate(times) if size.bounds(at)[1] + 60 <= max(times[: place + 1])]
+        assert sorted(run[f"late{n}"].items) == sorted(late) != []
+
+
+def test_a_join_by_months_resumes_from_a_checkpoint(tmp_path):
+    def graph(times):
+        join, source = sw.WindowJoin("join", bool, bool, Calendar("month")), sw.Replay("rows", times, time=float)
+        return sw.Graph("g", source >> join.left, source >> join.right, join >> sw.Count("pairs"))
+
+    times = [1, 30 * 86_400, 31 * 86_400]
+    graph(times[:1]).run_to_end(store=tmp_path, at_end="suspend")
+
+    assert graph(times).run_to_end(store=tmp_path, resume=True)["pairs"].count == 2 * 2 + 1

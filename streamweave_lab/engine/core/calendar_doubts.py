@@ -18,7 +18,8 @@ from streamweave_lab.graph.names.times import changing_zone_of, named_time_of
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.windows.calendar import DAY, WEEK, Calendar
+from streamweave_lab.operators.exact_time import DAY
+from streamweave_lab.operators.windows.calendar import WEEK, Calendar
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.operators.windows.sizes import ZONE_GRAIN, Sliding, Tumbling
 

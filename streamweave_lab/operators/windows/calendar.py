@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Literal, Self
 
-from streamweave_lab.operators.windows.sizes import ZONE_GRAIN, Tumbling
+from streamweave_lab.operators.exact_time import DAY
+from streamweave_lab.operators.windows.sizes import Tumbling
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
 
 Unit = Literal["day", "week", "month", "quarter", "year"]
 
-DAY = 86_400
 WEEK = 7 * DAY
 FIRST_MONDAY = 4 * DAY
 """1970 began on a Thursday."""
@@ -66,10 +66,10 @@ class Calendar(Tumbling):
         # Checkpoints recognise the size by this text, so it must not change.
         return f"Calendar({self.unit!r}, zone={self.zone!r})" if self.zone else f"Calendar({self.unit!r})"
 
-    @property
+    @cached_property
     def grain(self) -> float:
         """A length in seconds of which the start and the end of every window are multiples."""
-        return DAY if self.zone in (None, "UTC") else ZONE_GRAIN
+        return DAY if self.zone in (None, "UTC") else super().grain
 
     @cached_property
     def _local(self) -> LocalWindows | None:

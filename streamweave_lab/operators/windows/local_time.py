@@ -15,6 +15,8 @@ _HOUR, _DAY = 3600, 86_400
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _FIRST, _LAST = -62_000_000_000, 253_000_000_000
 """Instants that a datetime can hold in every zone."""
+_HISTORY = range(-130 * 365 * _DAY, 130 * 365 * _DAY, 30 * _DAY)
+"""An instant in each month from 1840 to 2100. Before and after, zones have no other offsets."""
 _CYCLE_DAYS, _CYCLE_MONTHS = 146_097, 4800
 """The calendar repeats after 400 years. That gives months also to instants that no date can hold."""
 
@@ -35,6 +37,11 @@ class LocalWindows:
             start, end = (self._short if self._seconds <= _HOUR else self._long)(floor(instant))
             self._last = found = float(start), float(end)
         return found
+
+    def midnights(self, grain: int) -> set[int]:
+        """Return the times of a day in UTC at which a local day has ever begun, rounded up to multiples of `grain`."""
+        shifts = {self._shift(instant) for instant in _HISTORY}
+        return {-(shift // grain) * grain for shift in shifts}
 
     def _short(self, instant: int) -> tuple[int, int]:
         """Return the bounds of a window that begins again if the clock repeats it."""

@@ -11,7 +11,7 @@ from streamweave_lab.durations import Duration, as_seconds, seconds_above_zero
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.exact_time import granularity
+from streamweave_lab.operators.exact_time import DAY, DailyMarks, granularity
 from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.operators.windows.several import combined, refuse_uncalled
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Size, Sliding, Tumbling
@@ -69,9 +69,15 @@ def checked_empty_for(node: Node, size: Size, empty_for: Duration | None) -> flo
 
 def granularity_of(size: Size, allowed_lateness: float) -> float | None:
     """Return how many seconds apart the event times are at which the windows need exact watermarks."""
-    if isinstance(size, Tumbling | Sliding):
-        return granularity(size.grain, allowed_lateness)
-    return size.gap if isinstance(size, Session) else None
+    if not isinstance(size, Tumbling | Sliding):
+        return size.gap if isinstance(size, Session) else None
+    grain = size.grain
+    if allowed_lateness and allowed_lateness % 1 == 0:
+        if isinstance(grain, DailyMarks):
+            return grain.and_later(int(allowed_lateness))
+        if grain % DAY == 0 and allowed_lateness % DAY:
+            return DailyMarks(grain).and_later(int(allowed_lateness))
+    return granularity(grain, allowed_lateness)
 
 
 def is_same_size(one: str, other: str) -> bool:

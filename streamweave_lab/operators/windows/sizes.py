@@ -11,7 +11,7 @@ from numbers import Real
 from typing import TYPE_CHECKING, Any, Self, overload
 
 from streamweave_lab.durations import Duration, as_seconds
-from streamweave_lab.operators.exact_time import Grid, common, exact
+from streamweave_lab.operators.exact_time import DAY, DailyMarks, Grid, common, exact
 from streamweave_lab.operators.windows.shifted_grid import ShiftedGrid
 from streamweave_lab.showing import show
 
@@ -98,10 +98,14 @@ class Tumbling(_WithUnits):
     def __repr__(self) -> str:
         return _written(self)
 
-    @property
+    @cached_property
     def grain(self) -> float:
         """A length in seconds of which the start and the end of every window are multiples."""
-        return _grain(self.seconds, self.offset, 0 if self.zone in (None, "UTC") else ZONE_GRAIN)
+        if self._local is None or self.zone == "UTC":
+            return _grain(self.seconds, self.offset)
+        if self.seconds % DAY or self.offset % DAY:
+            return _grain(self.seconds, self.offset, ZONE_GRAIN)
+        return DailyMarks(ZONE_GRAIN, self._local.midnights(ZONE_GRAIN))
 
     def bounds(self, instant: float) -> tuple[float, float]:
         """Return the start and the end, in seconds, of the window that `instant` belongs to.
