@@ -45,7 +45,7 @@ def test_the_remedy_in_the_warning_gives_the_right_days(field, numbers, options)
     [said] = warnings_of(replay(field, numbers, **options))
     assert f"the numbers in {field!r} look like" in said
     remedy = re.search(r"give time=(.*?)(?: and a zone=)?; if they are seconds", said)[1]
-    time = eval(remedy, {"sw": sw, "date": date, "datetime": datetime})  # noqa: S307 - as a user would paste it
+    time = eval(remedy, {"sw": sw, "date": date, "datetime": datetime})  # as a user would paste it
     assert days_of(replay(field, numbers, time=time, zone="UTC")) == ([date(2024, 3, 1), date(2024, 3, 2)], [])
 
 
@@ -79,6 +79,14 @@ def test_files_warn_on_rows_and_on_columns_and_name_their_own_option(tmp_path):
     assert 'so 20240301 is in the year 1970. To read them as dates, give date_format="%Y%m%d" and a zone=' in said
     [said] = days_of(Parquet("rows", tmp_path / "a.parquet", time="day"))[1]
     assert 'give time=sw.col("day").cast(date)' in said
+
+
+def test_first_items_without_the_field_leave_by_error_and_the_others_are_judged():
+    rows = sw.Replay("rows", [{"dya": 1}, {"day": None}, {"day": 20240301}], time="day")
+    run = sw.Graph("times", rows >> sw.Count("n"), rows.error >> sw.Collect("refused")).run_to_end()
+    assert (run["n"].count, len(run["refused"].items)) == (1, 2)
+    assert "did you mean 'dya'?" in str(run["refused"].items[0].error)
+    assert "source.time_unit" in [each.event for each in run.events]
 
 
 def test_milliseconds_are_still_called_so():

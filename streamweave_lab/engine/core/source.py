@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from datetime import datetime, tzinfo
 from math import inf
 from numbers import Real
@@ -243,11 +242,13 @@ class SourceRunner(NodeRunner):
             return
         numbers: list[float] = []
         for item in items[:_TIMES_JUDGED]:
-            with suppress(user_failure()):  # such an item is refused when it is stamped
+            try:
                 value = named.expression.function(item)
-                self._has_seen_times |= value is not None
                 if isinstance(value, Real):
                     numbers.append(float(value))
+            except user_failure():  # such an item is refused when it is stamped
+                continue
+            self._has_seen_times |= value is not None
         field = named.expression.operands[0]
         # A zone means nothing for seconds, so whoever gave one expects dates.
         if numbers and (found := likely_format(numbers, field, expects_dates=named.zone is not None)):
