@@ -37,7 +37,7 @@ class ColumnLookup:
     """`places` has the row of each `join_key`, and `added` the cells of the table. The row `nowhere` has only None."""
 
     def __init__(
-        self, key: Expression, places: Mapping[Any, int], added: Mapping[str, list[Any]], nowhere: int
+        self, key: Expression, places: Mapping[Any, int], added: Mapping[str, Sequence[Any]], nowhere: int
     ) -> None:
         self._key, self._places, self._added, self._nowhere = key, places, added, nowhere
         self._whole: dict[str, Vector | str] = {}
@@ -58,8 +58,9 @@ class ColumnLookup:
         unmatched, examples = int(np.count_nonzero(is_unmatched)), []
         if unmatched:
             with_key = is_unmatched if missing is None else is_unmatched & ~missing
-            examples = [keys[code] for code in codes[np.flatnonzero(with_key)[:1]].tolist()]
-        made = {name: partial(self._vector, name, places) for name in self._added}
+            first = with_key.argmax()
+            examples = [keys[codes[first]]] if with_key[first] else []
+        made = {name: partial(self._vector, name, places, is_unmatched if unmatched else None) for name in self._added}
         block = DerivedBlock(columns, [*names, *made], made, partial(self._new_rows, places))
         return Found(Columns(block), unmatched, examples)
 
@@ -86,19 +87,19 @@ class ColumnLookup:
             self._last_keys = keys
         return self._last_places
 
-    def _vector(self, name: str, places: Array) -> Vector:
+    def _vector(self, name: str, places: Array, is_unmatched: Array | None) -> Vector:
         cells = self._added[name]
         if len(cells) > _SMALL:
             return _vector_of_cells(name, list(map(cells.__getitem__, places.tolist())))
         if name not in self._whole:
             try:
-                self._whole[name] = _vector_of_cells(name, cells)
+                self._whole[name] = _whole_column(name, cells)
             except NeedsRows as reason:
                 self._whole[name] = str(reason)
         if isinstance(whole := self._whole[name], str):
             raise NeedsRows(whole)
         vector = whole.at(places)
-        return vector if vector.missing is not None and vector.missing.any() else vector._replace(missing=None)
+        return vector._replace(missing=is_unmatched) if whole.missing is None else vector
 
     def _new_rows(self, places: Array, rows: list[Any], indexes: Sequence[int]) -> list[Any]:
         made = [dict(row) for row in rows]
@@ -109,7 +110,14 @@ class ColumnLookup:
         return made
 
 
-def _vector_of_cells(name: str, cells: list[Any]) -> Vector:
+def _whole_column(name: str, cells: Sequence[Any]) -> Vector:
+    """Return a column of the table. If only its last cell is missing, leave that unmarked: it saves a pass a batch."""
+    vector = _vector_of_cells(name, cells)
+    has_gaps = vector.missing is not None and vector.missing[:-1].any()
+    return vector if has_gaps else vector._replace(missing=None)
+
+
+def _vector_of_cells(name: str, cells: Sequence[Any]) -> Vector:
     """Return Python values as a Vector. Raises: NeedsRows if that would change the type of one."""
     kinds = set(map(type, cells)) - {type(None)}
     if len(kinds) > 1:

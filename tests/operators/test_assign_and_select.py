@@ -78,6 +78,13 @@ def test_properties_and_the_fields_inside_a_message_can_be_read():
     assert (row["qty"], row["topic"], row["total"]) == (2, "sales", 3.0)
 
 
+def test_select_gives_none_for_a_field_that_only_some_rows_have_and_reports_a_misspelt_one():
+    assert through(sw.Select("brief", "a"), iter([{"a": 1}, {"b": 2}])) == [{"a": 1}, {"a": None}]
+    for items in (SALES, pd.DataFrame(SALES)):
+        with pytest.raises(RunFailedError, match="no field 'prize'; did you mean 'price'"):
+            through(sw.Select("brief", "prize"), items)
+
+
 def test_a_function_cannot_change_the_row():
     assert through(sw.Assign("more", n=lambda row: row.pop("qty")), [{"qty": 2}]) == [{"qty": 2, "n": 2}]
 

@@ -130,7 +130,8 @@ class Lookup(RowStep, Divisible):
     def restore(self, state: dict[str, int]) -> None:
         """Continue counting, and warn if the table has changed."""
         self._unmatched = state["unmatched"]
-        if state["table"] != self._table.checksum:
+        is_running = self._outbox is not None  # `run["name"]` of a cluster restores a node only to look at it
+        if is_running and state["table"] != self._table.checksum:
             said = (
                 f"{self.name}: its table has changed since the checkpoint; earlier items keep the values of the old "
                 f"table, also in open windows; to look all items up in the new one, start without resume="

@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.picking import names_of, picker
+from streamweave_lab.graph.names.expressions import col
+from streamweave_lab.graph.names.fields import field_reader
+from streamweave_lab.graph.names.picking import names_of
 from streamweave_lab.operators.reshaping.base import Row, RowStep
 from streamweave_lab.showing import show
 
@@ -15,7 +17,8 @@ class Select(RowStep):
 
         sw.Select("brief", "at", "sku", amount="total")  # "total" is called "amount" from here on
 
-    Items may be dicts or objects with fields. To calculate a column, use `Assign`.
+    Items may be dicts or objects with fields. Every kind of missing value becomes None. To calculate a column, use
+    `Assign`.
 
     Raises: GraphError without a column, if one is given twice, or for anything but a name.
     """
@@ -32,7 +35,8 @@ class Select(RowStep):
             self._sources[column] = self._field(field)
         if not self._sources:
             raise GraphError(f'{self!r} needs the columns to keep after its own name: Select("brief", "at", "sku")')
-        self._read = picker(self, "names", list(self._sources.values()))
+        self._readers = [(column, field_reader(field, settle=False)) for column, field in self._sources.items()]
+        self._arguments = (name, *map(col, self._sources.values())), {}  # an edit is seen in expressions, not in texts
 
     def _field(self, given: Any) -> str:
         if isinstance(given, str):
@@ -44,12 +48,7 @@ class Select(RowStep):
         raise GraphError(f"{self!r} needs names of columns, not {show(given, 80)}; {remedy}")
 
     def _new_row(self, item: Any) -> Row:
-        if type(item) is dict:
-            try:
-                return {column: item[field] for column, field in self._sources.items()}
-            except KeyError:
-                pass  # the reader decides what an absent field means
-        return dict(zip(self._sources, self._read(item), strict=True))
+        return {column: read(item) for column, read in self._readers}
 
     def _fields_needed(self) -> frozenset[str] | str:
         return frozenset()
