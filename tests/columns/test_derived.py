@@ -111,10 +111,11 @@ def test_on_shards_the_nodes_before_the_exchange_stay_on_columns():
 
 @pytest.mark.systems
 def test_the_shop_moves_from_one_loop_to_workers(tmp_path: Path):
-    shop(sw.Replay("sales", SALES[:300], time="at")).run_to_end(store=tmp_path, at_end="suspend")
+    store = sw.SqliteStore(tmp_path / "state.db")
+    shop(sw.Replay("sales", SALES[:300], time="at")).run_to_end(store=store, at_end="suspend")
 
     async def main() -> None:
-        run = shop().start(workers=2, shards=3, store=tmp_path, resume=True)
+        run = shop().start(workers=2, shards=3, store=store, resume=True)
         await run.done()
         check_totals(run)
         assert on_columns(run) == ["sales", "named", "worth"]
