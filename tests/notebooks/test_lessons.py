@@ -4,9 +4,12 @@ import re
 from pathlib import Path
 
 import nbformat
+import pandas as pd
 import pytest
 from nbclient import NotebookClient
 
+import streamweave_lab as sw
+from streamweave_lab.connectors.samples.nycflights import find_data
 from streamweave_lab.examples.exercises import exercise, expect
 
 FOLDER = Path(__file__).parents[2] / "notebooks" / "teach"
@@ -50,6 +53,24 @@ def test_the_hidden_answers_pass_the_checks(path, tmp_path):
         (starter.source,) = re.findall(r"```python\n(.*?)```", answer.source, re.DOTALL)
     NotebookClient(lesson, timeout=300, resources={"metadata": {"path": tmp_path}}).execute()
     assert verdicts(lesson) == [f"Exercise {n}: correct.\n" for n in (1, 2, 3)]
+
+
+@pytest.mark.long
+def test_the_windy_flights_of_lesson_5_are_those_that_pandas_finds():
+    (cell,) = (each for each in nbformat.read(FOLDER / "05_joins.ipynb", 4).cells if "NYCWeather(" in each.source)
+    names = {"sw": sw}
+    exec(cell.source, names)
+    last = names["flights"]["departed"].max()  # the lesson's limit may cut off flights of this minute
+    found = names["flights"][names["flights"]["departed"] < last]
+
+    flights, weather = (pd.read_csv(find_data("test", file)) for file in ("flights.csv.zip", "weather.csv"))
+    for table in (flights, weather):
+        table["at"] = (pd.to_datetime(table["time_hour"]) - pd.Timestamp(0, tz="UTC")).dt.total_seconds()
+    flights["at"] += 60 * (flights["minute"] + flights["dep_delay"])
+    early = flights[flights["at"] < last].sort_values("at")
+    joined = pd.merge_asof(early, weather.sort_values("at"), on="at", by="origin")
+    expected = zip(joined["at"], joined["carrier"], joined["wind_speed"] >= 20, joined["dep_delay"], strict=True)
+    assert sorted(found.itertuples(index=False, name=None)) == sorted(expected)
 
 
 def test_a_wrong_result_and_an_error_are_printed_and_stop_nothing(capsys):
