@@ -123,11 +123,12 @@ def _reach_of_others(outgoing: Outgoing, source: str, shard: int, shards: int) -
 
 def _granularities(graph: Graph) -> dict[str, float | None]:
     """Return for each node how exact the watermarks must be for it and for all nodes after it."""
-    found = {node.name: {node.window_granularity or 0.0} for node in graph}
+    found = {node.name: node.window_granularity or None for node in graph}
     order = {name: place for place, name in enumerate(graph.nodes)}
     for edge in sorted(graph.edges, key=lambda edge: -order[edge.target.node.name]):
-        found[edge.source.node.name] |= found[edge.target.node.name]
-    return {name: granularity(*seconds) for name, seconds in found.items()}
+        sender, receiver = edge.source.node.name, edge.target.node.name
+        found[sender] = granularity(found[sender] or 0.0, found[receiver] or 0.0)
+    return found
 
 
 __all__ = ["exchange_name", "graph_in", "graph_of_shard", "shard_name"]

@@ -12,7 +12,7 @@ from streamweave_lab.cluster.exchange.outgoing import NOTHING_SENT, Outgoing
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.upstream import Upstream
-from streamweave_lab.operators.exact_time import Grid, exact
+from streamweave_lab.operators.exact_time import grid_of
 from streamweave_lab.operators.windows.late_rule import LateRule
 
 _LOOK_SECONDS = 0.02
@@ -68,7 +68,7 @@ class Send(Sink[Any]):
         super().__init__(f"{edge}.send")
         self.edge, self.window_granularity = edge, granularity
         self._outgoing, self._receivers, self._shards_of, self._route = outgoing, receivers, shards_of, route
-        self._grid = None if granularity is None else Grid(exact(granularity))
+        self._grid = None if granularity is None else grid_of(granularity)
 
     def measure_lateness(self, rule: LateRule, upstream: Upstream) -> None:
         """Have the engine measure here how late items come, because the receivers hear only some watermarks."""
