@@ -63,7 +63,7 @@ class SourceRunner(NodeRunner):
         self._warned_of_unit = self._has_seen_times = False
         self._changing_zone = changing_zone_of(node.time)
         """The source's zone, until there was a warning of its repeated hour."""
-        self._doubts = CalendarDoubts(node, core.graph._all_edges)
+        self._calendar_doubts = CalendarDoubts(node, core.graph._all_edges)
         self._is_needed = True
         self.credit = inf
         """How many more items admission lets the source bring in."""
@@ -221,8 +221,8 @@ class SourceRunner(NodeRunner):
                     self._tell_of_rows_behind()
                 if self._changing_zone is not None and entry.times:
                     self._look_for_repeated_hour(self._changing_zone, entry.times)
-                if self._doubts and entry.times:
-                    for window, event, said in self._doubts.warnings(entry.items, entry.times):
+                if self._calendar_doubts and entry.times:
+                    for window, event, said in self._calendar_doubts.warnings(entry.items, entry.times):
                         self.core.report(event, said, level="warning", node=window)
                 self.items_out["out"] += len(entry)
                 if entry.times:
