@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.graph.names.fields import hint_for
-from streamweave_lab.graph.names.optional import may_lack
+from streamweave_lab.graph.names.optional import Presence, presence_of
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ class NodeDoubts:
     def __init__(self, runner: NodeRunner) -> None:
         self._runner = runner
         self._said: set[str] = set()
-        self._may_lack: dict[str, bool] = {}
+        self._presence: dict[str, Presence] = {}
         self._unseen: dict[str, _Unseen] = {}
         self._settled: set[str] = set()
         """The fields that some row has had, or that were reported."""
@@ -57,14 +57,12 @@ class NodeDoubts:
         graph, node = self._runner.core.graph, self._runner.node
         if node.hears_marks:  # it only sends the row to the shard whose node decides
             return True
-        if not is_nested:
-            if name not in self._may_lack:
-                self._may_lack[name] = may_lack(graph._whole or graph, node.name, name)
-            if not self._may_lack[name]:
-                return False
-        if name not in self._settled:
+        if not is_nested and name not in self._presence:
+            self._presence[name] = presence_of(graph._whole or graph, node.name, name)
+        presence = Presence.UNKNOWN if is_nested else self._presence[name]
+        if presence is Presence.UNKNOWN and name not in self._settled:
             self._note_absence(name, row, was_found)
-        return True
+        return presence is not Presence.IN_ALL_OR_NONE
 
     def input_ended(self) -> None:
         """Report the fields that no row has had. A shard has seen only a part of the rows."""
@@ -87,5 +85,5 @@ class NodeDoubts:
         unseen = self._unseen.pop(name)
         self._settled.add(name)
         if not any(was_found() for was_found in unseen.readers):
-            sentence = f"no item so far has the field {show(name, 80)}, so all its values are missing; {unseen.hint}"
+            sentence = f"the field {show(name, 80)} was found in no item so far, and counts as missing; {unseen.hint}"
             self.warn("data.no_such_field", sentence)

@@ -186,7 +186,7 @@ def _bits_or_logic(expression: Expression) -> Function:
         if numbers and len(values) == 1 and (has_constant or numbers[0] not in (0, 1)):
             return None
         if any(truth_of(owner, value) is decides for value in values):
-            return decides
+            return int(decides) if numbers and len(values) == 1 else decides
         return not decides if len(values) == 2 else None
 
     return calculate

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import IntEnum
 from typing import TYPE_CHECKING
 
 from streamweave_lab.graph.on_columns import GivesColumns
@@ -18,39 +19,55 @@ _ANY_ROWS = frozenset({"FlatMap", "Iterate", "Map", "MapAsync", "Reduce", "Retry
 _JOINS = frozenset({"CombineLatest", "Enrich", "IntervalJoin", "WindowJoin", "Zip"})
 
 
-def may_lack(graph: Graph, node: str, field: str) -> bool:
-    """Return whether some rows that reach a node may have a field although others lack it."""
-    seen, waiting = {node}, [node]
+class Presence(IntEnum):
+    """What it means if a row lacks a field."""
+
+    IN_ALL_OR_NONE = 0
+    """The name is wrong."""
+    UNKNOWN = 1
+    """Only the other rows will show whether the field is optional."""
+    IN_SOME = 2
+    """The field is optional."""
+
+
+def presence_of(graph: Graph, node: str, field: str) -> Presence:
+    """Return what is known of a field in the rows that reach a node."""
+    found, seen, waiting = Presence.IN_ALL_OR_NONE, {node}, [node]
     while waiting:
         receiver = waiting.pop()
         for edge in graph.edges:
-            sender = edge.source.node
-            if edge.target.node.name != receiver or sender.name in seen:
+            sender = edge.source.node.name
+            if edge.target.node.name != receiver or sender in seen:
                 continue
-            seen.add(sender.name)
-            answer = _sends_optional(graph[sender.name], field) if edge.source.name != "late" else None
-            if answer:
-                return True
-            if answer is None:
-                waiting.append(sender.name)
-    return False
+            seen.add(sender)
+            presence = None if edge.source.name == "late" else _in_rows_of(graph[sender], field)
+            if presence is None:
+                waiting.append(sender)
+            else:
+                found = max(found, presence)
+    return found
 
 
-def _sends_optional(node: Node, field: str) -> bool | None:
-    """Return whether a field is optional in the rows of a node; None if it is as in the rows that it gets."""
+def _in_rows_of(node: Node, field: str) -> Presence | None:
+    """Return what is known of the rows that a node sends; None if they are like those that it gets."""
     if isinstance(node, Source):
-        return _gives_optional(node, field)
+        return _in_source(node, field)
     if not type(node).__module__.startswith(_BUILT_IN):
-        return True
+        return Presence.UNKNOWN
     if node.kind in _FIXED_COLUMNS or getattr(node, "_row_layout", None) is not None:
-        return False
-    return True if node.kind in _ANY_ROWS | _JOINS else None
+        return Presence.IN_ALL_OR_NONE
+    return Presence.UNKNOWN if node.kind in _ANY_ROWS | _JOINS else None
 
 
-def _gives_optional(source: Source[object], field: str) -> bool:
+def _in_source(source: Source[object], field: str) -> Presence:
     if isinstance(source, GivesColumns) and source._is_table():
-        return False
+        return Presence.IN_ALL_OR_NONE
     rows = getattr(source, "_items", None)
-    if source.kind == "Replay" and isinstance(rows, list | tuple):
-        return any(not isinstance(row, dict) or field in row for row in rows)
-    return True
+    if source.kind != "Replay" or not isinstance(rows, list | tuple):
+        return Presence.UNKNOWN
+    for row in rows:
+        if not isinstance(row, dict):
+            return Presence.UNKNOWN
+        if field in row:
+            return Presence.IN_SOME
+    return Presence.IN_ALL_OR_NONE

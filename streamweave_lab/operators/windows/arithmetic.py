@@ -75,7 +75,7 @@ def summing(owner: str) -> Arithmetic:
             if isinstance(value, timedelta) and total == 0:
                 return value
             if {type(total), type(value)} == {Decimal, float}:
-                return add(*alike(total, value))
+                return _total_of(total, value)
             raise not_a_number(owner, value) from None
 
     def take(total: Any, values: list[Any]) -> Any:

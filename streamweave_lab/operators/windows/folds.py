@@ -284,15 +284,6 @@ def written(name: str, f: Callable[[Any], Any]) -> str:
     return f"sw.{name}({show(expression.operands[0], 80) if expression.symbol == 'field' else expression})"
 
 
-def fields_ordered(how: object) -> list[str]:
-    """Return the fields whose greatest or least values a fold looks for by name."""
-    if not isinstance(how, Fold):
-        return []
-    if how.parts:
-        return [field for part in how.parts.values() for field in fields_ordered(part)]
-    return list(names_of(how.of) or ()) if how.name in ("min", "max", "min_by", "max_by") else []
-
-
 def _picked(name: str, f: Any, argument: str = "f") -> Callable[[Any], Any]:
     return cast("Callable[[Any], Any]", picker(f"sw.{name}()", argument, f, needed=True))
 
@@ -354,7 +345,8 @@ def _in_order(name: str, f: Any, by: Any) -> Fold[Any, Any]:
 
     expressions = [each for each in map(expression_of, picks) if each is not None]
     both = Expression("tuple", *expressions).function if len(expressions) == 2 else partial(_both, *picks)
-    how = arithmetic.in_order(_doubting(name, picks[0]), last=name == "last")
+    owner = f"by={picks[0].__name__} of sw.{name}()" if may_be_mistaken_text(picks[0]) else None
+    how = arithmetic.in_order(owner, last=name == "last")
     return _skipping(f"{name}_by", both, how, read)
 
 

@@ -190,7 +190,17 @@ def test_a_name_that_no_row_has_fails_at_once_if_the_source_knows_that():
 def test_a_name_that_no_row_has_had_is_reported_although_another_node_has_seen_it():
     renamed = sw.Map("renamed", lambda row: {"temps": row["temp"]})
     _, said = results(OPTIONAL, sw.Filter("known", ~c("temp").is_null()), renamed, sw.Map("it", "temp"))
-    assert said == ["it: no item so far has the field 'temp', so all its values are missing; did you mean 'temps'?"]
+    assert said == ["it: the field 'temp' was found in no item so far, and counts as missing; did you mean 'temps'?"]
+
+
+def test_a_field_that_some_row_of_a_list_has_is_never_reported():
+    assert results(OPTIONAL, sw.Filter("it", (c("at") == 2) | (c("temp") > 0)))[1] == []
+
+
+def test_a_window_without_values_does_not_turn_a_later_sum_of_decimals_into_floats():
+    rows = [{"at": 10 * n, "price": price} for n, price in enumerate([None, Decimal("1.10"), Decimal("2.20")])]
+    sums = [sw.Window(f"every_{size}", {"price": sw.sum("price")}, sw.Tumbling(size)) for size in (10, 60)]
+    assert results(rows, *sums, time="at")[0][0]["price"] == Decimal("3.30")
 
 
 def test_a_misspelt_name_is_reported_while_the_source_goes_on():
