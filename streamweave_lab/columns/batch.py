@@ -36,7 +36,7 @@ class Block:
         self.seconds: Array | None = None
         """The event times of all rows, once they are known. A source that merges files needs them before the engine."""
         self.known_labels: KnownLabels = {}
-        """The blocks of a source share this, so that equal dictionaries give the same list of labels."""
+        """The blocks of a source share this, so that a label becomes a Python value only once."""
 
     def vector(self, name: str) -> Vector:
         """Return a whole column. Raises: NeedsRows."""

@@ -82,9 +82,11 @@ class ColumnLookup:
     def _places_of(self, keys: Sequence[Any]) -> Array:
         is_known = keys is self._last_keys or (isinstance(keys, range) and keys == self._last_keys)
         if not is_known:
-            joinable = keys if {str, int}.issuperset(map(type, keys)) else map(join_key, keys)
-            self._last_places = np.fromiter(map(self._places.get, joinable, repeat(self._nowhere)), int, len(keys))
-            self._last_keys = keys
+            self._last_keys, self._last_places = keys, np.empty(0, int)
+        if new := keys[len(self._last_places) :]:  # a list of labels grows
+            joinable = new if {str, int}.issuperset(map(type, new)) else map(join_key, new)
+            places = np.fromiter(map(self._places.get, joinable, repeat(self._nowhere)), int, len(new))
+            self._last_places = np.concatenate((self._last_places, places))
         return self._last_places
 
     def _vector(self, name: str, places: Array, is_unmatched: Array | None) -> Vector:

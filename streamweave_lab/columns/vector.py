@@ -14,16 +14,25 @@ from streamweave_lab.graph.on_columns import NeedsRows
 
 Array = NDArray[Any]
 Kind = Literal["bool", "int", "float", "label", "instant", "local time"]
-KnownLabels = dict[str, tuple[Any, list[Any]]]
-"""By column: the Arrow dictionary that it had last, and its values."""
 
 EXACT = 2**53
 """Up to here, a float holds every whole number."""
 
+_MOST_KEPT = 8192
+"""Up to so many labels are kept for the next block. Arrow must hash them again for each."""
 _EPOCH = datetime(1970, 1, 1)
 _MICROSECOND = timedelta(microseconds=1)
 _MICROSECONDS_IN = {"s": 1_000_000, "ms": 1_000, "us": 1}
 _YEARS = range((datetime(2, 1, 1) - _EPOCH) // _MICROSECOND, (datetime(9999, 1, 1) - _EPOCH) // _MICROSECOND)
+
+
+class _Labels(NamedTuple):
+    dictionary: Any
+    values: list[Any]
+
+
+KnownLabels = dict[str, _Labels]
+"""The labels that each column had last, as an Arrow array and as a list."""
 
 
 class Vector(NamedTuple):
@@ -38,6 +47,7 @@ class Vector(NamedTuple):
     missing: Array | None = None
     """True for the rows without a value; None if all have one."""
     labels: list[Any] | None = None
+    """It may have values that no row has. Later blocks may share the list, and append to it."""
     is_cut: bool = False
     """Whether times have nanoseconds, which `values` lacks."""
 
@@ -137,20 +147,34 @@ def _labels(name: str, column: Any, missing: Array | None, known: KnownLabels) -
         raise NeedsRows(f"{name!r} has the type {column.type}")
     if types.is_dictionary(column.type) and (len(column.dictionary) > len(column) or column.dictionary.null_count):
         return vector_of(name, column.dictionary_decode())
-    coded = column if types.is_dictionary(column.type) else column.dictionary_encode()
-    if name not in known or not known[name][0].equals(coded.dictionary):
-        try:
-            labels = coded.dictionary.to_pylist()
-        except (ValueError, OverflowError):
-            raise NeedsRows(f"{name!r} has a value that Python cannot hold") from None
-        if coded is column and len(set(labels)) < len(labels):
-            return vector_of(name, column.dictionary_decode())
-        known[name] = coded.dictionary, labels
-    labels = known[name][1]
+    try:
+        coded, labels = (_given_codes if types.is_dictionary(column.type) else _new_codes)(column, known.get(name))
+    except (ValueError, OverflowError):
+        raise NeedsRows(f"{name!r} has a value that Python cannot hold") from None
     if not labels:
         return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
-    codes = numbers_of(coded.indices, np.dtype(str(coded.type.index_type))).astype(np.int64, copy=False)
+    known[name] = _Labels(coded.dictionary, labels)
+    codes = numbers_of(coded.indices, str(coded.type.index_type)).astype(np.int64, copy=False)
     return Vector("label", _zero_where(missing, codes), missing, labels)
+
+
+def _given_codes(coded: Any, last: _Labels | None) -> tuple[Any, list[Any]]:
+    """Return an array with a dictionary that has each value once, and these values."""
+    if last is not None and last.dictionary.equals(coded.dictionary):
+        return coded, last.values
+    labels = coded.dictionary.to_pylist()
+    return (coded, labels) if len(set(labels)) == len(labels) else _new_codes(coded.dictionary_decode(), last)
+
+
+def _new_codes(column: Any, last: _Labels | None) -> tuple[Any, list[Any]]:
+    """Return the same for a plain array. While the last labels are not too many, they keep their codes."""
+    if last is None or last.dictionary.type != column.type or len(last.values) > min(_MOST_KEPT, 2 * len(column)):
+        coded = column.dictionary_encode()
+        return coded, coded.dictionary.to_pylist()
+    count = len(last.values)
+    coded = pa.concat_arrays([last.dictionary, column]).dictionary_encode()[count:]
+    last.values.extend(coded.dictionary[count:].to_pylist())
+    return coded, last.values
 
 
 def _cast(column: Any, kind: Any) -> Any:

@@ -15,11 +15,12 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of
 from streamweave_lab.columns.groups import Groups, values_at
-from streamweave_lab.columns.vector import EXACT, Array, Vector, distinct_of, largest
+from streamweave_lab.columns.vector import EXACT, Array, distinct_of, largest
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.names.expressions import Expression
-from streamweave_lab.graph.names.picking import expression_of
+from streamweave_lab.graph.names.picking import expression_of, may_be_mistaken_text
 from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.graph.values.kinds import is_numeral
 from streamweave_lab.operators.windows.folds import Fold
 
 
@@ -33,9 +34,14 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
         if (expression := expression_of(part.of)) is None:
             afters.append(list(map(operator.add, accumulators, groups.sizes.tolist())))
             continue
-        if (values := known.get(name := repr(expression))) is None or values.expression.symbol != "field":
+        if part.name in ("first_by", "last_by"):
+            place, value = expression.operands
+            values = _Values(place, groups, columns, values_of(value, columns).missing)
+        elif (name := repr(expression)) in known and expression.symbol == known[name].expression.symbol == "field":
+            values = known[name]
+        else:
             values = known[name] = _Values(expression, groups, columns)
-        take = partial(_extreme_item, part) if part.name in ("min_by", "max_by") else _STEPS[part.name]
+        take = partial(_STEPS_WITH_FOLD[part.name], part) if part.name in _STEPS_WITH_FOLD else _STEPS[part.name]
         try:
             with np.errstate(all="ignore"):
                 afters.append(take(accumulators, values))
@@ -48,11 +54,13 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
 
 
 class _Values:
-    """The values of an expression in the rows that have one."""
+    """The values of an expression in the rows that have one and are not `skipped`."""
 
-    def __init__(self, expression: Expression, groups: Groups, columns: Columns) -> None:
+    def __init__(self, expression: Expression, groups: Groups, columns: Columns, skipped: Array | None = None) -> None:
         vector, of_row = values_of(expression, columns), groups.of_row
         missing, vector = vector.missing, vector._replace(missing=None)
+        if skipped is not None:
+            missing = skipped if missing is None else missing | skipped
         if missing is not None and missing.any():
             there = np.flatnonzero(~missing)
             vector, of_row, columns = vector.at(there), of_row[there], columns.at(there)
@@ -94,6 +102,12 @@ class _Values:
         else:
             np.minimum.at(first, self.of_row[rows], rows)
         return first[self.filled]
+
+    def last_of(self, rows: Array) -> Array:
+        """Return the last of these rows in each group that has a value."""
+        last = np.zeros(self.groups, int)
+        np.maximum.at(last, self.of_row[rows], rows)
+        return last[self.filled]
 
     def at(self, rows: Array) -> list[Any]:
         """Return the values of some rows."""
@@ -139,9 +153,8 @@ def _first(before: Sequence[Any], values: _Values) -> list[Any]:
 
 
 def _last(before: Sequence[Any], values: _Values) -> list[Any]:
-    after, last = list(before), np.zeros(values.groups, int)
-    np.maximum.at(last, values.of_row, np.arange(len(values.of_row)))
-    for group, value in zip(values.filled.tolist(), values.at(last[values.filled]), strict=True):
+    after, last = list(before), values.last_of(np.arange(len(values.of_row)))
+    for group, value in zip(values.filled.tolist(), values.at(last), strict=True):
         after[group] = value
     return after
 
@@ -155,9 +168,9 @@ def _extremes(values: _Values, order: Array, keep: np.ufunc) -> Array:
 
 
 def _extreme_rows(values: _Values, keep: np.ufunc) -> Array:
-    """Return the first row with the greatest or least value, in each group that has a value."""
-    order = _ordered(values.vector)
-    return values.first_of(np.flatnonzero(order == _extremes(values, order, keep)[values.of_row]))
+    """Return all rows that have the greatest or least value of their group."""
+    order = _ordered(values)
+    return np.flatnonzero(order == _extremes(values, order, keep)[values.of_row])
 
 
 def _extreme_values(values: _Values, keep: np.ufunc) -> list[Any]:
@@ -166,17 +179,20 @@ def _extreme_values(values: _Values, keep: np.ufunc) -> list[Any]:
         found: list[Any] = _extremes(values, values.vector.values, keep)[values.filled].tolist()
         if 0 not in found:  # of 0.0 and -0.0, the earlier one must stay
             return found
-    return values.at(_extreme_rows(values, keep))
+    return values.at(values.first_of(_extreme_rows(values, keep)))
 
 
-def _ordered(vector: Vector) -> Array:
+def _ordered(values: _Values) -> Array:
     """Return numbers that are in the same order as the values."""
+    vector = values.vector
     if vector.is_cut:
         raise ValueError
     if vector.labels is None:
         return vector.values
     found, codes = distinct_of(vector.values)
     labels = [vector.labels[code] for code in found.tolist()]
+    if may_be_mistaken_text(values.expression.function) and any(map(is_numeral, labels)):
+        raise ValueError  # rows warn if the order of such texts is not that of their numbers
     ranks: Array = np.argsort(sorted(range(len(labels)), key=labels.__getitem__))[codes]
     return ranks
 
@@ -192,7 +208,7 @@ def _extreme(keep: np.ufunc, beats: Callable[[Any, Any], bool], before: Sequence
 def _extreme_item(part: Fold[Any, Any], before: Sequence[Any], values: _Values) -> list[Any]:
     """Give the fold only the rows that it may keep: the best of each group, and the first of a new pane."""
     keep, beats = (np.maximum, operator.gt) if part.name == "max_by" else (np.minimum, operator.lt)
-    after, best = list(before), _extreme_rows(values, keep)
+    after, best = list(before), values.first_of(_extreme_rows(values, keep))
     chosen: list[int] = []
     for group, first, row, value in zip(
         values.filled.tolist(), values.first_of().tolist(), best.tolist(), values.at(best), strict=True
@@ -204,6 +220,22 @@ def _extreme_item(part: Fold[Any, Any], before: Sequence[Any], values: _Values) 
     rows = np.array(chosen, int)
     for group, item in zip(values.of_row[rows].tolist(), values.columns.at(rows), strict=True):
         after[group] = part.step(after[group], item)
+    return after
+
+
+def _in_order(part: Fold[Any, Any], before: Sequence[Any], places: _Values) -> list[Any]:
+    """Keep the first or last pair of place and value. Of equal places, `first` keeps the earlier, `last` the later."""
+    if part.name == "last_by":
+        rows, beats = places.last_of(_extreme_rows(places, np.maximum)), operator.ge
+    else:
+        rows, beats = places.first_of(_extreme_rows(places, np.minimum)), operator.lt
+    both: Any = expression_of(part.of)
+    chosen, value = places.columns.at(rows), both.operands[1]
+    values = values_at(np.arange(len(rows)), values_of(value, chosen), value, chosen) if len(rows) else []
+    after = list(before)
+    for group, pair in zip(places.filled.tolist(), zip(places.at(rows), values, strict=True), strict=True):
+        if after[group] is None or beats(pair[0], after[group][0]):
+            after[group] = pair
     return after
 
 
@@ -227,3 +259,4 @@ _STEPS: dict[str, Callable[[Sequence[Any], _Values], list[Any]]] = {
     "max": partial(_extreme, np.maximum, operator.gt),
     "count_distinct": _new_values,
 }
+_STEPS_WITH_FOLD = {"min_by": _extreme_item, "max_by": _extreme_item, "first_by": _in_order, "last_by": _in_order}
