@@ -104,14 +104,14 @@ def test_typed_columns_keep_their_values_through_a_resume(path, sink, read):
 @pytest.mark.parametrize(
     ("kind", "good", "bad"),
     [
-        (int, 2.0, [1.5, True, "1", 2**63, math.nan, math.inf]),
+        (int, 2.0, [1.5, True, "1", 2**63, Decimal("1.5"), math.inf]),
         ("uint8", 255, [256, -1]),
-        (float, 1, [2**53 + 1, 10**400, Decimal("0.1"), "1"]),
+        (float, 1, [2**53 + 1, 10**400, Decimal("0.10000000000000000001"), "1"]),
         ("float32", 0.5, [0.1, 1e300]),
         (str, "a", [b"a", 1, "\ud800"]),
         (date, AT.date(), [AT, 1]),
         (pa.timestamp("s", "Europe/Paris"), AT, [AT.replace(tzinfo=None), AT.replace(microsecond=1), 1]),
-        (pa.decimal128(4, 2), Decimal("-0"), [Decimal("0.001"), 100, 0.5, Decimal("NaN")]),
+        (pa.decimal128(4, 2), Decimal("-0"), [Decimal("0.001"), 100, 0.505, Decimal("NaN")]),
         (Decimal, 0, [Decimal("1e-19")]),
         (list[str], ["a", None], ["ab", [1], {"a": 1}]),
         (dict[str, int], [("a", 1)], [{1: 1}, {None: 1}, ["ab"]]),
@@ -126,6 +126,21 @@ def test_a_value_is_never_cut_to_fit_its_column(path, kind, good, bad):
     again.node.restore(drive.node.snapshot())
     again.finish()
     assert pq.read_table(path).to_pylist() == [{"v": good}]
+
+
+def test_a_value_takes_the_type_of_its_column_if_nothing_is_lost(path):
+    cases = [
+        (int, Decimal("3.00"), 3),
+        (int, math.nan, None),
+        (str, math.nan, None),
+        (float, Decimal("19.99"), 19.99),
+        (pa.decimal128(4, 2), 19.99, Decimal("19.99")),
+        (date, datetime(2024, 3, 1), date(2024, 3, 1)),
+        (pa.timestamp("us"), date(2024, 3, 1), datetime(2024, 3, 1)),
+    ]
+    kinds, given, stored = (dict(zip("abcdefg", column, strict=True)) for column in zip(*cases, strict=True))
+    assert not refused_by(ParquetFile("rows", path, kinds), [given])
+    assert pq.read_table(path).to_pylist() == [stored]
 
 
 @pytest.mark.parametrize(

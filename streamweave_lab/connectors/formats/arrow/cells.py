@@ -63,6 +63,8 @@ def _converter(field: Any, name: str) -> Convert:
                 return cell
         except (ArithmeticError, TypeError):
             pass  # reported below
+        if nullable and type(value) is float and isnan(value):  # a gap of pandas, in a column that has no NaN
+            return None
         raise ValueError(
             f"the column {name!r} has the type {field.type}, which cannot hold this {type(value).__name__} exactly; "
             f"convert the value, or give the column another type with schema="
@@ -110,7 +112,7 @@ def _map(key_cell: Convert, value_cell: Convert, value: Any) -> dict[Any, Any] |
 
 
 def _integer(least: int, end: int, value: Any) -> int | None:
-    is_whole = type(value) is int or (_is_number(value) and value % 1 == 0)
+    is_whole = type(value) is int or ((_is_number(value) or isinstance(value, Decimal)) and value % 1 == 0)
     return int(value) if is_whole and least <= value < end else None
 
 
@@ -119,6 +121,8 @@ def _is_number(value: Any) -> bool:
 
 
 def _double(value: Any) -> float | None:
+    if isinstance(value, Decimal):  # it fits if the float is written with the same digits
+        return float(value) if value.is_finite() and Decimal(repr(float(value))) == value else None
     if type(value) is not float and not _is_number(value):
         return None
     return nan if isnan(value) else float(value) if float(value) == value else None
@@ -130,12 +134,16 @@ def _single(value: Any) -> float | None:
 
 
 def _decimal(step: Decimal, context: Context, value: Any) -> Ext | None:
+    if type(value) is float:
+        value = Decimal(repr(value))
     if not (type(value) is int or (isinstance(value, Decimal) and value.is_finite())):
         return None
     return Ext(0, str(context.quantize(Decimal(value or 0), step)).encode())
 
 
 def _ticks(wanted: type, unit: int, value: Any, *, has_zone: bool) -> int | None:
+    if wanted is datetime and type(value) is date:
+        value = datetime.combine(value, time())
     if not issubclass(type(value), wanted) or (getattr(value, "tzinfo", None) is not None) != has_zone:
         return None
     if wanted is time:
@@ -146,7 +154,10 @@ def _ticks(wanted: type, unit: int, value: Any, *, has_zone: bool) -> int | None
 
 
 def _days(value: Any) -> int | None:
-    is_date = isinstance(value, date) and not isinstance(value, datetime)
+    if isinstance(value, datetime):  # pandas has no dates, only their midnights
+        is_date = value.tzinfo is None and value.time() == time() and not nanoseconds_of(value)
+    else:
+        is_date = isinstance(value, date)
     return value.toordinal() - _EPOCH.toordinal() if is_date else None
 
 
