@@ -47,6 +47,8 @@ class NodeCounts(NamedTuple):
     position: int | None
     backlog: int | None
     total: int | None
+    partly_late: int | None
+    unmatched: int | None
 
 
 class EdgeCounts(NamedTuple):

@@ -35,6 +35,7 @@ from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import guarantee_under
 from streamweave_lab.operators.map import Map
+from streamweave_lab.operators.reshaping.lookup import Lookup
 from streamweave_lab.operators.windows.window import Window
 from streamweave_lab.status.document import (
     STATUS_VERSION,
@@ -339,6 +340,8 @@ def _node(state: NodeRunner, core: Core, now: float, timed: bool, over: bool, fa
         position,
         backlog,
         total,
+        _partly_late(state),
+        state.node._unmatched if isinstance(state.node, Lookup) else None,
     )
 
 
@@ -435,7 +438,6 @@ def _node_status(
         resting_seconds=None if due is None else max(0.0, due - now),
         oldest_seconds=state.oldest(now) if isinstance(state, AsyncRunner) and timed else None,
         workers_lost=node.workers_lost if isinstance(node, Map) and node.workers else None,
-        partly_late=_partly_late(state),
         advice=None,
         refusals=run.events.examples.status(node.name, state.error_kinds) if state.error_kinds else (),
         detected_format=node.detected_format,

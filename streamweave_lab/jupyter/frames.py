@@ -125,6 +125,8 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "ends": ends(status),
         "behind": behind(status),
         "columns": _columns_notes(status),
+        "partly_late": {str(n): node.partly_late for n, node in enumerate(status.nodes) if node.partly_late},
+        "unmatched": {str(n): node.unmatched for n, node in enumerate(status.nodes) if node.unmatched},
         "started": status.started_at,
         "ended": status.ended_at,
         "stall": {"by": status.loop.blocked_by, "longest": status.loop.longest_stall_seconds},

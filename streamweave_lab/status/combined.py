@@ -240,7 +240,16 @@ def _with_lateness(node: NodeStatus, graph: Graph, parts: Mapping[str, Sequence[
 _COUNTS = ("errors", "late", "dropped", "restarts")
 _TIMES = ("busy_seconds", "blocked_seconds", "idle_seconds")
 """These are means over the shards, so that they add up to the uptime."""
-_OPTIONAL_SUMS = ("position", "backlog", "backlog_growth", "workers_lost", "partly_late", "slots", "slots_used")
+_OPTIONAL_SUMS = (
+    "position",
+    "backlog",
+    "backlog_growth",
+    "workers_lost",
+    "partly_late",
+    "unmatched",
+    "slots",
+    "slots_used",
+)
 
 
 def _edge(drawn: Edge, parts: Mapping[tuple[str, str], list[EdgeStatus]], shards: int) -> EdgeStatus:

@@ -200,6 +200,8 @@ class NodeStatus(_Document):
     """Of a node that can find items late: how late they came. None in the nodes of `Status.shards`."""
     edited: str = ""
     """A sentence if a function or class that it uses was defined again with other code, as in a notebook's cell."""
+    unmatched: int | None = None
+    """Of a Lookup: items for which its table had no row, also before a resume."""
 
     @property
     def is_away(self) -> bool:
@@ -654,6 +656,7 @@ def _exceptions(node: NodeStatus) -> list[str]:
         (node.held, f"{node.held:,} held"),
         (lost, f"{how_many(lost, 'worker')} lost"),
         (node.partly_late, f"{node.partly_late or 0:,} late for some {results}"),
+        (node.unmatched, f"{node.unmatched or 0:,} without a match"),
     ]
     return [said for count, said in counts if count]
 

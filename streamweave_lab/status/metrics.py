@@ -262,6 +262,7 @@ FAMILIES = (
         "partly_late_items", "counter", "Items that a window or join used, but too late for some results.",
         NODE, of_nodes("partly_late"), "{item}",
     ),
+    Family("unmatched_items", "counter", "Items for which a Lookup had no row.", NODE, of_nodes("unmatched"), "{item}"),
     Family(
         "dropped_items", "counter", "Items dropped in a node or on the edges to it, for all causes.",
         NODE, dropped, "{item}",

@@ -170,6 +170,7 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "oldest_seconds": None,
         "workers_lost": None,
         "partly_late": None,
+        "unmatched": None,
         "advice": None,
         "detected_format": None,
         "refusals": [],

@@ -69,6 +69,10 @@ export interface Summary {
   behind?: Record<string, number>;
   /** By node: whether it works on columns, where rows begin, and why. */
   columns?: Record<string, string>;
+  /** By the index of a node: items that it used, but too late for some results. */
+  partly_late?: Record<number, number>;
+  /** By the index of a Lookup: items for which its table had no row. */
+  unmatched?: Record<number, number>;
   /** By node: which of its code was defined again since the start, and the remedy. */
   edited?: Record<string, string>;
   started?: number | null;

@@ -268,6 +268,11 @@ export class Store {
   }
 
   /** Whether a port, such as "parse.error", has an edge. */
+  /** How many items came too late for some or all results of a node. */
+  tooLate(node: number): number {
+    return (this.last?.late[node] ?? 0) + (this.summary.partly_late?.[node] ?? 0);
+  }
+
   isConnected(label: string): boolean {
     return this.wired.has(label);
   }

@@ -149,25 +149,29 @@ function inputTile(store: Store): Part {
   return { element, update };
 }
 
-/** Only dropped items are trouble. The others went to a port that the graph has connected for them. */
+/** Only dropped and partly late items are trouble. The others went to a port that the graph has connected for them. */
 function refusedTile(store: Store, selection: Selection): Part {
-  const openMost = (column: "errors" | "late") => () => {
-    const counts = [...(store.last?.[column] ?? [])];
+  const openMost = (countOf: (node: number) => number) => () => {
+    const counts = store.topology.nodes.map((_, node) => countOf(node));
     selection.select({ kind: "node", name: store.topology.nodes[counts.indexOf(Math.max(...counts))].name });
   };
-  const [why, lag] = [button("Why?", "why-refused", openMost("errors")), button("Late?", "why-late", openMost("late"))];
+  const errorsOf = (node: number) => store.last?.errors[node] ?? 0;
+  const lateOf = (node: number) => store.tooLate(node);
+  const [why, lag] = [button("Why?", "why-refused", openMost(errorsOf)), button("Late?", "why-late", openMost(lateOf))];
   const { element, set } = tile("Refused items", why);
   why.after(lag);
   const update = () => {
-    const [errors, late] = [sum(store.last?.errors), sum(store.last?.late)];
+    const partly = sum(Object.values(store.summary.partly_late ?? {}));
+    const [errors, late] = [sum(store.last?.errors), sum(store.last?.late) + partly];
     const dropped = sum(store.last?.dropped) + sum(store.last?.lost); // on edges, and by nodes
     setVisible(why, errors > 0);
     setVisible(lag, late > 0);
     const mayBeMore = (store.summary.losses ?? []).some(({ cause }) => cause === "pipe" || cause === "input");
     const refused = `${counted(errors, "error")} · ${count(late)} late`;
-    setAttribute(element, "data-trouble", dropped > 0 || mayBeMore);
+    setAttribute(element, "data-trouble", dropped > 0 || mayBeMore || partly > 0);
     if (dropped) set(count(dropped), mayBeMore ? "or more dropped" : "dropped", refused);
     else if (mayBeMore) set("?", "input may be lost", refused);
+    else if (partly) set(count(partly), "partly late", `${counted(errors, "error")} · 0 dropped`);
     else set(count(errors), errors === 1 ? "error" : "errors", `${count(late)} late · 0 dropped`);
   };
   return { element, update };

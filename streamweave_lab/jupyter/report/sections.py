@@ -79,6 +79,8 @@ def _figures(status: Status) -> Iterator[tuple[str, str]]:
     yield "Into sinks", f"{sum(sum(node.items_in.values()) for node in nodes if node.role == 'sink'):,}"
     yield "Refused", f"{sum(node.errors for node in nodes):,}"
     yield "Late", f"{sum(node.late for node in nodes):,}"
+    if partly_late := sum(node.partly_late or 0 for node in nodes):
+        yield "Partly late", f"{partly_late:,}"
     yield "Dropped", f"{total_of(status.losses):,}"
     if status.frontier is not None:
         yield "Frontier", instant(status.frontier)

@@ -128,7 +128,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
   body.element.querySelector("[role=tablist]")?.setAttribute("aria-label", `Details of ${subject.name}`);
   for (const panel of body.element.querySelectorAll("[role=tabpanel]")) panel.setAttribute("tabindex", "0");
   const hasRefused = subject.refusalsFirst && subject.refusers.some((name) => refusedBy(store, name));
-  const isLate = subject.kind === "node" && Boolean(store.last?.late[subject.node]);
+  const isLate = subject.kind === "node" && store.tooLate(subject.node) > 0;
   const first = hasRefused ? "Refused" : isLate ? "Late" : hasSplits() && "Splits";
   if (first) open(first);
   const title = subject.name.replace(" -> ", " → ");
@@ -186,6 +186,8 @@ function factsOf(store: Store, { kind, node, edge }: Subject, ports: number[]): 
           some(items("out"), "out"),
           some(frame.errors[node], "refused"),
           some(frame.late[node], "late"),
+          some(store.summary.partly_late?.[node] ?? 0, "partly late"),
+          some(store.summary.unmatched?.[node] ?? 0, "without a match"),
           some(frame.held[node], "held"),
           state.slots !== null && !store.over && workOf(state),
         ]

@@ -25,8 +25,9 @@ interface Lateness {
 const HEADS = ["Late by under", "Items", "Lag", "Would keep"];
 
 /** Whether a node has late items, receives those of another, or is a source before one that has some. */
-export function hasLateItems({ topology: { nodes, edges }, last }: Store, node: number): boolean {
-  const late = new Set(nodes.filter((_, index) => last?.late[index]).map(({ name }) => name));
+export function hasLateItems(store: Store, node: number): boolean {
+  const { nodes, edges } = store.topology;
+  const late = new Set(nodes.filter((_, index) => store.tooLate(index)).map(({ name }) => name));
   if (!late.size) return false;
   const { name, role } = nodes[node];
   const reached = new Set([name]);

@@ -15,7 +15,7 @@ from streamweave_lab.operators.windows.slices.slice import Entry
 FAILED = -1
 """Stands for the number in an Entry whose accumulators could not be merged. The error stands for the accumulator."""
 
-_MAY_CLASH = ("min", "max", "sum", "mean")
+_MAY_CLASH = ("min", "max", "sum", "mean", "first_by", "last_by")
 """The folds that take values of several kinds, but not together: numbers and text, or floats and decimals."""
 
 
