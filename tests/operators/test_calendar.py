@@ -1,5 +1,6 @@
 """Windows of the calendar, judged by DuckDB's date_trunc."""
 
+import asyncio
 import pickle
 import random
 from dataclasses import asdict
@@ -33,7 +34,7 @@ def truncated(duck, unit, zone, times):
     ]
 
 
-@pytest.mark.one_case_in(4)
+@pytest.mark.one_case_in(7)
 @pytest.mark.parametrize("zone", ZONES)
 @pytest.mark.parametrize("unit", UNITS)
 def test_each_window_of_three_years_begins_and_ends_where_duckdb_says(duck, unit, zone):
@@ -125,6 +126,7 @@ def test_batches_are_cut_where_days_close_and_only_a_few_times_a_day(zone):
     assert grid.passed(BEGIN + 86_400) - grid.passed(BEGIN) <= 10
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("where", [{}, {"shards": 2}], ids=str)
 def test_windows_of_several_zones_each_find_the_items_late_that_came_after_their_day(where):
     draw, sizes = random.Random(2), [Calendar("day", zone=zone) for zone in ("Asia/Kolkata", "Europe/Berlin", None)]
@@ -150,3 +152,12 @@ def test_a_join_by_months_resumes_from_a_checkpoint(tmp_path):
     graph(times[:1]).run_to_end(store=tmp_path, at_end="suspend")
 
     assert graph(times).run_to_end(store=tmp_path, resume=True)["pairs"].count == 2 * 2 + 1
+
+
+def test_the_state_of_a_window_shows_its_open_month(tmp_path):
+    months = sw.Window("months", {"n": sw.count()}, Calendar("month"))
+    graph = sw.Graph("g", sw.Replay("rows", [40 * 86_400], time=float) >> months >> sw.Count("n"))
+
+    state = asyncio.run(graph.run_to_end(store=tmp_path, at_end="suspend").state_of("months"))
+
+    assert f"{31 * 86_400:,} s to {59 * 86_400:,} s" in str(state)

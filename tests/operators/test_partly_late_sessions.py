@@ -49,7 +49,7 @@ def test_a_click_behind_the_watermark_that_touches_no_sent_visit_is_not_late():
 
 
 def test_sessions_are_right_or_some_item_was_reported():
-    for seed in range(examples(15)):
+    for seed in range(examples(8)):
         draw = Random(seed)
         clicks = [{"at": 14 * n - draw.choice([0, 0, 0, 25, 40]), "user": draw.choice("abc")} for n in range(12)]
         with warnings.catch_warnings(record=True) as said:

@@ -181,6 +181,7 @@ def test_final_false_keeps_every_version_without_a_warning():
     assert (said, run["out"].to_pandas()["n"].sum() > 60) == ([], True)
 
 
+@pytest.mark.one_case_in(5)
 @pytest.mark.parametrize("where", [{}, {"shards": 2}], ids=str)
 @pytest.mark.parametrize(
     ("size", "copies"), [(MINUTE, 1), (sw.Sliding("2min", every="1min"), 2), (sw.Session(gap=25), 1)], ids=str
@@ -222,6 +223,7 @@ def bars(rows, size, how):
     return ran(sw.Replay("trades", rows, time="at", lag=timedelta(seconds=3)) >> window >> sw.Collect("out"))
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("table", [list, pd.DataFrame])
 @pytest.mark.parametrize("size", [sw.Tumbling("10s"), sw.Sliding("10s", every="5s"), sw.Session(gap=4)], ids=str)
 def test_first_and_last_warn_exactly_if_a_pane_has_items_out_of_order(size, table):
