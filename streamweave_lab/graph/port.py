@@ -90,7 +90,8 @@ class Out(Port, Outlet[T]):  # invariant, so that type checkers find a wrong ite
 class Edge:
     """A connection from an output port to an input port.
 
-    `capacity` is how many items its channel holds before the sender waits; None means `DEFAULT_CAPACITY`.
+    `capacity` is how many items its channel holds before the sender waits; None means `DEFAULT_CAPACITY`, or
+    more after a node that works on columns.
     """
 
     source: Out[Any]
