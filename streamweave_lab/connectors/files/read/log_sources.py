@@ -16,11 +16,13 @@ from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.syslog_years import LogYears
 from streamweave_lab.connectors.formats.encodings import GuessingParser
+from streamweave_lab.connectors.formats.guessing import UsedTexts
 from streamweave_lab.connectors.formats.record_types import with_added
 from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.names.picking import Names
+from streamweave_lab.graph.names.uses import FieldUses, GivesTexts
 
 Entry = dict[str, Any]
 
@@ -62,18 +64,31 @@ _PAIR = re.compile(rf'([^\s="]++)(?:="({_IN_QUOTES})"|=(?!")(\S*+))?(?:\s++|$)')
 _ESCAPE = re.compile(r'(?:\\u[0-9a-fA-F]{4}|\\["\\/bfnrt])+')
 
 
-class Logfmt(FileSource[Entry]):
+class Logfmt(FileSource[Entry], GivesTexts):
     """Reads lines such as `level=info msg="it works" cached` as dicts. The arguments are those of `Lines`.
 
-    Values are texts, and a key without a value is True. A key that comes again gets a number: `tag`, `tag_2`. A line
-    that does not begin with a pair, or has an unclosed quote, leaves by `error`.
+    Values are texts, except numbers, dates and truth values that the graph calculates with or orders by name. A key
+    without a value is True. A key that comes again gets a number: `tag`, `tag_2`. A line that does not begin with a
+    pair, or has an unclosed quote, leaves by `error`.
     """
 
     def _new_parser(self) -> TextParser[Entry]:
-        return _LogfmtParser(guess=not self.encoding)
+        return _LogfmtParser(self._uses, guess=not self.encoding)
 
 
 class _LogfmtParser(_LogParser):
+    def __init__(self, uses: FieldUses, *, guess: bool) -> None:
+        super().__init__(guess=guess)
+        self._used, self._follows_uses = UsedTexts(uses), True
+
+    def snapshot(self) -> dict[str, Any]:
+        return super().snapshot() | {"follows_uses": self._follows_uses}
+
+    def restore(self, state: dict[str, Any]) -> None:
+        """Continue from a snapshot. After one of an earlier release, the state of other nodes has texts."""
+        super().restore(state)
+        self._follows_uses = state.get("follows_uses", False)
+
     def _entry(self, line: str) -> Entry:
         entry: Entry = {}
         repeats: dict[str, int] = {}
@@ -92,7 +107,7 @@ class _LogfmtParser(_LogParser):
                 repeats[key] = repeats.get(key, 1) + 1
                 unique = f"{key}_{repeats[key]}"
             entry[unique], at = True if value is None else value, pair.end()
-        return entry
+        return self._used.convert(entry) if self._follows_uses else entry
 
 
 # --- syslog ---
