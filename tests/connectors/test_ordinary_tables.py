@@ -67,6 +67,11 @@ def test_negative_numbers_may_be_written_as_accountants_do(cells, expected):
     assert repr([row["v"] for row in rows]) == repr(expected)
 
 
+def test_a_table_with_too_many_columns_is_refused():
+    with pytest.raises(GraphError, match="a row has 250,001 fields, and a table may have 250,000 columns"):
+        parser_for("a," * 250_000 + "a\n")
+
+
 # --- Units and totals ---
 
 HEADER, BODY = "shop,day,weight\n", "a,2024-03-01,1.5\nb,2024-03-02,2\n"

@@ -170,6 +170,15 @@ def test_numbers_that_a_workbook_stores_as_text_are_calculated_with(saved):
     good, [reason] = good_and_refused(XLSX("rows", path), sw.Filter("some", col("n") > 2))
     assert good == [{"zip": "01067", "n": 10}, {"zip": "80331", "n": 2.5}, {"zip": "20095", "n": 3}]
     assert "row 4: column 'n': '#DIV/0!' is not a number" in reason
+    assert [row["n"] for row in through(XLSX("rows", path, types={"n": str}))] == ["10", "2.5", "#DIV/0!", "3"]
+
+
+def test_a_key_that_a_workbook_stores_as_text_still_joins_with_texts(saved):
+    table = XLSX("table", saved([["sku", "kind"], ["7", "tea"]], "rows.xlsx"), time=lambda _: 0)
+    sales = sw.Replay("sales", [{"sku": "7", "at": 1}], time="at")
+    named = sw.Enrich("named", key="sku", table_key="sku", flat=True)
+    run = sw.Graph("g", sales >> named >> sw.Collect("out"), table >> named.table).run_to_end()
+    assert run["out"].items[0]["kind"] == "tea"
 
 
 def test_the_texts_of_a_redis_entry_are_calculated_with():

@@ -164,11 +164,14 @@ class RowTypes:
 
     def _guessed_kind(self, name: str, cells: list[str]) -> str:
         use, absent = self._uses.of(name), self._spelling.absent
-        kind = guess_kind({cell.strip() for cell in set(cells)} - absent, self._spelling, use)
+        texts = {cell.strip() for cell in set(cells)} - absent
+        kind = guess_kind(texts, self._spelling, use)
         if kind != "str" or not (use or self._uses.shows_all):  # a cell that nothing reads must not cost its row
             return kind
         counts = Counter(map(str.strip, cells))
-        return guess_among_strays({text: counts[text] for text in counts if text not in absent}, self._spelling, use)
+        for text in absent:
+            counts.pop(text, None)
+        return guess_among_strays(counts, self._spelling, use)
 
     def _cells(self, rows: Sequence[Sequence[str]], index: int) -> list[str]:
         if index < self._width:

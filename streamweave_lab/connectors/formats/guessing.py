@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from streamweave_lab.connectors.formats import cell_values as values
 from streamweave_lab.connectors.formats.columns import Column, Spelling, bare
 from streamweave_lab.connectors.formats.record_types import Field
 from streamweave_lab.graph.names.uses import FieldUses, Use
-
-Item = TypeVar("Item")
 
 KINDS: dict[str, Any] = {kind.__name__: kind for kind in (str, int, float, bool, date, datetime)}
 GIVEN_KINDS = KINDS | {"Decimal": Decimal}
@@ -61,14 +59,15 @@ def guess_among_strays(counts: Mapping[str, int], spelling: Spelling, use: Use) 
         return "str"
     total = sum(counts.values())
     most_strays = total // 2 if is_needed else total // _ONE_STRAY_IN
-    families: dict[str, Counter[str]] = {}
+    families: dict[str, Counter[str]] = defaultdict(Counter)
+    with_codes = use | Use.CALCULATED
     words = placeholders = 0
     for text, count in counts.items():
         if _PLACEHOLDER.fullmatch(text):
             placeholders += count
             continue
-        family = _FAMILY.get(guess_kind({text}, spelling, use | Use.CALCULATED), "")
-        families.setdefault(family, Counter())[text] = count
+        family = _FAMILY.get(guess_kind({text}, spelling, with_codes), "")
+        families[family][text] = count
         words += 0 if family else count
         if words > most_strays:
             return "" if is_calculated and total < _FEWEST_WORDS else "str"
@@ -139,7 +138,7 @@ class UsedTexts:
             if uses.needs_values(name)
         }
 
-    def convert(self, item: Item) -> Item:
+    def convert(self, item: dict[str, Any]) -> dict[str, Any]:
         """Change a dict in place, and return it. Raises: ValueError, which names the field and the text."""
         if type(item) is dict:
             for name, column in self._columns.items():

@@ -13,6 +13,9 @@ from streamweave_lab.connectors.formats.record_types import fields_of
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.graph.names.uses import NO_USES, Use
 
+_ENOUGH_IN_ISO = 20
+"""After so many objects without other dates, no more are looked at."""
+
 
 class JSONDates:
     """Writes the dates of one file in ISO 8601: those in the fields of `time=`, and where `types` wants a date."""
@@ -41,10 +44,14 @@ class JSONDates:
 
     def learn(self, objects: Iterable[dict[str, Any]], findings: Findings, path: str) -> None:
         """Find in the first objects of a file whether they have such dates, and whether the day comes first."""
-        cells = (each.get(name) for each in objects for name in self._kinds)
-        texts = {cell.strip() for cell in cells if type(cell) is str}
+        texts: set[str] = set()
+        for number, each in enumerate(objects, 1):
+            cells = [each.get(name) for name in self._kinds]
+            texts.update(cell.strip() for cell in cells if type(cell) is str and not values.is_iso(cell))
+            if number >= _ENOUGH_IN_ISO and not texts and None not in cells:
+                break
         if not self._is_typed:  # a class may have a validator that wants the text as it is
-            self.is_needed |= any(values.is_date(text) and not values.is_iso(text) for text in texts)
+            self.is_needed |= any(map(values.is_date, texts))
         others, proven = TableFindings(findings, path), set[bool]()
         for separator, own in values.date_orders(texts).items():
             in_files = others.date_orders(separator, own)

@@ -6,7 +6,7 @@ import json
 import re
 import sys
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import islice
 from math import isinf
@@ -93,13 +93,14 @@ class JSONRows:
 
     def learn_dates(self, texts: Iterable[str], findings: Findings, path: str) -> None:
         """Find how the first values of a file write their dates."""
-        if not self._dates.has_fields:
-            return
-        values = []
-        for text in islice(texts, _SAMPLED_FOR_DATES):
+        if self._dates.has_fields:
+            self._dates.learn(self._objects(islice(texts, _SAMPLED_FOR_DATES)), findings, path)
+
+    def _objects(self, texts: Iterable[str]) -> Iterator[dict[str, Any]]:
+        for text in texts:
             with suppress(*ERRORS):
-                values.append(self._untyped(text))
-        self._dates.learn([each for each in values if type(each) is dict], findings, path)
+                if type(value := self._untyped(text)) is dict:
+                    yield value
 
     def _float(self, text: str) -> float:
         number = float(text)

@@ -57,10 +57,10 @@ def field_uses(nodes: Iterable[Node], edges: Sequence[Edge]) -> dict[str, FieldU
     for edge in edges:
         leaving[edge.source.node.name].append(edge)
     traces = [_Trace(source, leaving) for source in sources]
-    typed_keys = {place for each in traces for place, name in each.join_keys if each.may_have_values(name)}
+    typed_keys = [(each, place) for each in traces for place, name in each.join_keys if each.may_have_values(name)]
     for trace in traces:
         for place, name in trace.join_keys:
-            if place in typed_keys:
+            if any(other is not trace and theirs == place for other, theirs in typed_keys):
                 trace.by_name[name] |= Use.JOINED
     return {trace.source.name: trace.uses() for trace in traces if isinstance(trace.source, GivesTexts)}
 
@@ -327,6 +327,6 @@ def _first_value(source: Node, name: str) -> object:
     """Return a field of the first item of a Replay of a list or a table; None if it is not known."""
     items: Any = vars(source).get("_items")
     if isinstance(items, list | tuple) or hasattr(items, "rows_from"):
-        with suppress(user_failure()):
+        with suppress(*user_failure()):
             return Expression("field", name)(next(iter(items)))
     return None

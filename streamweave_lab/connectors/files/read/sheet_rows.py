@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from datetime import date
 from decimal import Decimal
 from itertools import zip_longest
@@ -28,6 +29,7 @@ class SheetRows:
         names: list[str],
         margin: int,
         types: Any,
+        given: Mapping[str, Any] | None,
         spelling: Spelling,
         added: Mapping[str, Any],
         others: TableFindings,
@@ -35,7 +37,9 @@ class SheetRows:
     ) -> None:
         self._place, self._names, self._margin, self._others = place, names, margin, others
         self._is_typed = types is not None
-        self._types = RowTypes(types, names, spelling, added=added if self._is_typed else {}, others=others, uses=uses)
+        uses = replace(uses, is_table=False)  # a workbook has types, so a text is meant unless its use shows otherwise
+        converted = added if self._is_typed else {}
+        self._types = RowTypes(types, names, spelling, added=converted, others=others, given=given, uses=uses)
         self._added = {name: value for name, value in added.items() if name not in names}
         self._needed = {name: index for index, name in enumerate(names) if uses.needs_values(name)}
         self._times = {name for name in self._needed if Use.TIME in uses.of(name)}
@@ -57,8 +61,7 @@ class SheetRows:
         rows, self._totals_row = [self._texts(row) for _, row in sample], totals_row
         if totals_row or (totals_row is None and self._types.has_values):
             self._totals = Totals.of(rows, len(self._names), is_whole=is_whole)
-            rows = self._totals.without_totals(rows, is_sure=bool(totals_row))
-        self._types.learn(rows)
+        self._types.learn(self._totals.without_totals(rows, is_sure=bool(totals_row)) if self._totals else rows)
 
     def items(self, rows: Iterator[Numbered]) -> Iterator[Any]:
         """Yield an item for each row, except for a last one with totals."""

@@ -42,8 +42,8 @@ Row = TypeVar("Row", default=dict[str, Any])
 class Lines(FileSource[str]):
     """Reads the lines of a text file, without their ends.
 
-    - `path` may be a folder, a pattern such as "logs/*.txt", or a list of paths. The files are read in the order of
-      their names, or merged by `time`; if the graph runs on several workers, each reads some of them.
+    - `path` may be a folder, a pattern such as "logs/*.txt", or a list of paths. A folder includes its subfolders.
+      The files are read in the order of their names, or merged by `time`; each of several workers reads some of them.
     - `file_column` names a column for the name of the file. Folders such as `month=7` add columns too: with
       `partitions=True` always, with False never, by default if they are inside the folder `path`. With added columns,
       an item is a dict whose "line" has the text.

@@ -20,6 +20,7 @@ from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.read.sheet_rows import SheetRows, texts_of
 from streamweave_lab.connectors.formats.cell_values import is_continental
 from streamweave_lab.connectors.formats.column_types import Spelling
+from streamweave_lab.connectors.formats.guessing import given_types_problem
 from streamweave_lab.connectors.formats.headers import HeaderOptions, find_header, trimmed
 from streamweave_lab.connectors.formats.record_types import check_types, field_names
 from streamweave_lab.connectors.formats.table_findings import TableFindings
@@ -63,7 +64,7 @@ class XLSX(RecordSource, GivesTexts):
         decimal: Literal[".", ","] | None = None,
         date_format: str | None = None,
         missing: Collection[str] | None = None,
-        types: type | Literal["guess"] | None = None,
+        types: type | Literal["guess"] | Mapping[str, Any] | None = None,
         follow: bool = False,
         time: Callable[[Any], float | datetime] | Names | None = None,
         zone: Zone | None = None,
@@ -87,11 +88,14 @@ class XLSX(RecordSource, GivesTexts):
             partitions=partitions,
             storage_options=storage_options,
         )
+        self._given: dict[str, Any] | None = None
+        if isinstance(types, Mapping):
+            self._given, types = dict(types), "guess"
         check_types(self, types)
         names = columns if columns is None or isinstance(columns, str) else list(map(str, columns))
         table = HeaderOptions(None, names, skip_rows, field_names(types), units_row=units_row, totals_row=totals_row)
         self._spelling = Spelling(decimal, date_format, missing)
-        if problem := table.problem() or self._spelling.problem("guess"):
+        if problem := table.problem() or self._spelling.problem("guess") or given_types_problem(self._given or {}):
             raise GraphError(f"{self!r}: {problem}")
         self._judges_together = types is not None
         self.sheet, self.header, self.skip_rows, self.types = sheet, header, skip_rows, types
@@ -155,9 +159,11 @@ class XLSX(RecordSource, GivesTexts):
         try:
             found = find_header(texts, numbers, self._table, added=added, known=known, warn=others.doubt_header)
             if found.present and self.columns is None:
-                found = found._replace(names=trimmed(found.names, uses.by_name, always=uses.is_table))
+                found = found._replace(
+                    names=trimmed(found.names, {*uses.by_name, *(self._given or ())}, always=uses.is_table)
+                )
             spelling = self._spelling._replace(prefer_point=not is_continental(texts[found.start :]))
-            body = SheetRows(place, found.names, margin, self.types, spelling, added, others, uses)
+            body = SheetRows(place, found.names, margin, self.types, self._given, spelling, added, others, uses)
             data = [(number, row) for number, row in sample[found.start :] if row]
             filled = [row for row, (_, values) in zip(texts, sample, strict=True) if values]
             above = self._once_items(filled, len(data))

@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 _SEP_LINE = re.compile(r'"?sep=([^\r"])"?[,;\t]*\r?', re.IGNORECASE)
 _SAMPLE_LINES = 1000
+_MOST_COLUMNS = 250_000
+"""Each column takes some microseconds to set up, during which nothing else runs."""
 _HEADER_LINES = 20
 """For how many lines a followed file may leave a quote in its header open."""
 _ONE_COLUMN = "; for one column with decimal commas, give delimiter=';'"
@@ -111,6 +113,11 @@ class CSVParser(GuessingParser[Any]):
         records += cut or splitter.give_up()
         # An unreadable row keeps its place, so that the row below it is not taken for the header.
         rows = [each.text.split(dialect.delimiter) if each.problem else each.fields for each in records]
+        if (widest := max(map(len, rows), default=0)) > _MOST_COLUMNS:
+            raise ValueError(
+                f"a row has {widest:,} fields, and a table may have {_MOST_COLUMNS:,} columns; "
+                f"check delimiter= and the line ends, or read the file with Lines"
+            )
         numbers = [each.line for each in records]
         header = find_header(rows, numbers, options, added=self.added, known=others.header, advice=_ONE_COLUMN)
         if not header.names:
