@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.operators.windows.folds import Fold
 from streamweave_lab.operators.windows.sizes import Size, Sliding, Tumbling
@@ -9,6 +11,8 @@ from streamweave_lab.operators.windows.slices.merging import merges_slices
 from streamweave_lab.operators.windows.sliding import MANY
 
 _AGGREGATES = ("count", "count_distinct", "first", "last", "max", "max_by", "mean", "min", "min_by", "std", "sum")
+_OF_PAIRS = ("first_by", "last_by")
+"""The `of` of these aggregates has the field `by=` and the value."""
 
 
 def fields_needed(size: Size, how: object, key: object) -> frozenset[str] | str:
@@ -24,10 +28,12 @@ def fields_needed(size: Size, how: object, key: object) -> frozenset[str] | str:
         return "key= is a function instead of a name"
     fields = set(() if by_key is None else by_key.fields)
     for part in [how] if how.parts is None else how.parts.values():
-        if part.name not in _AGGREGATES:
+        if part.name not in (*_AGGREGATES, *_OF_PAIRS):
             return f"sw.{part.name or 'Fold'} takes only rows"
         if part.of is not None:
-            if (expression := expression_of(part.of)) is None or expression.symbol == "tuple":
+            expression = expression_of(part.of)
+            values: Any = expression.operands if expression is not None and part.name in _OF_PAIRS else (expression,)
+            if expression is None or any(each.symbol == "tuple" for each in values):
                 return f"sw.{part.name} has a function or a list instead of one name"
             fields.update(expression.fields)
     return frozenset(fields)
