@@ -13,6 +13,7 @@ from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.source import SourceRunner
 from streamweave_lab.graph.upstream import Upstream, upstream_of
 from streamweave_lab.operators.map import Filter, Map
+from streamweave_lab.operators.reshaping.base import RowStep
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 
 
@@ -51,7 +52,9 @@ def _way_to(states: Sequence[NodeRunner], channel: Channel, *, by_time_alone: bo
     if _is_from_shards(sender) or sender.source.time is None:
         return Way(None)
     is_direct = all(each.node.keeps_times for each in between)
-    is_plain = all(isinstance(each.node, Map | Filter) for each in between) and all(p.endswith(".out") for p in ports)
+    is_plain = all(isinstance(each.node, Map | Filter | RowStep) for each in between) and all(
+        p.endswith(".out") for p in ports
+    )
     return Way(sender, tuple(between), is_direct, is_direct and is_plain and by_time_alone)
 
 
