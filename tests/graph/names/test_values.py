@@ -199,7 +199,7 @@ def test_a_field_that_some_row_of_a_list_has_is_never_reported():
 
 def test_a_window_without_values_does_not_turn_a_later_sum_of_decimals_into_floats():
     rows = [{"at": 10 * n, "price": price} for n, price in enumerate([None, Decimal("1.10"), Decimal("2.20")])]
-    sums = [sw.Window(f"every_{size}", {"price": sw.sum("price")}, sw.Tumbling(size)) for size in (10, 60)]
+    sums = [sw.Window(f"every_{size}", {"price": sw.sum("price")}, sw.Tumbling(size)) for size in ("10s", "1min")]
     assert results(rows, *sums, time="at")[0][0]["price"] == Decimal("3.30")
 
 
