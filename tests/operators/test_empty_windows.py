@@ -123,3 +123,15 @@ def test_the_line_of_a_mean_breaks_at_an_empty_pane():
 def test_a_bound_that_is_none_is_refused(empty_for):
     with pytest.raises(GraphError, match="empty_for must be"):
         sw.Window("w", sw.count(), TEN, empty_for=empty_for)
+
+
+@pytest.mark.parametrize("where", [{}, {"shards": 2}], ids=str)
+@pytest.mark.parametrize("slow", ["early", "later"])
+def test_the_newest_of_several_sources_ends_the_empty_panes_whichever_ends_last(slow, where):
+    window = sw.Window("w", {"n": sw.count()}, TEN, key="key", empty_for="1h")
+    rows = {"early": [{"at": 1, "key": "a"}] * 2, "later": [{"at": 35, "key": "b"}] * 2}
+    paths = [sw.Replay(name, rows[name], time="at", every=9 if name == slow else 1) >> window for name in rows]
+
+    run = sw.Graph("g", *paths, window >> sw.Collect("out")).run_to_end(**where)
+
+    assert counts(run) == [("a", 10, 2), ("a", 20, 0), ("a", 30, 0), ("b", 40, 2)]

@@ -323,6 +323,10 @@ class NodeRunner:
             if mark.last and not mark.suspend and (met is None or not met.last):
                 self.progress.end(channel)
                 self.advance()
+            elif mark.last and not mark.suspend and met is not None and not met.suspend and len(self.ins) > 1:
+                # Event time ends with the newest of all inputs, whichever of them has ended last.
+                self.progress.promise(channel, max(each.watermark for each in self.ins))
+                self.advance()
             if met is not None:
                 self._after_work(self.meet, met)
 
