@@ -82,6 +82,7 @@ def graph_of_shard(
     graph.name, graph.continues_counts = shard_name(plan.graph.name, shard), True
     graph.supervise = {name: how for name, how in graph.supervise.items() if name in here}
     graph.cluster_run, graph._whole = outgoing.run, plan.graph
+    graph._divided = frozenset(name for name, places in plan.places.items() if len(places) > 1)
     graph.nodes, graph.edges = receives | here | sends, tuple(edges)
     return graph
 

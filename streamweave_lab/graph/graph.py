@@ -71,6 +71,9 @@ class Graph(OwnNames):
     _whole: Graph | None = None
     """Of a shard: the graph of which it is a part."""
 
+    _divided: frozenset[str] = frozenset()
+    """Of a shard: the nodes that run on other shards too."""
+
     _has_temporary_store: bool = False
     """Of a shard: whether its store ends with the cluster's run."""
 

@@ -17,6 +17,8 @@ _PATIENCE_SECONDS = 5.0
 """How long a node waits for a row with a field before it reports the name."""
 _MANY = 1000
 """How many rows must lack a field before that says something about rows that are not seen yet."""
+_MANY_ON_A_SHARD = 10
+"""The same at the end, for the rows of other shards."""
 
 
 @dataclass
@@ -66,9 +68,9 @@ class NodeDoubts:
 
     def input_ended(self) -> None:
         """Report the fields that no row has had. A shard has seen only a part of the rows."""
-        is_shard = self._runner.core.graph._whole is not None
+        has_seen_all = self._runner.node.name not in self._runner.core.graph._divided
         for name, unseen in list(self._unseen.items()):
-            if not is_shard or unseen.is_suspect:
+            if has_seen_all or unseen.is_suspect or unseen.lacked >= _MANY_ON_A_SHARD:
                 self._settle(name)
 
     def _note_absence(self, name: str, row: Any, was_found: Callable[[], bool]) -> None:

@@ -128,6 +128,8 @@ def of_two_values(expression: Expression) -> Operator:
             return apply(one, other)
         except TypeError as error:
             raise _unfit(owner, one, other, error) from None
+        except ArithmeticError as error:
+            raise _without_result(owner, one, other, error) from None
 
     return checked
 
@@ -271,11 +273,21 @@ def _calculation(expression: Expression) -> Function:
     def calculate(item: Any) -> Any:
         one, other = left(item), right(item)
         if type(one) in _NUMBERS and type(other) in _NUMBERS:
-            value = apply(one, other)
+            try:
+                value = apply(one, other)
+            except ArithmeticError:
+                return carefully(one, other)  # it explains the error
             return value if value == value and type(value) is not complex else None
         return None if one is None or other is None else carefully(one, other)
 
     return calculate
+
+
+def _without_result(owner: str, one: Any, other: Any, error: ArithmeticError) -> ArithmeticError:
+    remedy = "filter out such items, or connect the port error"
+    if isinstance(error, ZeroDivisionError) or not other or not one:
+        return ZeroDivisionError(f"{owner}: division by zero; {remedy}")
+    return OverflowError(f"{owner}: the result is too large; {remedy}")
 
 
 def _unfit(owner: str, one: Any, other: Any, error: TypeError) -> TypeError:

@@ -149,6 +149,8 @@ def test_text_that_is_meant_as_text_gets_no_warning():
     [
         (c("a") * 2, "text cannot be calculated with.*types="),
         (c("a") & 4, "bits of whole numbers.*types="),
+        (c("a").cast(float) % 0, r"% 0: division by zero; filter out"),
+        (c("a").cast(Decimal) % 0, r"% 0: division by zero; filter out"),
         (c("a").round(), "only numbers can be rounded.*types="),
         (c("paid").cast(int), "'no' cannot be read as int"),
         ((c("a").cast(float) / 2) & 4, "bits of whole numbers"),
@@ -201,6 +203,14 @@ def test_a_window_without_values_does_not_turn_a_later_sum_of_decimals_into_floa
     rows = [{"at": 10 * n, "price": price} for n, price in enumerate([None, Decimal("1.10"), Decimal("2.20")])]
     sums = [sw.Window(f"every_{size}", {"price": sw.sum("price")}, sw.Tumbling(size)) for size in ("10s", "1min")]
     assert results(rows, *sums, time="at")[0][0]["price"] == Decimal("3.30")
+
+
+@pytest.mark.parametrize("key", [None, "at"])
+def test_a_name_that_no_row_has_is_reported_on_shards_too(key):
+    rows = sw.Replay("rows", iter([{"at": n} for n in range(40)]))
+    graph = sw.Graph("shards", rows >> sw.Reduce("it", {"n": sw.count("price")}, key=key) >> sw.Count("n"))
+    with pytest.warns(RuntimeWarning, match="'price' was found in no item"):
+        graph.run_to_end(shards=2)
 
 
 def test_a_misspelt_name_is_reported_while_the_source_goes_on():
