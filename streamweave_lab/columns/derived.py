@@ -56,7 +56,7 @@ def assigned(columns: Columns, expressions: Mapping[str, Expression], new_row: N
     """Return the rows with the values of expressions, each of which sees those before it. Raises: NeedsRows."""
     parent, made = columns, dict[str, Callable[[], Vector]]()
     names, new_rows = dict.fromkeys(names_in(parent)), partial(_each, new_row)
-    last = next(reversed(expressions))
+    last = list(expressions)[-1]
     for name, expression in expressions.items():
         made = made | {name: _calculated(expression, columns)}
         names = names | {name: None}

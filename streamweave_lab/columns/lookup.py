@@ -124,13 +124,14 @@ def _vector_of_cells(name: str, cells: Sequence[Any]) -> Vector:
     kinds = set(map(type, cells)) - {type(None)}
     if len(kinds) > 1:
         raise NeedsRows(f"{name!r} of the table has values of several types")
-    if kinds and issubclass(*kinds, datetime):
+    kind = kinds.pop() if kinds else float
+    if issubclass(kind, datetime):
         if len({each.tzinfo is None for each in cells if each is not None}) > 1:
             raise NeedsRows(f"{name!r} of the table has times with and without a zone")
         if any(getattr(each, "nanosecond", 0) for each in cells):
             raise NeedsRows(f"{name!r} of the table has times with nanoseconds")
-    elif not kinds <= {bool, int, float, str, date}:
-        raise NeedsRows(f"{name!r} of the table has values of the type {kinds.pop().__name__}")
+    elif kind not in (bool, int, float, str, date):
+        raise NeedsRows(f"{name!r} of the table has values of the type {kind.__name__}")
     try:
         return vector_of(name, pa.array(cells))
     except (pa.ArrowException, ArithmeticError, TypeError, ValueError):

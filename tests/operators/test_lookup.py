@@ -115,7 +115,7 @@ def test_a_clash_of_names_is_refused_with_a_remedy(form: Any):
         (PRODUCTS, {"on": len}, "on= needs the name of a column"),
         ("products.csv", {}, "reads no file"),
         ({"a": 3}, {}, "or a list of dicts, not a dict"),
-        ([7], {}, "row 1 is a int"),
+        ([7], {}, "row 1 is int"),
         (sw.Replay("products", PRODUCTS), {}, "use sw.Enrich"),
     ],
 )

@@ -75,11 +75,11 @@ class Assign(RowStep):
     def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
         return later.difference(self._expressions)
 
-    def _take_columns(self, columns: Any, times: Any) -> None:
+    def _new_columns(self, columns: Any) -> Any:
         from streamweave_lab.columns.derived import assigned
 
         expressions: Any = self._expressions
-        self.send("out", assigned(columns, expressions, self._new_row), times)
+        return assigned(columns, expressions, self._new_row)
 
 
 def _guarded(node: Assign, column: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:

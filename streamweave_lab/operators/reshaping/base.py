@@ -26,6 +26,13 @@ class RowStep(Step[Any, dict[str, Any]], TakesColumns):
         """Return the row for an item, which stays as it is."""
         raise NotImplementedError
 
+    def _new_columns(self, columns: Any) -> Any:
+        """Return the columns of the rows that `_new_row` would make. Raises: NeedsRows."""
+        raise NotImplementedError
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        self.send("out", self._new_columns(columns), times)
+
     def on_batch(self, port: str, batch: Batch) -> None:
         """Send the row of each item. An item that has none leaves by `error`."""
         new_row, times = self._new_row, batch.times

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 class Lookup(RowStep, Divisible):
     """Sends every item as a new dict, with the columns that `table` has for its key: a LEFT JOIN of SQL.
 
-        sw.Lookup("named", products, on="sku")
+        sw.Lookup("named", [{"sku": "a", "price": 3}, {"sku": "b", "price": 4}], on="sku")
 
     `table` is a table of pandas, Polars or Arrow, or a list of dicts, with one row for each key. `on` is the name of
     the key, or a list of names. If the table calls them otherwise, give its names as `table_on`; these are not added.
@@ -105,7 +105,7 @@ class Lookup(RowStep, Divisible):
     def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
         return later.difference(self._table.added)
 
-    def _take_columns(self, columns: Any, times: Any) -> None:
+    def _new_columns(self, columns: Any) -> Any:
         if self._on_columns is None:
             from streamweave_lab.columns.lookup import ColumnLookup
 
@@ -115,7 +115,7 @@ class Lookup(RowStep, Divisible):
         self._unmatched = self.unmatched + found.unmatched
         for key in found.unmatched_keys:
             self._check_kind(key)
-        self.send("out", found.columns, times)
+        return found.columns
 
     def gathered(self, parts: Sequence[Lookup]) -> Lookup:
         """Return a node with the count of several shards."""

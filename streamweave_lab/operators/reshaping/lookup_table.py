@@ -82,7 +82,7 @@ def _cells_of(owner: object, table: Any) -> dict[Any, list[Any]]:
         try:
             rows[index] = row if type(row) is dict else row_of(row)
         except TypeError:
-            raise GraphError(f"{owner} needs {wanted}, but row {index + 1} is a {type(row).__name__}") from None
+            raise GraphError(f"{owner} needs {wanted}, but row {index + 1} is {type(row).__name__}") from None
     names = dict.fromkeys(name for row in rows for name in row)
     return {name: [row.get(name) for row in rows] for name in names}
 

@@ -56,7 +56,7 @@ class Select(RowStep):
     def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
         return frozenset(field for column, field in self._sources.items() if column in later)
 
-    def _take_columns(self, columns: Any, times: Any) -> None:
+    def _new_columns(self, columns: Any) -> Any:
         from streamweave_lab.columns.derived import selected
 
-        self.send("out", selected(columns, self._sources, self._new_row), times)
+        return selected(columns, self._sources, self._new_row)
