@@ -15,6 +15,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.operators.looking.shelves import count_rows, rows_of
+from streamweave_lab.operators.windows.on_columns import few_rows
 from streamweave_lab.state import codec
 from streamweave_lab.testing import Drive
 from tests.examples import examples
@@ -64,7 +65,10 @@ def results_of(rows: Any, size: sw.Sliding, lag: int, allowed: int, **options: A
 
 @pytest.mark.filterwarnings("ignore:.*late")
 @pytest.mark.parametrize("seed", range(examples(6)))
-def test_rows_columns_and_shards_have_the_same_bits_and_the_results_of_plain_python(seed: int) -> None:
+def test_rows_columns_and_shards_have_the_same_bits_and_the_results_of_plain_python(
+    seed: int, monkeypatch: Any
+) -> None:
+    monkeypatch.setattr(few_rows, "FEWEST_ROWS", 3)
     dice = Random(seed)
     (seconds, every), lag, allowed = SIZES[seed % len(SIZES)], dice.choice([0, 2, 30]), dice.choice([0, 0, 3])
     rows, size = drawn_rows(dice, 200), sw.Sliding(seconds=seconds, every=every)

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
+from types import MappingProxyType
 from typing import Any
 
 from streamweave_lab.errors import StateError, user_failure
@@ -25,6 +26,8 @@ class SlidingState(EventTimeState):
     """Puts each item into a pane of every window that it belongs to and that still accepts items."""
 
     dealt = staticmethod(dealing.sliding_windows)
+    rows_ahead: Mapping[Any, dict[int, Any]] = MappingProxyType({})
+    """On columns: the rows that were made of the latest block, by their places in it."""
 
     def take(self, batch: Batch) -> None:
         """Put each item into its panes. It is late if all its windows are closed."""

@@ -18,18 +18,11 @@ from streamweave_lab.operators.windows.on_columns.sliding import report_late, ta
 from streamweave_lab.operators.windows.slices.slice import Slice
 from streamweave_lab.operators.windows.slices.state import Cut, SlicedState
 
-_FEW_ROWS = 16
-"""With fewer rows than this, it is quicker to make the rows than to work on their columns."""
-
 
 def take_sliced(state: SlicedState, columns: Columns, times: Times) -> None:
     """Do what `state.take` does with the rows. Raises: NeedsRows."""
     if cuts := _cuts(state, times):
-        state.take_between(
-            cuts, len(columns), lambda part: take_part(state, _take, columns[part], times[part], _FEW_ROWS)
-        )
-    elif len(columns) < _FEW_ROWS:
-        state.take_rows(columns.tolist(), times.tolist())
+        state.take_between(cuts, len(columns), lambda part: take_part(state, _take, columns[part], times[part]))
     else:
         _take(state, columns, times)
 

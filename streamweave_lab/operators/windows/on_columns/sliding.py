@@ -13,6 +13,7 @@ from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.names.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.operators.windows.on_columns.few_rows import are_few, rows_for
 from streamweave_lab.operators.windows.on_columns.placing import add_to_panes, intervals, send_late
 from streamweave_lab.operators.windows.sliding import SlidingState
 
@@ -20,27 +21,26 @@ S = TypeVar("S", bound=SlidingState)
 
 _MOST_COPIES = 32_768
 """Each row is copied for each of its windows. So many copies are made at a time."""
-_FEWEST_COPIES = 512
 _ROWS_OF_A_PANE = 6
-"""With fewer copies, or fewer rows for each pane, it is quicker to make the rows than to work on their columns."""
+"""With fewer rows for each pane, it is quicker to make the rows than to work on their columns."""
 
 
 def take_sliding(state: SlidingState, columns: Columns, times: Times) -> None:
     """Do what `state.take` does with the rows."""
-    overlap = state.options.size.overlap
-    for start in range(0, len(columns), most := _MOST_COPIES // overlap):
+    most = _MOST_COPIES // state.options.size.overlap
+    for start in range(0, len(columns), most):
         part = slice(start, start + most)
-        take_part(state, _take, columns[part], times[part], _FEWEST_COPIES // overlap)
+        take_part(state, _take, columns[part], times[part])
 
 
-def take_part(state: S, take: Callable[[S, Columns, Times], None], columns: Columns, times: Times, fewest: int) -> None:
+def take_part(state: S, take: Callable[[S, Columns, Times], None], columns: Columns, times: Times) -> None:
     """Take a part of a batch as columns, or else as rows. It cannot raise NeedsRows, as other parts may be done."""
-    if len(columns) >= fewest:
+    if not are_few(state, len(columns)):
         try:
             return take(state, columns, times)
         except NeedsRows as reason:
             state.node._columns_problem = str(reason)  # type: ignore[attr-defined]
-    return state.take_rows(columns.tolist(), times.tolist())
+    return state.take_rows(rows_for(state, columns), times.tolist())
 
 
 def report_late(
@@ -60,7 +60,7 @@ def _take(state: SlidingState, columns: Columns, times: Times) -> None:
     if (key := expression_of(state.options.key)) is not None:
         by_pane, _ = by_key(by_cell, key, columns)
     if len(columns) < _ROWS_OF_A_PANE * len(by_pane.first_rows):
-        state.take_rows(columns.tolist(), times.tolist())
+        state.take_rows(rows_for(state, columns), times.tolist())
         return
     cells = [state.cell_of(time) for time in times.seconds[by_cell.first_rows].tolist()]
     if any(cell.sent for cell in cells):
