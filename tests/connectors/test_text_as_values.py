@@ -97,7 +97,8 @@ def test_a_column_that_a_function_reads_stays_text(saved):
 
 def test_texts_are_still_joined_up_with_numbers(saved):
     path = saved("row,seat\nA,12\nB,07\n")
-    assert through(CSV("rows", path), sw.Map("place", col("row") + col("seat"))) == ["A12", "B07"]
+    for types in (None, "guess"):
+        assert through(CSV("rows", path, types=types), sw.Map("place", col("row") + col("seat"))) == ["A12", "B07"]
     assert through(CSV("rows", path), sw.Map("place", col("seat") + "!")) == ["12!", "07!"]
     assert through(CSV("rows", path), sw.Map("next", col("seat") + 1)) == [13, 8]
 
@@ -181,6 +182,11 @@ def test_a_key_that_a_workbook_stores_as_text_still_joins_with_texts(saved):
     assert run["out"].items[0]["kind"] == "tea"
 
 
+def test_the_texts_of_a_log_are_calculated_with(saved):
+    source = sw.connectors.Logfmt("log", saved("ms=9 id=7\nms=100 id=8\nid=9\n", "app.log"))
+    assert through(source, sw.Filter("slow", col("ms") > 10)) == [{"ms": 100, "id": "8"}]
+
+
 def test_the_texts_of_a_redis_entry_are_calculated_with():
     entries = EntryValues(None, {}, FieldUses({"n": Use.CALCULATED}))
     assert entries.of([[b"id", b"7", b"n", b"10"]]) == [{"id": "7", "n": 10}]
@@ -208,6 +214,7 @@ def test_a_stray_cell_costs_only_its_row(saved, usual, stray, place, condition):
     assert f"missing=[{stray!r}]" in reason
 
 
+@pytest.mark.long
 def test_a_stray_cell_costs_only_its_row_on_columns_and_the_remedy_works(saved):
     path = saved("at,v\n" + "".join(f"{n},{'#REF!' if n == 7 else n % 9}\n" for n in range(12_000)))
     frame = pd.read_csv(path, na_values=["#REF!"])
@@ -232,6 +239,7 @@ def test_codes_stay_text_and_a_stray_that_nothing_reads_costs_nothing(saved):
 # --- Dates as numbers ---
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(
     ("cell", "date_format"),
     [(20240301, "%Y%m%d"), (202403011230, "%Y%m%d%H%M"), (20240301123005, "%Y%m%d%H%M%S"), (45352.5, "excel")],

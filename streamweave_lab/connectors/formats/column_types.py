@@ -32,7 +32,7 @@ from streamweave_lab.connectors.formats.guessing import (
 from streamweave_lab.connectors.formats.headers import simplified
 from streamweave_lab.connectors.formats.record_types import Field, builder, fields_of, is_model
 from streamweave_lab.connectors.formats.table_findings import TableFindings
-from streamweave_lab.graph.names.uses import NO_USES, FieldUses
+from streamweave_lab.graph.names.uses import NO_USES, FieldUses, Use
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -153,17 +153,17 @@ class RowTypes:
         known = dict.fromkeys(self._unread, UNREAD) | {
             name: bare(kind)[0].__name__ for name, kind in self._given.items()
         }
-        named = zip(self._names, columns, strict=True)
-        own = {name: self._guessed_kind(name, cells) for name, cells in named if name not in known}
-        if self._is_by_use:  # such as a prefix and a number, which `+` has always joined up
-            filled = {name for name, cells in zip(self._names, columns, strict=True) if any(cells)}
-            texts = {name for name, kind in own.items() if kind in ("str", "") and name in filled}
-            own |= {name: "str" for pair in self._uses.pairs if texts.intersection(pair) for name in pair}
+        cells = dict(zip(self._names, columns, strict=True))
+        own = {name: self._guessed_kind(cells[name], self._uses.of(name)) for name in cells if name not in known}
+        for pair in self._uses.pairs:
+            if any(own.get(name) in ("str", "") and any(cells[name]) for name in pair):  # such as "A" + "07"
+                for name in filter(own.__contains__, pair):
+                    own[name] = "str" if self._is_by_use else self._guessed_kind(cells[name], Use.TEXT)
         found = (self._others.kinds(own) if own else {}) | known
         return [found[name] or BY_CELL for name in self._names]
 
-    def _guessed_kind(self, name: str, cells: list[str]) -> str:
-        use, absent = self._uses.of(name), self._spelling.absent
+    def _guessed_kind(self, cells: list[str], use: Use) -> str:
+        absent = self._spelling.absent
         texts = {cell.strip() for cell in set(cells)} - absent
         kind = guess_kind(texts, self._spelling, use)
         if kind != "str" or not (use or self._uses.shows_all):  # a cell that nothing reads must not cost its row
@@ -251,7 +251,8 @@ class RowTypes:
         return column
 
     def _kind_of_text(self, name: str) -> Any:
-        return str | None if self._has_missing_texts or self._uses.needs_missing(name) else str
+        has_missing = self._uses.needs_missing(name) if self._is_by_use else self._has_missing_texts
+        return str | None if has_missing else str
 
     def _note_comma(self) -> None:
         self._others.decimal_marks(",")

@@ -50,7 +50,7 @@ from streamweave_lab.graph.names.uses import tell_of_uses
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.values.doubts import WORKING
-from streamweave_lab.operators.exact_time import Grid, exact, granularity
+from streamweave_lab.operators.exact_time import granularity, grid_of
 from streamweave_lab.status.refusals import EXAMPLES
 
 _TIME_FOR_CALLS = 0.005
@@ -84,7 +84,7 @@ class Core:
         by_row = judge_by_row(nodes, graph.edges)
         self.granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name not in by_row))
         self.row_granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name in by_row))
-        self.grid = None if self.granularity is None else Grid(exact(self.granularity))
+        self.grid = None if self.granularity is None else grid_of(self.granularity)
         self.current: NodeRunner | None = None
         self.turn_began = 0.0
         self.opening: str | None = None
