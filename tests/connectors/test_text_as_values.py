@@ -140,6 +140,14 @@ def test_a_join_key_is_a_number_if_the_other_side_has_numbers(saved, sku):
     assert list(run["out"].items) == ["tea"]
 
 
+def test_the_other_side_of_a_join_may_begin_without_its_key(saved):
+    table = CSV("table", saved("sku,kind\n7,tea\n"), time=lambda _: 0)
+    sales = sw.Replay("sales", [{"at": 1}, {"sku": 7, "at": 2}], time="at")
+    named = sw.Enrich("named", lambda _, row: row["kind"], key="sku", table_key="sku", otherwise=lambda _: "none")
+    run = sw.Graph("g", sales >> named >> sw.Collect("out"), table >> named.table).run_to_end()
+    assert list(run["out"].items) == ["none", "tea"]
+
+
 def test_a_mapping_may_ask_for_decimals(saved):
     source = CSV("rows", saved("k,price\n" + "a,0.10\n" * 300), types={"price": Decimal})
     assert through(source, sw.Window("all", {"sum": sw.sum("price")}, sw.Counting(300)))[0]["sum"] == Decimal(30)

@@ -11,7 +11,7 @@ from itertools import islice
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, get_args
 
-from streamweave_lab.errors import user_failure
+from streamweave_lab.errors import NoSuchFieldError
 from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.event_time import from_iso
 from streamweave_lab.graph.names.expressions import Expression
@@ -324,9 +324,14 @@ def _texts_in(function: object) -> set[str] | None:
 
 
 def _first_value(source: Node, name: str) -> object:
-    """Return a field of the first item of a Replay of a list or a table; None if it is not known."""
+    """Return the first value of a field in a Replay of a list or a table; None if it is not known."""
     items: Any = vars(source).get("_items")
-    if isinstance(items, list | tuple) or hasattr(items, "rows_from"):
-        with suppress(*user_failure()):
-            return Expression("field", name)(next(iter(items)))
+    if not (isinstance(items, list | tuple) or hasattr(items, "rows_from")):
+        return None
+    read = Expression("field", name).function
+    with suppress(Exception):  # the run reports an item that cannot be read
+        for item in islice(items, _MOST_SEARCHED):
+            with suppress(NoSuchFieldError):
+                if (value := read(item)) is not None:
+                    return value
     return None
