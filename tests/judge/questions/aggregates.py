@@ -1,0 +1,134 @@
+"""Random aggregates and keys, for windows and for Reduce."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from tests.judge.questions.expressions import ORDERED, any_column, exact_value, number, rough_number
+from tests.judge.questions.question import Question, Term, quoted
+
+
+class Key(NamedTuple):
+    python: str
+    """The value of `key=`; empty if there is none."""
+    columns: dict[str, Term]
+
+    @property
+    def option(self) -> str:
+        return self.python and f"key={self.python}"
+
+    @property
+    def selected(self) -> list[str]:
+        return [f"{term.sql} AS {quoted(name)}" for name, term in self.columns.items()]
+
+    @property
+    def partition(self) -> str:
+        return "PARTITION BY " + (", ".join(term.sql for term in self.columns.values()) or "NULL")
+
+    @property
+    def kinds(self) -> dict[str, str]:
+        return {name: term.kind for name, term in self.columns.items()}
+
+
+def draw_key(question: Question, *, may_be_none: bool = True) -> Key:
+    dice = question.dice
+    names = [name for name in question.named(*ORDERED) if name not in ("start", "end")]
+    names += ["k"] * 4 if "k" in names else []
+    way = dice.choice(("name", "name", "name", "name", "names", "expression", "none"))
+    if way == "expression" and (term := exact_value(question, 1)) and not term.python.startswith("col("):
+        return Key(term.python, {"key": term})
+    if not names or (way == "none" and may_be_none):
+        return Key("", {})
+    chosen = [*dict.fromkeys(dice.choices(names, k=2 if way == "names" else 1))]
+    return Key(repr(chosen if way == "names" else chosen[0]), {name: question.column(name) for name in chosen})
+
+
+def argument(term: Term) -> str:
+    """Return the name in the place of `col(name)`, as users write it."""
+    is_column = term.python == f"col({term.sql[1:-1]!r})"
+    return term.python[4:-1] if is_column else term.python
+
+
+def draw_aggregates(question: Question, *, are_running: bool = False) -> dict[str, Term]:
+    """Return aggregates by name. In their SQL, `{over}` stands where a running one has its OVER clause."""
+    makers = [_count, _sum, _sum, _mean, _extreme]
+    if not are_running:
+        makers += [_distinct, _spread, _picked, _picked]
+    drawn = [question.dice.choice(makers)(question) or _count(question) for _ in range(question.dice.randint(1, 4))]
+    return {f"{question.name('a')}_{n}": term for n, term in enumerate(drawn)}
+
+
+def _count(question: Question) -> Term:
+    if question.dice.random() < 0.5 or not (of := exact_value(question, 1)):
+        return Term("sw.count()", "count(_n) {over}", "int")
+    return Term(f"sw.count({argument(of)})", f"count({of.sql}) {{over}}", "int")
+
+
+def _distinct(question: Question) -> Term | None:
+    of = exact_value(question, 1)
+    return of and Term(f"sw.count_distinct({argument(of)})", f"count(DISTINCT {of.sql})", "int")
+
+
+def _summand(question: Question) -> Term | None:
+    if question.dice.random() < 0.15:
+        return question.dice.choice((any_column(question, "rough", "bool"), rough_number(question)))
+    return number(question, 1)
+
+
+def _sum(question: Question) -> Term | None:
+    of = any_column(question, "big") if question.dice.random() < 0.1 else _summand(question)
+    if not of:
+        return None
+    kind = {"int": "big", "bool": "int", "big": "big", "decimal": "decimal"}.get(of.kind, "rough")
+    # On purpose: the sum of no values is 0.
+    return Term(f"sw.sum({argument(of)})", f"coalesce(sum({of.sql}) {{over}}, 0)", kind)
+
+
+def _mean(question: Question) -> Term | None:
+    of = _summand(question)
+    return of and Term(f"sw.mean({argument(of)})", f"avg({of.sql}::DOUBLE) {{over}}", "rough")
+
+
+def _spread(question: Question) -> Term | None:
+    if not (of := number(question, 1)):
+        return None
+    if question.dice.random() < 0.6 or max(len(each.table) for each in question.inputs) > 40 or len(question.inputs) > 1:
+        return Term(f"sw.std({argument(of)})", f"stddev_samp({of.sql}::DOUBLE)", "rough")
+    share = question.dice.choice((0, 0.5, 0.9))  # exact only up to 512 values
+    return Term(f"sw.quantiles({argument(of)}, {share})", f"quantile_cont({of.sql}::DOUBLE, {share})", "rough")
+
+
+def _extreme(question: Question) -> Term | None:
+    of, name = exact_value(question, 1), question.dice.choice(("min", "max"))
+    return of and Term(f"sw.{name}({argument(of)})", f"{name}({of.sql}) {{over}}", of.kind)
+
+
+def _picked(question: Question) -> Term | None:
+    """Return the value of one row. Ties go by arrival, so they are drawn only where that order is certain."""
+    dice, of = question.dice, any_column(question, *ORDERED)
+    by = any_column(question, *ORDERED) if question.is_in_order else question.unique and question.column(question.unique)
+    if not of or not by:
+        return None
+    name = dice.choice(("first", "last", "min_by", "max_by"))
+    if name in ("min_by", "max_by"):
+        order = f"{by.sql} {'DESC' if name == 'max_by' else 'ASC'}, _n"
+        sql = f"first({of.sql} ORDER BY {order}) FILTER ({by.sql} IS NOT NULL)"
+        return Term(f"sw.{name}({argument(by)}, {argument(of)})", sql, of.kind)
+    # On purpose: these skip missing values, as all other aggregates do.
+    if question.is_in_order and question.is_sorted and dice.random() < 0.5:
+        sql = f"{name}({of.sql} ORDER BY _n) FILTER ({of.sql} IS NOT NULL)"
+        return Term(f"sw.{name}({argument(of)})", sql, of.kind)
+    sql = f"{name}({of.sql} ORDER BY {by.sql}, _n) FILTER ({of.sql} IS NOT NULL AND {by.sql} IS NOT NULL)"
+    return Term(f"sw.{name}({argument(of)}, by={argument(by)})", sql, of.kind)
+
+
+def in_python(aggregates: dict[str, Term]) -> str:
+    return "{" + ", ".join(f"{name!r}: {term.python}" for name, term in aggregates.items()) + "}"
+
+
+def in_sql(aggregates: dict[str, Term], over: str = "") -> list[str]:
+    return [f"{term.sql.replace('{over}', over)} AS {quoted(name)}" for name, term in aggregates.items()]
+
+
+def kinds_in(aggregates: dict[str, Term]) -> dict[str, str]:
+    return {name: term.kind for name, term in aggregates.items()}

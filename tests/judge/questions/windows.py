@@ -1,0 +1,121 @@
+"""Random windows. The SQL of a size gives each row the columns `_start` and `_end`, in microseconds."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from tests.judge.questions.aggregates import Key, draw_aggregates, draw_key, in_python, in_sql, kinds_in
+from tests.judge.questions.question import Question, Term
+from tests.judge.tables import DAY, HOUR, MINUTE
+
+
+class Size(NamedTuple):
+    """Windows that follow each other. `start` and `end` are SQL, and depend only on `_t`."""
+
+    python: str
+    start: str
+    end: str
+
+
+def micros(seconds: float) -> int:
+    return round(seconds * 1_000_000)
+
+
+def _floor(value: str, length: float, offset: float = 0) -> str:
+    return f"({value} - ({value} - {micros(offset)}) % {micros(length)})"
+
+
+def draw_seconds(question: Question) -> float:
+    """Return a length in which a few rows happen. It is no whole number of days, for which a zone would matter."""
+    step = question.calendar.step
+    seconds = step * question.dice.choice((1, 2, 3, 6, 20))
+    return seconds + HOUR if seconds % DAY == 0 else seconds
+
+
+def _reading(zone: str) -> str:
+    return f"timezone('{zone}', make_timestamptz(_t))"
+
+
+def _local(python: str, zone: str, start: str, length: str) -> Size:
+    return Size(python, f"epoch_us(timezone('{zone}', {start}))", f"epoch_us(timezone('{zone}', {start} + {length}))")
+
+
+def calendar_size(unit: str, zone: str) -> Size:
+    start = f"date_trunc('{unit}', {_reading(zone)})::TIMESTAMP"
+    return _local(f"sw.Calendar({unit!r}, zone={zone!r})", zone, start, f"INTERVAL 1 {unit}")
+
+
+def tumbling_size(question: Question) -> Size:
+    dice, zone, step = question.dice, question.calendar.zone, question.calendar.step
+    if step >= 10 * MINUTE and dice.random() < 0.4:
+        hours, offset = dice.choice(((24, 0), (24, 6), (8, 6)) if step > HOUR else ((1, 0), (1, 0), (24, 0), (8, 6)))
+        python = f"sw.Tumbling('{hours}h', offset='{offset}h', zone={zone!r})"
+        if hours == 1:  # the hour that the clocks repeat is two windows
+            start = f"(_t - epoch_us({_reading(zone)}) % {micros(HOUR)})"
+            return Size(python, start, f"{start} + {micros(HOUR)}")
+        start = f"time_bucket(INTERVAL {hours} HOUR, {_reading(zone)}, INTERVAL {offset} HOUR)"
+        return _local(python, zone, start, f"INTERVAL {hours} HOUR")
+    seconds, offset = draw_seconds(question), dice.choice((0, 0, 0, step / 2))
+    start = _floor("_t", seconds, offset)
+    return Size(f"sw.Tumbling(seconds={seconds}, offset={offset})", start, f"{start} + {micros(seconds)}")
+
+
+def consecutive_size(question: Question) -> Size:
+    step = question.calendar.step
+    if step < 10 * MINUTE or question.dice.random() < 0.5:
+        return tumbling_size(question)
+    units = ("day", "week", "month", "quarter", "year") if step > HOUR else ("day", "month")
+    return calendar_size(question.dice.choice(units), question.dice.choice((question.calendar.zone, "UTC")))
+
+
+def place(question: Question, size: Size) -> str:
+    question.query(f"SELECT *, {size.start} AS _start, {size.end} AS _end FROM {question.last}")
+    return size.python
+
+
+def place_sliding(question: Question) -> str:
+    dice, every = question.dice, draw_seconds(question)
+    seconds, offset = every * dice.choice((1, 2, 2.5, 3, 7)), dice.choice((0, 0, every / 4))
+    question.query(
+        f"SELECT *, {_floor('_t', every, offset)} - _back * {micros(every)} AS _start, "
+        f"_start + {micros(seconds)} AS _end FROM {question.last}, range(8) AS steps(_back) WHERE _t < _end"
+    )
+    return f"sw.Sliding(seconds={seconds}, every={every}, offset={offset})"
+
+
+def place_sessions(question: Question, key: Key) -> str:
+    gap = draw_seconds(question)
+    by_time = f"{key.partition} ORDER BY _t"
+    question.query(f"SELECT *, _t - lag(_t) OVER ({by_time}) >= {micros(gap)} AS _is_new FROM {question.last}")
+    question.query(f"SELECT *, count(*) FILTER (_is_new) OVER ({by_time}) AS _session FROM {question.last}")
+    session = f"OVER ({key.partition}, _session)"
+    question.query(
+        f"SELECT *, min(_t) {session} AS _start, max(_t) {session} + {micros(gap)} AS _end FROM {question.last}"
+    )
+    return f"sw.Session(gap={gap})"
+
+
+def place_any(question: Question, key: Key) -> str:
+    way = question.dice.choice(("consecutive", "consecutive", "sliding", "sessions"))
+    if way == "sliding":
+        return place_sliding(question)
+    if way == "sessions" and not question.is_behind_window:  # a result's last instant is no whole microsecond
+        return place_sessions(question, key)
+    return place(question, consecutive_size(question))
+
+
+def aggregate(question: Question, size: str, key: Key, aggregates: dict[str, Term], *options: str) -> None:
+    """Add a Window for rows that have been placed."""
+    question.step("Window", in_python(aggregates), size, key.option, *options)
+    times = ['make_timestamptz(_start) AS "start"', 'make_timestamptz(_end) AS "end"', "_end - 1 AS _t", "0 AS _n"]
+    groups = ", ".join(["_start", "_end", *(term.sql for term in key.columns.values())])
+    selected = ", ".join([*key.selected, *times, *in_sql(aggregates)])
+    question.query(f"SELECT {selected} FROM {question.last} GROUP BY {groups}")
+    question.columns = key.kinds | {"start": "zoned", "end": "zoned"} | kinds_in(aggregates)
+    question.unique, question.is_in_order, question.is_behind_window = None, False, True
+
+
+def window(question: Question, *options: str) -> None:
+    key = draw_key(question)
+    aggregates = draw_aggregates(question)
+    aggregate(question, place_any(question, key), key, aggregates, *options)

@@ -1,0 +1,132 @@
+"""Compare an answer with DuckDB's, and judge it together with its messages."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections import defaultdict
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from enum import Enum
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, NamedTuple
+
+import pandas as pd
+
+from tests.judge.cases import Case
+from tests.judge.ways import WAYS, Answer, Row, ask_duckdb, ask_graph
+
+RELATIVE_ERROR = 1e-12
+ABSOLUTE_ERROR = 1e-9
+"""Sums of floats differ by so much with the order of their terms. Only values of the kind "rough" get this room."""
+
+
+class Outcome(Enum):
+    EQUAL = "equal, no message"
+    NAMED = "a message names the planted cause"
+    CAUTIOUS = "equal, and a message names the planted cause"
+    WRONG = "WRONG without a message"
+    NEEDLESS = "equal, but with a NEEDLESS message"
+    UNEXPLAINED = "no right answer, and the message is NOT ABOUT a planted cause"
+
+    @property
+    def passes(self) -> bool:
+        return self in (Outcome.EQUAL, Outcome.NAMED, Outcome.CAUTIOUS)
+
+
+class Verdict(NamedTuple):
+    outcome: Outcome
+    reason: str
+    """The messages, and the first rows that differ."""
+    columns: str
+
+
+def judge(case: Case, ways: tuple[str, ...] = WAYS) -> dict[str, Verdict]:
+    """Return the verdict for each way."""
+    expected = ask_duckdb(case.question) if case.trouble is None or case.trouble.has_answer else None
+    with TemporaryDirectory() as folder:
+        answers = ask_graph(case, Path(folder), ways)
+    return {way: verdict_on(case, answer, expected) for way, answer in answers.items()}
+
+
+def verdict_on(case: Case, answer: Answer, expected: list[Row] | None) -> Verdict:
+    if expected is None or answer.rows is None:
+        differences = ["there is no answer" if answer.rows is None else "no answer is right"]
+    else:
+        differences = compare(answer.rows, expected, case.question.columns)
+    if not answer.messages:
+        outcome = Outcome.WRONG if differences else Outcome.EQUAL
+    elif case.trouble and any(_names(case.trouble.cause, each) for each in answer.messages):
+        outcome = Outcome.NAMED if differences else Outcome.CAUTIOUS
+    else:
+        outcome = Outcome.UNEXPLAINED if differences else Outcome.NEEDLESS
+    return Verdict(outcome, "\n".join([*answer.messages, *differences]), answer.columns)
+
+
+def _names(cause: str, message: str) -> bool:
+    """The item that an error shows does not count, because it has the names of all columns."""
+    return bool(re.search(cause, re.sub(r" on item \{.*?: (?=\w+Error\()", " ", message), re.DOTALL))
+
+
+def compare(ours: list[Row], theirs: list[Row], kinds: dict[str, str]) -> list[str]:
+    """Return how two answers differ in the columns of `kinds`. The order of the rows does not count."""
+    exact = {name: kind for name, kind in kinds.items() if kind != "rough"}
+    rough = [name for name in kinds if name not in exact]
+
+    def exact_part(row: Row) -> tuple[Any, ...]:
+        return tuple([_meaning(row.get(name), kind) for name, kind in exact.items()])
+
+    waiting: dict[tuple[Any, ...], list[Row]] = defaultdict(list)
+    for row in theirs:
+        waiting[exact_part(row)].append(row)
+    extra = []
+    for row in ours:
+        alike = waiting[exact_part(row)]
+        for position, other in enumerate(alike):
+            if all(_is_close(row.get(name), other[name]) for name in rough):
+                del alike[position]
+                break
+        else:
+            extra.append({name: row.get(name) for name in kinds})
+    lacking = [row for rows in waiting.values() for row in rows]
+    return _described(extra, lacking, kinds)
+
+
+def _described(extra: list[Row], lacking: list[Row], kinds: dict[str, str]) -> list[str]:
+    """If both sides have rows of their own, show the columns in which the most similar two differ."""
+    if extra and lacking:
+        ours = {name: _meaning(extra[0][name], kind) for name, kind in kinds.items()}
+        unlike = [[name for name in kinds if _meaning(row[name], kinds[name]) != ours[name]] for row in lacking]
+        names, theirs = min(zip(unlike, lacking, strict=True), key=lambda pair: len(pair[0]))
+        values = "; ".join(f"{name} is {extra[0][name]!r}, not {theirs[name]!r}" for name in names)
+        return [f"{len(extra)} rows stand for {len(lacking)} of DuckDB. In one, {values}"]
+    sides = {"only we have": extra, "only DuckDB has": lacking}
+    return [f"{who} {len(rows)} of the rows, such as {rows[0]}" for who, rows in sides.items() if rows]
+
+
+def _is_missing(value: Any) -> bool:
+    return value is None or value is pd.NA or value != value
+
+
+def _meaning(value: Any, kind: str) -> Any:
+    """Return a value with its type, so that True is not 1, 7.0 is not 7, and times with a zone go by their instant."""
+    if _is_missing(value):
+        return None
+    if isinstance(value, dict):
+        return tuple((name, _meaning(part, "")) for name, part in sorted(value.items()))
+    if isinstance(value, datetime):
+        return ("instant", value.astimezone(UTC)) if value.tzinfo else ("reading", value)
+    if kind == "int or its text" and isinstance(value, str):
+        return int, int(value)
+    if kind in ("float", "float32", "float or int", "decimal") and type(value) is int:  # the 0 of an empty sum
+        return Decimal if kind == "decimal" else float, value
+    known = (bool, int, float, Decimal, str, date, timedelta)
+    return next((each for each in known if isinstance(value, each)), type(value)), value
+
+
+def _is_close(ours: Any, theirs: Any) -> bool:
+    if _is_missing(ours) or _is_missing(theirs):
+        return _is_missing(ours) and _is_missing(theirs)
+    is_number = isinstance(ours, int | float | Decimal) and not isinstance(ours, bool)
+    return is_number and math.isclose(ours, theirs, rel_tol=RELATIVE_ERROR, abs_tol=ABSOLUTE_ERROR)
