@@ -48,13 +48,13 @@ def _without_rows(case: Case, number: int, rows: range) -> Case:
     return replace(case, question=replace(case.question, inputs=inputs))
 
 
-def as_program(case: Case) -> str:
-    """Return the program. Its tables have only the columns that the graph names, and its batches the usual size."""
-    question = case.question
+def as_program(case: Case, reasons: str = "") -> str:
+    """Return the program. Its batches have the usual size, and its tables only the columns that matter."""
+    question, said = case.question, case.question.program() + reasons
     lines = [f"# Seed {case.seed}: {case.kind}", IMPORTS + _BEGINNING]
     for table, saved in question.inputs:
         needed = ("id", "m", "other_m")  # folders are divided by m
-        named = [name for name in table.columns if name in needed or repr(name) in question.program()]
+        named = [name for name in table.columns if name in needed or re.search(f"'{name}'| {name} is ", said)]
         lines += ["table = pa.table({", *(f"    {name!r}: {_array(table, name)}," for name in named), "})"]
         lines.append(f"saved_{table.name} = saving.{saved.save.__name__}(table, Path(mkdtemp()))")
     lines += [question.program(), f'print(graph.run_to_end()["out"].items)  # or with shards={case.shards}', ""]
@@ -62,8 +62,9 @@ def as_program(case: Case) -> str:
 
 
 def with_verdicts(case: Case) -> str:
-    lines = [as_program(case), ""]
-    for way, verdict in judge(case).items():
+    verdicts = judge(case)
+    lines = [as_program(case, " ".join(each.reason for each in verdicts.values() if " stand for " in each.reason)), ""]
+    for way, verdict in verdicts.items():
         lines += _commented(f"On {way}: {verdict.outcome.value}\n{verdict.reason}".strip())
     return "\n".join(lines)
 

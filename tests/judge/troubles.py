@@ -201,6 +201,19 @@ def text_that_is_calculated(dice: Random) -> Question:
     return question
 
 
+@_trouble(r"numbers as text.*cast")
+def numbers_that_are_stored_as_text(dice: Random) -> Question:
+    question = _begun(dice)
+    way = dice.choice(("keep", "extreme", "top"))
+    if way == "keep":
+        steps.keep(question, Term("col('code') > '9'", "code::INTEGER > 9", "bool"))
+    elif way == "extreme":
+        steps.total(question, {"max": Term("sw.max('code')", "arg_max(code, code::INTEGER)", "numeral")})
+    else:
+        steps.top(question, Term("'code'", "code::INTEGER", "numeral"))
+    return question
+
+
 @_trouble(r"rows\.csv~")
 def a_backup_in_the_folder(dice: Random) -> Question:
     question = _begun(dice, saving.CSV_WITH_BACKUP)

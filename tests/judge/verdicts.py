@@ -119,7 +119,9 @@ def _meaning(value: Any, kind: str) -> Any:
         return ("instant", value.astimezone(UTC)) if value.tzinfo else ("reading", value)
     if kind == "int or its text" and isinstance(value, str):
         return int, int(value)
-    if kind in ("float", "float32", "float or int", "decimal") and type(value) is int:  # the 0 of an empty sum
+    if kind in ("int", "big", "decimal") and value == 0 and not isinstance(value, bool):
+        return 0  # on purpose: the sum of no values is 0, and no value tells it its type
+    if kind in ("float", "float32", "float or int", "decimal") and type(value) is int:  # as from fill_null(0)
         return Decimal if kind == "decimal" else float, value
     known = (bool, int, float, Decimal, str, date, timedelta)
     return next((each for each in known if isinstance(value, each)), type(value)), value

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from tests.judge.questions.expressions import ORDERED, any_column, exact_value, number, rough_number
+from tests.judge.questions.expressions import KEYS, ORDERED, any_column, exact_value, number, rough_number
 from tests.judge.questions.question import Question, Term, quoted
 
 
@@ -32,7 +32,7 @@ class Key(NamedTuple):
 
 def draw_key(question: Question, *, may_be_none: bool = True) -> Key:
     dice = question.dice
-    names = [name for name in question.named(*ORDERED) if name not in ("start", "end")]
+    names = [name for name in question.named(*KEYS) if name not in ("start", "end")]
     names += ["k"] * 4 if "k" in names else []
     way = dice.choice(("name", "name", "name", "name", "names", "expression", "none"))
     if way == "expression" and (term := exact_value(question, 1)) and not term.python.startswith("col("):
@@ -100,12 +100,14 @@ def _spread(question: Question) -> Term | None:
 
 def _extreme(question: Question) -> Term | None:
     of, name = exact_value(question, 1), question.dice.choice(("min", "max"))
-    return of and Term(f"sw.{name}({argument(of)})", f"{name}({of.sql}) {{over}}", of.kind)
+    if not of or of.kind == "numeral":
+        return None
+    return Term(f"sw.{name}({argument(of)})", f"{name}({of.sql}) {{over}}", of.kind)
 
 
 def _picked(question: Question) -> Term | None:
     """Return the value of one row. Ties go by arrival, so they are drawn only where that order is certain."""
-    dice, of = question.dice, any_column(question, *ORDERED)
+    dice, of = question.dice, any_column(question, *KEYS)
     by = any_column(question, *ORDERED) if question.is_in_order else question.unique and question.column(question.unique)
     if not of or not by:
         return None

@@ -9,7 +9,9 @@ from tests.judge.questions.question import Question, Term, quoted
 
 NUMBERS = ("int", "float", "float32", "decimal", "float or int")
 TIMES = ("date", "local", "zoned")
-ORDERED = (*NUMBERS, *TIMES, "big", "text", "numeral", "bool", "duration")
+ORDERED = (*NUMBERS, *TIMES, "big", "text", "bool", "duration")
+KEYS = (*ORDERED, "numeral")
+"""Numbers that are stored as text have two orders, so only a trouble asks for one."""
 _COMPARISONS = {"==": "=", "!=": "<>", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 _CONSTANTS = {
     "int": ("0", "2", "7", "9", "-7", "2.0", "1.5"),
@@ -187,7 +189,7 @@ def rough_number(question: Question, depth: int = 1) -> Term | None:
 def _text(question: Question, depth: int) -> Term | None:
     dice, one = question.dice, any_column(question, "text")
     if dice.random() < 0.4 and (other := any_column(question, "int", "big", "bool", "date", "numeral")):
-        return Term(f"{other.python}.cast(str)", f"{other.sql}::VARCHAR", "numeral")
+        return Term(f"{other.python}.cast(str)", f"{other.sql}::VARCHAR", "text" if other.kind in ("bool", "date") else "numeral")
     if not one:
         return None
     if dice.random() < 0.5:
@@ -245,12 +247,12 @@ def _compared(question: Question, depth: int) -> Term | None:
         comparable = next((kinds for kinds in (NUMBERS, ("date", "local")) if one.kind in kinds), (one.kind,))
         other = any_column(question, *comparable) or other
     one, other = (one, other) if dice.random() < 0.85 else (other, one)
-    python, sql = dice.choice([*_COMPARISONS.items()])
+    python, sql = dice.choice([*_COMPARISONS.items()][: 2 if one.kind == "numeral" else None])
     return Term(f"({one.python} {python} {other.python})", f"({one.sql} {sql} {other.sql})", "bool")
 
 
 def _member(question: Question, depth: int) -> Term | None:
-    if not (one := any_column(question, *ORDERED)):
+    if not (one := any_column(question, *KEYS)):
         return None
     listed = [constant_for(question, one.kind) for _ in range(question.dice.randint(1, 3))]
     python, sql = ", ".join(each.python for each in listed), ", ".join(each.sql for each in listed)
@@ -276,8 +278,8 @@ def _flag(question: Question, depth: int) -> Term | None:
 
 
 def exact_value(question: Question, depth: int = 2, *, may_be_condition: bool = True) -> Term | None:
-    """Return a value that can be compared and ordered."""
-    makers = [number, number, _text, _time, *[lambda question, _: any_column(question, *ORDERED)] * 4]
+    """Return a value that can be compared."""
+    makers = [number, number, _text, _time, *[lambda question, _: any_column(question, *KEYS)] * 4]
     if may_be_condition:
         makers.append(lambda question, _: condition(question, 1))
     return _one_of(question, depth, *makers)

@@ -108,7 +108,7 @@ def enrich(question: Question, other: Other | None = None, **options: object) ->
 
 
 def draw_lookup(question: Question) -> Other | None:
-    """Return a table in which no key comes twice. Its key columns have the names of those in the rows so far."""
+    """Return a table in which no key comes twice."""
     if not (other := draw_other(question, question.dice.choice(IN_MEMORY))):
         return None
     columns = other.table.columns
@@ -120,13 +120,14 @@ def draw_lookup(question: Question) -> Other | None:
 def look_up(question: Question, other: Other | None = None) -> None:
     if not (other := other or draw_lookup(question)):
         return
-    renamed = {right: left for left, right in other.keys}
+    renamed = {right: left for left, right in other.keys} if question.dice.random() < 0.5 else {}
+    keys = [(left, renamed.get(right, right)) for left, right in other.keys]
     columns = {renamed.get(name, name): column for name, column in other.table.columns.items()}
     table = Table("other", columns, other.table.time, 0)
     add_table(question, table, other.format)
-    question.step("Lookup", "saved_other", f"on={other.names(0)}")
-    added = {name: column.kind for name, column in columns.items() if name not in renamed.values()}
-    matches = " AND ".join(f"a.{quoted(name)} = b.{quoted(name)}" for name in renamed.values())
+    question.step("Lookup", "saved_other", f"on={other.names(0)}", f"table_on={other.names(1)}" * (not renamed))
+    added = {name: column.kind for name, column in columns.items() if name not in {right for _, right in keys}}
+    matches = other._replace(keys=keys).matches
     selected = ", ".join(f"b.{quoted(name)}" for name in added)
     question.query(f"SELECT a.*, {selected} FROM {question.last} a LEFT JOIN other_rows b ON {matches}")
     question.columns |= added

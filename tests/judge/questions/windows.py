@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from typing import NamedTuple
 
 from tests.judge.questions.aggregates import Key, draw_aggregates, draw_key, in_python, in_sql, kinds_in
-from tests.judge.questions.question import Question, Term
+from tests.judge.questions.question import Question, Term, quoted
 from tests.judge.tables import DAY, HOUR, MINUTE
 
 
@@ -73,8 +74,8 @@ def place(question: Question, size: Size) -> str:
     return size.python
 
 
-def place_sliding(question: Question) -> str:
-    dice, every = question.dice, draw_seconds(question)
+def place_sliding(question: Question, every: float | None = None) -> str:
+    dice, every = question.dice, every or draw_seconds(question)
     seconds, offset = every * dice.choice((1, 2, 2.5, 3, 7)), dice.choice((0, 0, every / 4))
     question.query(
         f"SELECT *, {_floor('_t', every, offset)} - _back * {micros(every)} AS _start, "
@@ -113,6 +114,34 @@ def aggregate(question: Question, size: str, key: Key, aggregates: dict[str, Ter
     question.query(f"SELECT {selected} FROM {question.last} GROUP BY {groups}")
     question.columns = key.kinds | {"start": "zoned", "end": "zoned"} | kinds_in(aggregates)
     question.unique, question.is_in_order, question.is_behind_window = None, False, True
+
+
+def window_with_empty_panes(question: Question) -> None:
+    """The rows so far must come from one source, whose newest time decides which panes are sent at the end."""
+    dice, key, aggregates = question.dice, draw_key(question), draw_aggregates(question)
+    if dice.random() < 0.3:
+        every = draw_seconds(question)
+        python, patience = place_sliding(question, every), every * dice.choice((1, 3))
+        following = f"_start + {micros(every)}, _end + {micros(every)}"
+    else:
+        size, patience = consecutive_size(question), draw_seconds(question)
+        python, following = place(question, size), re.sub(r"\b_t\b", "_end", f"{size.start}, {size.end}")
+    aggregate(question, python, key, aggregates, f"empty_for={patience}")
+    full, keys = question.last, "".join(f"{quoted(name)}, " for name in key.columns)
+    newest = f"(SELECT max(_t) FROM {question.inputs[0].table.name}_rows)"
+    last = f"greatest({newest}, max(_end) OVER (PARTITION BY {keys}NULL))"
+    question.query(
+        f'SELECT {keys}epoch_us("start") AS _start, epoch_us("end") AS _end, _end + {micros(patience)} AS _limit, '
+        f"{last} AS _last FROM {full} UNION SELECT {keys}{following}, _limit, _last "
+        f"FROM q{len(question.queries)} WHERE _end < _limit"
+    )
+    question.query(
+        f'SELECT {keys}make_timestamptz(_start) AS "start", make_timestamptz(_end) AS "end" FROM {question.last} '
+        f'WHERE _end <= _last EXCEPT SELECT {keys}"start", "end" FROM {full}'
+    )
+    zeros = [name for name, term in aggregates.items() if term.python.startswith(("sw.count", "sw.sum"))]
+    added = "".join(f", 0 AS {name}" for name in ("_n", *zeros))
+    question.query(f'FROM {full} UNION ALL BY NAME SELECT *, epoch_us("end") - 1 AS _t{added} FROM {question.last}')
 
 
 def window(question: Question, *options: str) -> None:
