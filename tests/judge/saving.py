@@ -6,6 +6,8 @@ import csv
 import json
 from collections.abc import Callable
 from dataclasses import dataclass
+from datetime import date
+from decimal import Decimal
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -85,6 +87,26 @@ def as_csv(table: pa.Table, folder: Path, name: str = "rows.csv") -> Path:
         writer.writerow(table.column_names)
         writer.writerows([_cell(plain(value)) for value in row.values()] for row in table.to_pylist())
     return folder / name
+
+
+def as_csv_of_pandas(table: pa.Table, folder: Path) -> Path:
+    as_pandas(table, folder).to_csv(folder / "rows.csv.gz", index=False, lineterminator="\r\n")
+    return folder / "rows.csv.gz"
+
+
+def as_german_csv(table: pa.Table, folder: Path) -> Path:
+    """As a German spreadsheet saves it: with a byte order mark, semicolons, decimal commas, and the day first."""
+    with (folder / "rows.csv").open("w", newline="", encoding="utf-8-sig") as file:
+        writer = csv.writer(file, delimiter=";")
+        writer.writerow(table.column_names)
+        writer.writerows(map(_german_cell, row.values()) for row in table.to_pylist())
+    return folder / "rows.csv"
+
+
+def _german_cell(value: Any) -> Any:
+    if isinstance(value, float | Decimal):
+        return f"{value:.4f}".replace(".", ",")  # with three digits, 2,675 could also be a whole number
+    return f"{value:%d.%m.%Y}" if type(value) is date else plain(value)
 
 
 def _cell(value: Any) -> Any:
@@ -181,7 +203,8 @@ IN_MEMORY = tuple(
 FILES = (
     CSV,
     CSV,
-    CSV,
+    Format(as_csv_of_pandas, "CSV", _NOT_IN_CSV),
+    Format(as_german_csv, "CSV", _NOT_IN_CSV),
     Format(as_parquet, "Parquet"),
     Format(as_parquet, "Parquet"),
     Format(as_arrow_file, "Arrow"),

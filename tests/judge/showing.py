@@ -81,7 +81,7 @@ def _array(table: Table, name: str) -> str:
 
 def _type(of: pa.DataType) -> str:
     if pa.types.is_timestamp(of):
-        return f"pa.timestamp('us', {of.tz!r})"
+        return f"pa.timestamp({of.unit!r}, {of.tz!r})"
     if pa.types.is_decimal(of):
         return f"pa.decimal128({of.precision}, {of.scale})"
     if pa.types.is_struct(of):

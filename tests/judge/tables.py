@@ -20,10 +20,12 @@ CLOCK_CHANGES = (
     ("America/Sao_Paulo", datetime(2018, 11, 4, 3, tzinfo=UTC)),  # that day had no midnight
     ("America/Sao_Paulo", datetime(2019, 2, 17, 2, tzinfo=UTC)),  # the hour before midnight came twice
     ("Asia/Kolkata", datetime(2024, 2, 29, 18, 30, tzinfo=UTC)),  # no change, but half an hour from UTC
+    ("America/New_York", datetime(1967, 10, 29, 6, tzinfo=UTC)),  # its event times are negative
     ("UTC", datetime(2025, 1, 1, tzinfo=UTC)),
 )
 STEPS = (0.25, 10, 10 * MINUTE, 6 * HOUR, 5 * DAY)
 """The seconds from one row to the next."""
+_UNITS = ("ms", "us", "us", "ns")
 LARGE = 600
 """So many rows are more than a batch, and enough for a file to be read as columns."""
 
@@ -37,12 +39,14 @@ class Column:
 
 
 @dataclass(frozen=True)
-class Calendar:
+class Setting:
     """When the rows of a case happen: `step` seconds apart, around the instant at which the clocks of `zone` change."""
 
     zone: str
     change: datetime
     step: float
+    left_out: tuple[str, ...] = ("big", "share", "price", "word", "local", "info")
+    """The columns that its tables lack, because each column costs time."""
 
 
 @dataclass(frozen=True)
@@ -73,21 +77,22 @@ class Table:
         return self.with_column(name, replace(self.columns[name], values=values))
 
 
-def draw_calendar(dice: Random, steps: tuple[float, ...] = STEPS) -> Calendar:
-    return Calendar(*dice.choice(CLOCK_CHANGES), dice.choice(steps))
+def draw_setting(dice: Random) -> Setting:
+    optional = ("big", "x", "y", "share", "price", "word", "code", "flag", "day", "local", "seen", "info")
+    return Setting(*dice.choice(CLOCK_CHANGES), dice.choice(STEPS), tuple(dice.sample(optional, 7)))
 
 
 def draw_length(dice: Random) -> int:
     return LARGE if dice.random() < 0.02 else dice.choice((1, 4, 12, 12, 25, 25, 40))
 
 
-def draw_instants(dice: Random, calendar: Calendar, length: int, *, has_ties: bool, disorder: int) -> list[datetime]:
+def draw_instants(dice: Random, setting: Setting, length: int, *, has_ties: bool, disorder: int) -> list[datetime]:
     """Return times in UTC. Many are on the borders of windows, and some come up to `disorder` rows late."""
     ticks = [-length // 2]
     while len(ticks) < length:
         ticks.append(ticks[-1] + dice.choice((0 if has_ties else 1, 1, 1, 1, 1, 2, 7)))
-    nudges = (0, 0, 0, 0.1, 0.2) if calendar.step < 1 else (0, 0, 0, 1, calendar.step - 1)
-    instants = sorted(calendar.change + timedelta(seconds=tick * calendar.step + dice.choice(nudges)) for tick in ticks)
+    nudges = (0, 0, 0, 0.1, 0.2) if setting.step < 1 else (0, 0, 0, 1, setting.step - 1)
+    instants = sorted(setting.change + timedelta(seconds=tick * setting.step + dice.choice(nudges)) for tick in ticks)
     order = sorted(range(length), key=lambda position: position + disorder * dice.random() * (dice.random() < 0.4))
     return [instants[position] for position in order]
 
@@ -101,11 +106,11 @@ def lag_of(instants: list[datetime]) -> float:
     return lag.total_seconds()
 
 
-def time_column(instants: list[datetime], kind: str, zone: str) -> Column:
+def time_column(instants: list[datetime], kind: str, zone: str, unit: str = "us") -> Column:
     if kind == "zoned":
-        return Column(kind, instants, pa.timestamp("us", zone))
+        return Column(kind, instants, pa.timestamp(unit, zone))
     if kind == "local":
-        return Column(kind, [reading(each, zone) for each in instants], pa.timestamp("us"))
+        return Column(kind, [reading(each, zone) for each in instants], pa.timestamp(unit))
     if kind == "date":
         return Column(kind, [reading(each, zone).date() for each in instants], pa.date32())
     if kind == "float":
@@ -123,12 +128,13 @@ def is_read_twice(instant: datetime, zone: str) -> bool:
     return local.replace(fold=0).utcoffset() != local.replace(fold=1).utcoffset()
 
 
-def _pools(dice: Random, calendar: Calendar) -> dict[str, Column]:
+def _pools(dice: Random, setting: Setting) -> dict[str, Column]:
     """Return the values from which each column is drawn. They are few, so that keys meet and comparisons have ties."""
-    near = [calendar.change + timedelta(minutes=minutes) for minutes in (-1440, -60, -30, 0, 30, 60, 1440)]
-    first_day = calendar.change.date()
+    near = [setting.change + timedelta(minutes=minutes) for minutes in (-1440, -60, -30, 0, 30, 60, 1440)]
+    first_day = setting.change.date()
     midnight = datetime.combine(first_day, datetime.min.time())
     prices = [Decimal(text) for text in ("19.99", "0.10", "7.00", "-2.50", "1234.05", "0.00", "2.00")]
+    readings = [midnight + timedelta(hours=hours) for hours in (-24, 0, 2.5, 24)]
     parts = [{"size": size, "tag": tag} for size in (1, 7, None) for tag in ("a", "b", None)]
     return {
         "n": Column("int", [0, 1, 2, 7, -7, 9, 10, 100], dice.choice((pa.int64(), pa.int64(), pa.int32(), pa.int8()))),
@@ -143,8 +149,8 @@ def _pools(dice: Random, calendar: Calendar) -> dict[str, Column]:
         "code": Column("numeral", ["7", "9", "10", "100", "-7", "2"], pa.string()),
         "flag": Column("bool", [True, False], pa.bool_()),
         "day": Column("date", [first_day + timedelta(days=days) for days in (-40, -1, 0, 1)], pa.date32()),
-        "local": Column("local", [midnight + timedelta(hours=hours) for hours in (-24, 0, 2.5, 24)], pa.timestamp("us")),
-        "seen": Column("zoned", near, pa.timestamp("us", calendar.zone)),
+        "local": Column("local", readings, pa.timestamp(dice.choice(_UNITS))),
+        "seen": Column("zoned", near, pa.timestamp(dice.choice(_UNITS), setting.zone)),
         "info": Column("struct", parts, pa.struct({"size": pa.int64(), "tag": pa.string()})),
     }
 
@@ -152,7 +158,7 @@ def _pools(dice: Random, calendar: Calendar) -> dict[str, Column]:
 def draw_table(
     dice: Random,
     name: str,
-    calendar: Calendar,
+    setting: Setting,
     *,
     lacks: Collection[str] = (),
     prefix: str = "",
@@ -167,17 +173,17 @@ def draw_table(
     """
     length = length or draw_length(dice)
     disorder = dice.choice((0, 0, 3, 10)) if disorder is None else disorder
-    instants = draw_instants(dice, calendar, length, has_ties=has_ties, disorder=disorder)
-    kinds = ["zoned", "zoned", "float", *(["big"] if calendar.step >= 1 else [])]
-    if not any(is_read_twice(each, calendar.zone) for each in instants):
-        kinds += ["local", "local", *(["date"] if calendar.step > DAY and has_ties else [])]
+    instants = draw_instants(dice, setting, length, has_ties=has_ties, disorder=disorder)
+    kinds = ["zoned", "zoned", "float", *(["big"] if setting.step >= 1 else [])]
+    if not any(is_read_twice(each, setting.zone) for each in instants):
+        kinds += ["local", "local", *(["date"] if setting.step > DAY and has_ties else [])]
     time_kind = time_kind or dice.choice([kind for kind in kinds if kind not in lacks] or ["float"])
     columns = {
-        "at": time_column(instants, time_kind, calendar.zone),
+        "at": time_column(instants, time_kind, setting.zone, dice.choice(_UNITS)),
         "id": Column("int", dice.sample(range(length), length), pa.int64()),
     }
-    for each, pool in _pools(dice, calendar).items():
-        if pool.kind not in lacks:
+    for each, pool in _pools(dice, setting).items():
+        if pool.kind not in lacks and each not in setting.left_out:
             columns[each] = replace(pool, values=_draw_values(dice, pool, length, lacks))
     lag = lag_of(instants)
     if time_kind == "date" and lag:

@@ -20,10 +20,10 @@ from tests.judge.tables import (
     DAY,
     HOUR,
     MINUTE,
-    Calendar,
+    STEPS,
+    Setting,
     Column,
     Table,
-    draw_calendar,
     draw_table,
     time_column,
 )
@@ -53,15 +53,15 @@ def _trouble(cause: str, *, has_answer: bool = True) -> Callable[[Any], Any]:
 
 
 def _drawn(
-    dice: Random, saved: Format | None = None, calendar: Calendar | None = None, **options: Any
+    dice: Random, saved: Format | None = None, setting: Setting | None = None, **options: Any
 ) -> tuple[Question, Table, Format]:
     """Return an empty question, and a table with enough rows to show what its columns hold."""
-    question, saved = Question(dice, calendar or draw_calendar(dice)), saved or dice.choice(_WITH_TYPES)
-    return question, draw_table(dice, "sales", question.calendar, lacks=saved.lacks, length=25, **options), saved
+    question, saved = Question(dice, setting or Setting(*dice.choice(CLOCK_CHANGES), dice.choice(STEPS))), saved or dice.choice(_WITH_TYPES)
+    return question, draw_table(dice, "sales", question.setting, lacks=saved.lacks, length=25, **options), saved
 
 
-def _begun(dice: Random, saved: Format | None = None, calendar: Calendar | None = None, **options: Any) -> Question:
-    begin(*(drawn := _drawn(dice, saved, calendar, **options)))
+def _begun(dice: Random, saved: Format | None = None, setting: Setting | None = None, **options: Any) -> Question:
+    begin(*(drawn := _drawn(dice, saved, setting, **options)))
     return drawn[0]
 
 
@@ -104,17 +104,17 @@ def replaced_results(dice: Random) -> Question:
 
 @_trouble(r"zone=")
 def days_without_a_zone(dice: Random) -> Question:
-    calendar = Calendar(*dice.choice([each for each in CLOCK_CHANGES if each[0] != "UTC"]), 6 * HOUR)
-    question, table, saved = _drawn(dice, calendar=calendar, time_kind="zoned")
-    begin(question, table, saved, zone=dice.choice((None, repr(calendar.zone))))
-    size = windows.calendar_size("day", calendar.zone)._replace(python="sw.Tumbling('1d')")
+    setting = Setting(*dice.choice([each for each in CLOCK_CHANGES if each[0] != "UTC"]), 6 * HOUR)
+    question, table, saved = _drawn(dice, setting=setting, time_kind="zoned")
+    begin(question, table, saved, zone=dice.choice((None, repr(setting.zone))))
+    size = windows.calendar_size("day", setting.zone)._replace(python="sw.Tumbling('1d')")
     windows.aggregate(question, windows.place(question, size), _NO_KEY, _COUNT)
     return _compare_only(question, "rows")
 
 
 @_trouble(r"Thursday")
 def weeks_from_thursday(dice: Random) -> Question:
-    question = _begun(dice, calendar=Calendar(*CLOCK_CHANGES[-1], dice.choice((6 * HOUR, 5 * DAY))))
+    question = _begun(dice, setting=Setting(*CLOCK_CHANGES[-1], dice.choice((6 * HOUR, 5 * DAY))))
     python = dice.choice(("sw.Tumbling('1w')", "sw.Tumbling('1w', zone='UTC')"))
     size = windows.calendar_size("week", "UTC")._replace(python=python)
     windows.aggregate(question, windows.place(question, size), _NO_KEY, _COUNT)
@@ -132,8 +132,8 @@ def first_by_arrival(dice: Random) -> Question:
 
 @_trouble(r"20\d{6}|1970")
 def dates_as_numbers(dice: Random) -> Question:
-    calendar = Calendar(*CLOCK_CHANGES[-1], 5 * DAY)
-    question, table, saved = _drawn(dice, dice.choice((saving.CSV, *_WITH_TYPES)), calendar, time_kind="date", disorder=0)
+    setting = Setting(*CLOCK_CHANGES[-1], 5 * DAY)
+    question, table, saved = _drawn(dice, dice.choice((saving.CSV, *_WITH_TYPES)), setting, time_kind="date", disorder=0)
     numbers = [int(f"{day:%Y%m%d}") for day in table.columns["at"].values]
     begin(question, table.with_column("ymd", Column("int", numbers, pa.int64())), saved, time="'ymd'")
     windows.aggregate(question, windows.place(question, windows.calendar_size("month", "UTC")), _NO_KEY, _COUNT)
@@ -142,15 +142,15 @@ def dates_as_numbers(dice: Random) -> Question:
 
 @_trouble(r"twice|repeat")
 def the_repeated_hour_without_a_zone(dice: Random) -> Question:
-    calendar = Calendar(*dice.choice((CLOCK_CHANGES[0], CLOCK_CHANGES[2])), 10 * MINUTE)
-    question, table, saved = _drawn(dice, dice.choice((saving.CSV, *_WITH_TYPES)), calendar, time_kind="zoned")
-    table = table.with_column("clock", time_column(table.columns["at"].values, "local", calendar.zone))
-    begin(question, table, saved, time="'clock'", zone=repr(calendar.zone), lag=table.lag + 2 * HOUR)
+    setting = Setting(*dice.choice((CLOCK_CHANGES[0], CLOCK_CHANGES[2])), 10 * MINUTE)
+    question, table, saved = _drawn(dice, dice.choice((saving.CSV, *_WITH_TYPES)), setting, time_kind="zoned")
+    table = table.with_column("clock", time_column(table.columns["at"].values, "local", setting.zone))
+    begin(question, table, saved, time="'clock'", zone=repr(setting.zone), lag=table.lag + 2 * HOUR)
     windows.aggregate(question, windows.place_sliding(question), _NO_KEY, _COUNT)
     return question
 
 
-@_trouble(r"time is missing", has_answer=False)
+@_trouble(r"time is missing|no field 'at'", has_answer=False)
 def a_row_without_a_time(dice: Random) -> Question:
     question, table, saved = _drawn(dice, saving.draw_format(dice))
     begin(question, table.with_cell("at", dice.randrange(len(table)), None), saved)
@@ -245,7 +245,7 @@ def a_misspelt_name(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"(?=.*(text|str))(?=.*(number|int))(?=.*(key|code))")
+@_trouble(r"number never equals text|text never equals a number")
 def keys_of_two_types(dice: Random) -> Question:
     question = _begun(dice)
     add = dice.choice((joins.join, joins.enrich, joins.look_up))
@@ -271,7 +271,7 @@ def a_clash_in_a_lookup(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"zero", has_answer=False)
+@_trouble(r"ZeroDivisionError|by zero", has_answer=False)
 def division_by_zero(dice: Random) -> Question:
     question, table, saved = _drawn(dice, saving.draw_format(dice))
     position = dice.randrange(len(table))

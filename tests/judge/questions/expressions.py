@@ -58,11 +58,14 @@ def constant_for(question: Question, kind: str) -> Term:
 
 
 def _time_constant(question: Question, kind: str) -> Term:
-    dice, zone, change = question.dice, question.calendar.zone, question.calendar.change
+    dice, zone, change = question.dice, question.setting.zone, question.setting.change
     if kind == "zoned":
         instant = change + timedelta(minutes=dice.choice((-60, -30, 0, 30, 1440)))
         forms = [repr(instant.isoformat()), f"datetime.fromtimestamp({instant.timestamp():.0f}, ZoneInfo({zone!r}))"]
         forms.append(f"datetime.fromisoformat({instant.isoformat()!r})")
+        if dice.random() < 0.25 and not question.is_behind_window:  # text without a zone has that of the column
+            noon = f"{change.date()} 12:00"
+            return Term(repr(noon), f"timezone('{zone}', TIMESTAMP '{noon}')", kind)
         return Term(dice.choice(forms), f"TIMESTAMPTZ '{instant}'", kind)
     day = change.date() + timedelta(days=dice.choice((-1, 0, 1)))
     night = datetime(day.year, day.month, day.day, 2, 30)
@@ -147,10 +150,10 @@ def _signed(question: Question, depth: int) -> Term | None:
 
 
 def _filled(question: Question, depth: int) -> Term | None:
-    one = number(question, depth)
-    if not one or one.kind == "float32":
+    if not (one := number(question, depth)):
         return None
-    other = question.dice.choice((any_column(question, one.kind), None)) or Term("0", "0", "int")
+    constant = question.dice.choice(("0", "2", "0" if one.kind in ("int", "float32") else "0.5"))
+    other = question.dice.choice((any_column(question, one.kind), None)) or Term(constant, constant, one.kind)
     return Term(f"{one.python}.fill_null({other.python})", f"coalesce({one.sql}, {other.sql})", one.kind)
 
 
@@ -165,6 +168,8 @@ def _rounded(question: Question, depth: int) -> Term | None:
 def _cast_to_number(question: Question, depth: int) -> Term | None:
     if not (one := any_column(question, *NUMBERS, "numeral", "bool")):
         return None
+    if one.kind in ("int", "float", "numeral") and question.dice.random() < 0.25:
+        return Term(f"{one.python}.cast(Decimal)", f"{one.sql}::DECIMAL(18, 3)", "decimal")
     if question.dice.random() < 0.6:
         return Term(f"{one.python}.cast(int)", f"{one.sql}::BIGINT", "int")
     return Term(f"{one.python}.cast(float)", _as_double(one), "float")
@@ -188,8 +193,9 @@ def rough_number(question: Question, depth: int = 1) -> Term | None:
 
 def _text(question: Question, depth: int) -> Term | None:
     dice, one = question.dice, any_column(question, "text")
-    if dice.random() < 0.4 and (other := any_column(question, "int", "big", "bool", "date", "numeral")):
-        return Term(f"{other.python}.cast(str)", f"{other.sql}::VARCHAR", "text" if other.kind in ("bool", "date") else "numeral")
+    if dice.random() < 0.4 and (other := any_column(question, "int", "big", "decimal", "bool", "date", "local")):
+        kind = "numeral" if other.kind in ("int", "big", "decimal") else "text"
+        return Term(f"{other.python}.cast(str)", f"{other.sql}::VARCHAR", kind)
     if not one:
         return None
     if dice.random() < 0.5:
@@ -202,7 +208,12 @@ def _time(question: Question, depth: int) -> Term | None:
     dice, one = question.dice, any_column(question, *TIMES)
     if not one:
         return None
-    way = dice.choice(("difference", "later", "cast"))
+    way = dice.choice(("difference", "later", "cast", "filled"))
+    if way == "filled":
+        other = dice.choice((any_column(question, one.kind), constant_for(question, one.kind)))
+        other_sql = f"{other.sql}::DATE" if one.kind == "date" and "(" not in other.python else other.sql
+        if one.kind != "date" or "datetime" not in other.python:
+            return Term(f"{one.python}.fill_null({other.python})", f"coalesce({one.sql}, {other_sql})", one.kind)
     if way == "difference":  # on purpose: that of two dates is a duration too, not a number of days
         other = any_column(question, one.kind)
         sql = f"to_microseconds(epoch_us({one.sql}) - epoch_us({other.sql}))"
@@ -217,7 +228,7 @@ def _time(question: Question, depth: int) -> Term | None:
         return Term(f"{one.python}.cast(date)", f"{one.sql}::DATE", "date")
     if question.is_behind_window:  # the zone of `start` is that of the window
         return None
-    return Term(f"{one.python}.cast(date)", f"timezone('{question.calendar.zone}', {one.sql})::DATE", "date")
+    return Term(f"{one.python}.cast(date)", f"timezone('{question.setting.zone}', {one.sql})::DATE", "date")
 
 
 # --- Conditions ---

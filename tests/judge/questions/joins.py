@@ -46,7 +46,7 @@ def draw_other(question: Question, saved: Format | None = None, **options: objec
     saved = saved or draw_format(dice)
     length = 12 if len(question.inputs[0].table) == LARGE else dice.choice((1, 6, 12, 25))
     options = {"length": length, "has_ties": False, **options}
-    table = draw_table(dice, "other", question.calendar, lacks=saved.lacks, prefix="other_", **options)
+    table = draw_table(dice, "other", question.setting, lacks=saved.lacks, prefix="other_", **options)
     pairs = [[(left, f"other_{right}") for left, right in each] for each in _KEYS]
     kinds = kinds_of(table, saved)
     possible = [each for each in pairs if all(left in question.columns and right in kinds for left, right in each)]

@@ -7,7 +7,7 @@ from random import Random
 from typing import NamedTuple
 
 from tests.judge.saving import Format
-from tests.judge.tables import Calendar, Table
+from tests.judge.tables import Setting, Table
 
 
 class Term(NamedTuple):
@@ -36,7 +36,7 @@ class Question:
     """In SQL, each row also has `_t`, its event time in microseconds, and `_n`, its place in the order of arrival."""
 
     dice: Random
-    calendar: Calendar
+    setting: Setting
     inputs: list[Input] = field(default_factory=list)
     lines: list[str] = field(default_factory=list)
     """The statements that make the nodes."""

@@ -32,7 +32,7 @@ def add_source(question: Question, table: Table, saved: Format, **options: objec
     if question.has_times:
         has_no_zone = table.columns[table.time].kind in ("local", "date")
         usual["time"] = repr(table.time)
-        usual["zone"] = repr(question.calendar.zone) if has_no_zone else None
+        usual["zone"] = repr(question.setting.zone) if has_no_zone else None
         usual["lag"] = table.lag or None
     if saved.source == "CSV":
         decimals = [f"{name!r}: Decimal" for name, column in table.columns.items() if column.kind == "decimal"]
@@ -48,7 +48,7 @@ def add_table(question: Question, table: Table, saved: Format) -> None:
     """Make the query `<name>_rows`. DuckDB has the table under its name, with the column `_n`."""
     question.inputs.append(Input(table, saved))
     columns = [_widened(name, column.kind) for name, column in table.columns.items()]
-    instant = _microseconds(quoted(table.time), table.columns[table.time].kind, question.calendar.zone)
+    instant = _microseconds(quoted(table.time), table.columns[table.time].kind, question.setting.zone)
     question.queries[f"{table.name}_rows"] = f"SELECT {', '.join(columns)}, {instant} AS _t, _n FROM {table.name}"
 
 
@@ -57,6 +57,8 @@ def _widened(name: str, kind: str) -> str:
         return f"if(isnan({quoted(name)}), NULL, {quoted(name)}) AS {quoted(name)}"
     if kind == "int":  # on purpose: whole numbers do not overflow
         return f"{quoted(name)}::BIGINT AS {quoted(name)}"
+    if kind == "local":
+        return f"{quoted(name)}::TIMESTAMP AS {quoted(name)}"
     return quoted(name)
 
 

@@ -23,12 +23,17 @@ def micros(seconds: float) -> int:
 
 
 def _floor(value: str, length: float, offset: float = 0) -> str:
-    return f"({value} - ({value} - {micros(offset)}) % {micros(length)})"
+    return f"({value} - {_remainder(f'{value} - {micros(offset)}', length)})"
+
+
+def _remainder(value: str, length: float) -> str:
+    """It is never negative, not even before 1970."""
+    return f"((({value}) % {micros(length)} + {micros(length)}) % {micros(length)})"
 
 
 def draw_seconds(question: Question) -> float:
     """Return a length in which a few rows happen. It is no whole number of days, for which a zone would matter."""
-    step = question.calendar.step
+    step = question.setting.step
     seconds = step * question.dice.choice((1, 2, 3, 6, 20))
     return seconds + HOUR if seconds % DAY == 0 else seconds
 
@@ -47,12 +52,12 @@ def calendar_size(unit: str, zone: str) -> Size:
 
 
 def tumbling_size(question: Question) -> Size:
-    dice, zone, step = question.dice, question.calendar.zone, question.calendar.step
+    dice, zone, step = question.dice, question.setting.zone, question.setting.step
     if step >= 10 * MINUTE and dice.random() < 0.4:
         hours, offset = dice.choice(((24, 0), (24, 6), (8, 6)) if step > HOUR else ((1, 0), (1, 0), (24, 0), (8, 6)))
         python = f"sw.Tumbling('{hours}h', offset='{offset}h', zone={zone!r})"
         if hours == 1:  # the hour that the clocks repeat is two windows
-            start = f"(_t - epoch_us({_reading(zone)}) % {micros(HOUR)})"
+            start = f"(_t - {_remainder(f'epoch_us({_reading(zone)})', HOUR)})"
             return Size(python, start, f"{start} + {micros(HOUR)}")
         start = f"time_bucket(INTERVAL {hours} HOUR, {_reading(zone)}, INTERVAL {offset} HOUR)"
         return _local(python, zone, start, f"INTERVAL {hours} HOUR")
@@ -62,11 +67,11 @@ def tumbling_size(question: Question) -> Size:
 
 
 def consecutive_size(question: Question) -> Size:
-    step = question.calendar.step
+    step = question.setting.step
     if step < 10 * MINUTE or question.dice.random() < 0.5:
         return tumbling_size(question)
     units = ("day", "week", "month", "quarter", "year") if step > HOUR else ("day", "month")
-    return calendar_size(question.dice.choice(units), question.dice.choice((question.calendar.zone, "UTC")))
+    return calendar_size(question.dice.choice(units), question.dice.choice((question.setting.zone, "UTC")))
 
 
 def place(question: Question, size: Size) -> str:
