@@ -104,7 +104,9 @@ def as_german_csv(table: pa.Table, folder: Path) -> Path:
 
 
 def _german_cell(value: Any) -> Any:
-    if isinstance(value, float | Decimal):
+    if isinstance(value, Decimal):
+        return str(value).replace(".", ",")
+    if isinstance(value, float):
         return f"{value:.4f}".replace(".", ",")  # with three digits, 2,675 could also be a whole number
     return f"{value:%d.%m.%Y}" if type(value) is date else plain(value)
 
@@ -181,12 +183,12 @@ class Format:
     keeps_order: bool = True
 
 
-_NOT_IN_CSV = ("float32", "decimal", "struct", "numeral", "NaN", "empty text")
+_NOT_IN_CSV = ("float32", "struct", "numeral", "NaN", "empty text")
 _NOT_IN_JSON = ("float32", "decimal", "NaN")
 
 CSV = Format(as_csv, "CSV", _NOT_IN_CSV)
 CSV_WITH_BACKUP = Format(as_csv_with_backup, "CSV", _NOT_IN_CSV)
-EXCEL = Format(as_excel, "XLSX", (*_NOT_IN_CSV, "big", "zoned", "date"))
+EXCEL = Format(as_excel, "XLSX", (*_NOT_IN_CSV, "decimal", "big", "zoned", "date"))
 IN_MEMORY = tuple(
     Format(save, "Replay")
     for save in (

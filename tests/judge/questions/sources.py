@@ -57,14 +57,14 @@ def _widened(name: str, kind: str) -> str:
         return f"if(isnan({quoted(name)}), NULL, {quoted(name)}) AS {quoted(name)}"
     if kind == "int":  # on purpose: whole numbers do not overflow
         return f"{quoted(name)}::BIGINT AS {quoted(name)}"
-    if kind == "local":
-        return f"{quoted(name)}::TIMESTAMP AS {quoted(name)}"
+    if kind in ("local", "zoned"):  # DuckDB has fewer functions for other units than microseconds
+        return f"{quoted(name)}::{'TIMESTAMP' if kind == 'local' else 'TIMESTAMPTZ'} AS {quoted(name)}"
     return quoted(name)
 
 
 def _microseconds(column: str, kind: str, zone: str) -> str:
     if kind == "zoned":
-        return f"epoch_us({column})"
+        return f"epoch_us({column}::TIMESTAMPTZ)"
     if kind in _TIMES:
         return f"epoch_us(timezone('{zone}', {column}::TIMESTAMP))"
     return f"round({column} * 1000000)::BIGINT"
