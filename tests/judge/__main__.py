@@ -29,7 +29,7 @@ class Result(NamedTuple):
     seconds: float
 
 
-def _options() -> argparse.Namespace:
+def _options(arguments: list[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.judge", description=__doc__)
     parser.add_argument("--cases", type=int, default=200, help="how many seeds to try")
     parser.add_argument("--seed", type=int, default=0, help="the first seed")
@@ -38,7 +38,7 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--only", metavar="PATTERN", help="judge the cases whose program, format or trouble has this")
     parser.add_argument("--without", metavar="PATTERN", help="leave out such cases")
     parser.add_argument("--show", type=int, metavar="SEED", help="print one case, with fewer rows if it fails")
-    return parser.parse_args()
+    return parser.parse_args(arguments)
 
 
 def _result(options: argparse.Namespace, seed: int) -> Result | None:
@@ -93,9 +93,8 @@ def _print_failures(results: list[Result]) -> int:
     return len(failed)
 
 
-def main() -> int:
-    options = _options()
-    gc.freeze()  # else the collector visits the modules of pandas and Polars again and again
+def main(arguments: list[str] | None = None) -> int:
+    options = _options(arguments)
     if options.show is not None:
         print(with_verdicts(shrunk(draw_case(options.show))))
         return 0
@@ -105,4 +104,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    gc.freeze()  # else the collector visits the modules of pandas and Polars again and again
     sys.exit(main())

@@ -90,7 +90,8 @@ def as_csv(table: pa.Table, folder: Path, name: str = "rows.csv") -> Path:
 
 
 def as_csv_of_pandas(table: pa.Table, folder: Path) -> Path:
-    as_pandas(table, folder).to_csv(folder / "rows.csv.gz", index=False, lineterminator="\r\n")
+    times = "%Y-%m-%d %H:%M:%S.%f%z"  # else pandas writes a column of midnights as dates
+    as_pandas(table, folder).to_csv(folder / "rows.csv.gz", index=False, date_format=times, lineterminator="\r\n")
     return folder / "rows.csv.gz"
 
 

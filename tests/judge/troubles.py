@@ -21,8 +21,8 @@ from tests.judge.tables import (
     HOUR,
     MINUTE,
     STEPS,
-    Setting,
     Column,
+    Setting,
     Table,
     draw_table,
     time_column,
@@ -56,7 +56,10 @@ def _drawn(
     dice: Random, saved: Format | None = None, setting: Setting | None = None, **options: Any
 ) -> tuple[Question, Table, Format]:
     """Return an empty question, and a table with enough rows to show what its columns hold."""
-    question, saved = Question(dice, setting or Setting(*dice.choice(CLOCK_CHANGES), dice.choice(STEPS))), saved or dice.choice(_WITH_TYPES)
+    question, saved = (
+        Question(dice, setting or Setting(*dice.choice(CLOCK_CHANGES), dice.choice(STEPS))),
+        saved or dice.choice(_WITH_TYPES),
+    )
     return question, draw_table(dice, "sales", question.setting, lacks=saved.lacks, length=25, **options), saved
 
 
@@ -133,7 +136,9 @@ def first_by_arrival(dice: Random) -> Question:
 @_trouble(r"20\d{6}|1970")
 def dates_as_numbers(dice: Random) -> Question:
     setting = Setting(*CLOCK_CHANGES[-1], 5 * DAY)
-    question, table, saved = _drawn(dice, dice.choice((saving.CSV, *_WITH_TYPES)), setting, time_kind="date", disorder=0)
+    question, table, saved = _drawn(
+        dice, dice.choice((saving.CSV, *_WITH_TYPES)), setting, time_kind="date", disorder=0
+    )
     numbers = [int(f"{day:%Y%m%d}") for day in table.columns["at"].values]
     begin(question, table.with_column("ymd", Column("int", numbers, pa.int64())), saved, time="'ymd'")
     windows.aggregate(question, windows.place(question, windows.calendar_size("month", "UTC")), _NO_KEY, _COUNT)

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import pandas as pd
 
 from tests.judge.cases import Case
-from tests.judge.ways import WAYS, Answer, Row, ask_duckdb, ask_graph
+from tests.judge.ways import WAYS, Answer, Row, ask_duckdb, ask_graph, gets_no_value
 
 RELATIVE_ERROR = 1e-12
 ABSOLUTE_ERROR = 1e-9
@@ -26,13 +26,14 @@ class Outcome(Enum):
     EQUAL = "equal, no message"
     NAMED = "a message names the planted cause"
     CAUTIOUS = "equal, and a message names the planted cause"
+    ABSENT = "equal, and a message rightly says that no row had an optional field"
     WRONG = "WRONG without a message"
     NEEDLESS = "equal, but with a NEEDLESS message"
     UNEXPLAINED = "no right answer, and the message is NOT ABOUT a planted cause"
 
     @property
     def passes(self) -> bool:
-        return self in (Outcome.EQUAL, Outcome.NAMED, Outcome.CAUTIOUS)
+        return self in (Outcome.EQUAL, Outcome.NAMED, Outcome.CAUTIOUS, Outcome.ABSENT)
 
 
 class Verdict(NamedTuple):
@@ -59,6 +60,8 @@ def verdict_on(case: Case, answer: Answer, expected: list[Row] | None) -> Verdic
         outcome = Outcome.WRONG if differences else Outcome.EQUAL
     elif case.trouble and any(_names(case.trouble.cause, each) for each in answer.messages):
         outcome = Outcome.NAMED if differences else Outcome.CAUTIOUS
+    elif not differences and all(_is_truly_absent(case, each) for each in answer.messages):
+        outcome = Outcome.ABSENT
     else:
         outcome = Outcome.UNEXPLAINED if differences else Outcome.NEEDLESS
     return Verdict(outcome, "\n".join([*answer.messages, *differences]), answer.columns)
@@ -67,6 +70,12 @@ def verdict_on(case: Case, answer: Answer, expected: list[Row] | None) -> Verdic
 def _names(cause: str, message: str) -> bool:
     """The item that an error shows does not count, because it has the names of all columns."""
     return bool(re.search(cause, re.sub(r" on item \{.*?: (?=\w+Error\()", " ", message), re.DOTALL))
+
+
+def _is_truly_absent(case: Case, message: str) -> bool:
+    """JSON has no list of its columns, so a name that a node never finds may as well be misspelt."""
+    found = re.search(r"(\w+): the field '(\w+)' was found in no item", message)
+    return bool(found) and case.mentions("as_sparse") and gets_no_value(case.question, *found.groups())
 
 
 def compare(ours: list[Row], theirs: list[Row], kinds: dict[str, str]) -> list[str]:

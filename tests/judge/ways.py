@@ -34,7 +34,11 @@ import streamweave_lab as sw
 from streamweave_lab import col
 """
 _FEWEST_ROWS = ("connectors.formats.csv.blocks.FEWEST_ROWS", "connectors.files.read.columnar.blocks._FEWEST_ROWS")
-_BATCH_SIZES = ("engine.to_end._FIXED_BATCH", "cluster.virtual._BATCH", "engine.core.columns.runners.LARGEST_OF_COLUMNS")
+_BATCH_SIZES = (
+    "engine.to_end._FIXED_BATCH",
+    "cluster.virtual._BATCH",
+    "engine.core.columns.runners.LARGEST_OF_COLUMNS",
+)
 
 
 @cache
@@ -50,6 +54,12 @@ def ask_duckdb(question: Question) -> list[Row]:
         database().register(table.name, table.arrow().append_column("_n", pa.array(range(len(table)), pa.int64())))
     rows = database().sql(question.sql()).to_arrow_table().to_pylist()
     return [{name: _from_duckdb(value, question.columns[name]) for name, value in row.items()} for row in rows]
+
+
+def gets_no_value(question: Question, node: str, name: str) -> bool:
+    """Return whether a column is missing in all rows that a node gets. Call this after `ask_duckdb`."""
+    rows = "other_rows" if name.startswith("other_") and "join" in node else question.taken.get(node, question.last)
+    return database().sql(question.sql(f'SELECT count("{name}") FROM {rows}')).fetchall() == [(0,)]
 
 
 def _from_duckdb(value: Any, kind: str) -> Any:

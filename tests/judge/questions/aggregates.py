@@ -92,7 +92,11 @@ def _mean(question: Question) -> Term | None:
 def _spread(question: Question) -> Term | None:
     if not (of := number(question, 1)):
         return None
-    if question.dice.random() < 0.6 or max(len(each.table) for each in question.inputs) > 40 or len(question.inputs) > 1:
+    if (
+        question.dice.random() < 0.6
+        or max(len(each.table) for each in question.inputs) > 40
+        or len(question.inputs) > 1
+    ):
         return Term(f"sw.std({argument(of)})", f"stddev_samp({of.sql}::DOUBLE)", "rough")
     share = question.dice.choice((0, 0.5, 0.9))  # exact only up to 512 values
     return Term(f"sw.quantiles({argument(of)}, {share})", f"quantile_cont({of.sql}::DOUBLE, {share})", "rough")
@@ -108,7 +112,9 @@ def _extreme(question: Question) -> Term | None:
 def _picked(question: Question) -> Term | None:
     """Return the value of one row. Ties go by arrival, so they are drawn only where that order is certain."""
     dice, of = question.dice, any_column(question, *KEYS)
-    by = any_column(question, *ORDERED) if question.is_in_order else question.unique and question.column(question.unique)
+    by = (
+        any_column(question, *ORDERED) if question.is_in_order else question.unique and question.column(question.unique)
+    )
     if not of or not by:
         return None
     name = dice.choice(("first", "last", "min_by", "max_by"))

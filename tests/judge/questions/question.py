@@ -56,6 +56,8 @@ class Question:
     is_sorted: bool = True
     """Whether that is also the order of their event times."""
     is_behind_window: bool = False
+    taken: dict[str, str] = field(default_factory=dict)
+    """For each node, the query that has the rows which it gets."""
     sink: str = 'sw.Collect("out")'
 
     def name(self, word: str) -> str:
@@ -64,6 +66,7 @@ class Question:
     def node(self, kind: str, *arguments: str) -> str:
         """Make a node, and return its name."""
         name = self.name(kind.lower())
+        self.taken[name] = self.last
         self.lines.append(f'{name} = sw.{kind}("{name}", {", ".join(filter(None, arguments))})')
         return name
 
@@ -86,6 +89,7 @@ class Question:
         paths = [" >> ".join([*self.path, self.sink]), *self.side_paths]
         return "\n".join([*self.lines, f'graph = sw.Graph("judged", {", ".join(paths)})'])
 
-    def sql(self) -> str:
+    def sql(self, select: str | None = None) -> str:
         parts = ",\n".join(f"{name} AS ({sql})" for name, sql in self.queries.items())
-        return f"WITH RECURSIVE\n{parts}\nSELECT {quoted(*self.columns)} FROM {self.last}"
+        select = select or f"SELECT {quoted(*self.columns)} FROM {self.last}"
+        return f"WITH RECURSIVE\n{parts}\n{select}"

@@ -1,0 +1,81 @@
+"""Where we differ from DuckDB on purpose. The manual has the same list, and the judge's SQL allows for nothing else."""
+
+from __future__ import annotations
+
+from datetime import date, timedelta
+from decimal import Decimal
+from math import inf, nan
+from typing import Any
+
+import duckdb
+import pyarrow as pa
+import pytest
+
+import streamweave_lab as sw
+from streamweave_lab import col
+from streamweave_lab.errors import RunFailedError
+from tests.judge.ways import database
+
+TABLE = pa.table(
+    {
+        "n": [-7],
+        "small": pa.array([100], pa.int8()),
+        "zero": [0],
+        "nothing": pa.array([None], pa.int64()),
+        "nan": [nan],
+        "share": pa.array([0.1], pa.float32()),
+        "price": [Decimal("1.00")],
+        "word": ["a"],
+        "day": [date(2024, 3, 1)],
+    }
+)
+REFUSED = "refused"
+
+
+def in_duckdb(sql: str, table: pa.Table = TABLE) -> Any:
+    database().register("given", table)
+    try:
+        return database().sql(f"SELECT {sql} FROM given").fetchall()[0][0]
+    except duckdb.Error:
+        return REFUSED
+
+
+def in_a_graph(node: Any, table: pa.Table = TABLE) -> Any:
+    try:
+        run = sw.Graph("g", sw.Replay("rows", table) >> node >> sw.Collect("out")).run_to_end()
+    except RunFailedError:
+        return REFUSED
+    return run["out"].items[-1]["value"]
+
+
+EXPRESSIONS = {
+    "NaN is missing": (col("nan").is_null(), True, "nan IS NULL", False),
+    "the root of a negative number is missing": (col("n") ** 0.5, None, "pow(n, 0.5)::VARCHAR LIKE '%nan'", True),
+    "// rounds down": (col("n") // 2, -4, "n // 2", -3),
+    "% has the sign of the divisor": (col("n") % 2, 1, "n % 2", -1),
+    "division by zero is refused": (col("n") / col("zero"), REFUSED, "n / zero", -inf),
+    "whole numbers do not overflow": (col("small") + col("small"), 200, "small + small", REFUSED),
+    "float32 is calculated as float64": (col("share") * 3, 0.30000000447034836, "share * 3", 0.30000001192092896),
+    "a quotient of decimals is a decimal": (col("price") / 4, Decimal("0.25"), "price / 4", 0.25),
+    "a constant such as 0.1 is a float": (col("n") * 0.1, -0.7000000000000001, "n * 0.1", Decimal("-0.7")),
+    "+ joins texts": (col("word") + col("word"), "aa", "word + word", REFUSED),
+    "dates differ by a duration": (col("day") - col("day"), timedelta(), "day - day", 0),
+    "columns of 0 and 1 are conditions too": (col("zero") & col("nothing"), 0, 'zero & "nothing"', None),
+}
+
+
+@pytest.mark.parametrize(("expression", "ours", "sql", "theirs"), EXPRESSIONS.values(), ids=EXPRESSIONS)
+def test_an_expression_differs_on_purpose(expression: Any, ours: Any, sql: str, theirs: Any) -> None:
+    assert repr(in_a_graph(sw.Assign("assign", value=expression))) == repr(ours)
+    assert repr(in_duckdb(sql)) == repr(theirs)
+
+
+def test_the_sum_of_no_values_is_0_and_a_float_until_a_value_has_shown_its_type() -> None:
+    assert repr(in_a_graph(sw.Reduce("total", sw.sum("nothing")))) == "0.0"
+    assert in_duckdb('sum("nothing")') is None
+
+
+def test_first_and_last_skip_missing_values() -> None:
+    table = pa.table({"n": [None, 1, None]})
+    assert [in_a_graph(sw.Reduce("one", pick("n")), table) for pick in (sw.first, sw.last)] == [1, 1]
+    assert [in_duckdb(f"{pick}(n)", table) for pick in ("first", "last")] == [None, None]
