@@ -169,6 +169,11 @@ class Receive(Source[Any]):
         """Add the watermarks that follow from what the senders have promised."""
         counting = [sender for sender in self._turns if not sender.over]
         if not counting:
+            # Event time ends with the newest of all senders, whichever of them has ended last.
+            newest = max(sender.promised for sender in self._turns)
+            if newest > self._frontier:
+                self._frontier = newest
+                answer.append(Watermark(newest))
             return
         is_idle = all(sender.is_idle for sender in counting)
         # Senders that hear the same watermarks wake up together, so the first must not leave the others behind.
