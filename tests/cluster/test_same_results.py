@@ -77,9 +77,11 @@ def test_the_graphs_of_other_tests_give_the_same(folder: str) -> None:
 key, time, value = itemgetter(0), itemgetter(1), itemgetter(2)
 
 
-def rows(name: str, disorder: int) -> sw.Replay[Any]:
+def rows(name: str, disorder: int, *, as_dicts: bool = False) -> sw.Replay[Any]:
     dice = Random(name)
     made = [(dice.choice("abcdefgh"), n - dice.randint(0, disorder), n) for n in range(150)]
+    if as_dicts:
+        return sw.Replay(name, [{"key": k, "at": at, "value": n} for k, at, n in made], time="at", lag=2)
     return sw.Replay(name, made, time=time, lag=2)
 
 
@@ -140,6 +142,9 @@ NODES: list[sw.Node] = [
     sw.Count("count"),
     sw.Latest("latest", key=key),
     sw.ForEach("each", len),
+    sw.Lookup("lookup", [{"key": "a", "name": "first"}], on="key"),
+    sw.Assign("assign", inverse=1 / (sw.col("value") % 9)),
+    sw.Select("select", "key", number="value"),
 ]
 
 
@@ -147,7 +152,8 @@ NODES: list[sw.Node] = [
 @pytest.mark.parametrize("node", NODES, ids=lambda node: node.name)
 def test_an_operator_gives_the_same(node: sw.Node) -> None:
     disorder = 12 if len(node.inputs) == 1 else 2  # behind two sources, what is late depends on their speed
-    inputs = [rows(f"to_{name}", disorder) >> port for name, port in node.inputs.items()]
+    as_dicts = isinstance(node, sw.Lookup | sw.Assign | sw.Select)
+    inputs = [rows(f"to_{name}", disorder, as_dicts=as_dicts) >> port for name, port in node.inputs.items()]
     graph = sw.Graph("one", *inputs, *(port >> sw.Collect(f"of_{name}") for name, port in node.outputs.items()))
     alone = results(graph.run_to_end())
     for shards in SHARDS:

@@ -45,7 +45,7 @@ def check_totals(run: Any) -> None:
     expected = (joined["qty"] * joined["price"]).groupby([joined["kind"], month]).sum()
     found = [((row["kind"] or "none", row["start"].month), row["total"]) for row in run["out"].items]
     assert sorted(found) == sorted(expected.items())
-    assert run["named"].unmatched == UNMATCHED
+    assert run["named"].unmatched == run.status().node("named").unmatched == UNMATCHED
 
 
 def on_columns(run: Any) -> list[str]:
@@ -101,6 +101,17 @@ def test_a_run_that_is_stopped_after_its_checkpoint_resumes_to_the_same_result(t
     check_totals(run)
     assert run.status().node("named").items_in["in"] < len(SALES)
     assert on_columns(run) == ["sales", "named", "worth", "months"]
+
+
+@pytest.mark.long
+def test_the_shards_count_together_and_share_one_table(tmp_path: Path):
+    for first in range(0, len(SALES), 300):
+        SALES[first : first + 300].to_parquet(tmp_path / f"{first}.parquet")
+    graph = shop(sw.connectors.Parquet("sales", tmp_path / "*.parquet", time="at"))
+    run = graph.run_to_end(shards=3)
+    check_totals(run)
+    assert f"{UNMATCHED} without a match" in str(run.status())
+    assert run["named"]._table is graph["named"]._table
 
 
 def test_on_shards_the_nodes_before_the_exchange_stay_on_columns():

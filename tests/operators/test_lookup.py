@@ -5,7 +5,6 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
-import cloudpickle
 import duckdb
 import pandas as pd
 import polars as pl
@@ -122,13 +121,6 @@ def test_a_clash_of_names_is_refused_with_a_remedy(form: Any):
 def test_bad_arguments_are_refused_with_a_remedy(table: Any, options: dict[str, Any], said: str):
     with pytest.raises(GraphError, match=said):
         shop(SALES, table, **options)
-
-
-def test_the_shards_of_a_worker_share_one_table():
-    sent = cloudpickle.dumps(shop(SALES, PRODUCTS))
-    one, other = cloudpickle.loads(sent), cloudpickle.loads(sent)
-    assert one["named"]._table is other["named"]._table
-    assert other.run_to_end()["out"].items[0]["stock"] == 3
 
 
 def test_a_drawing_has_no_count():

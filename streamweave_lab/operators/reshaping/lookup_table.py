@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from os import PathLike
 from typing import Any
-from uuid import UUID, uuid4
-from weakref import WeakValueDictionary
 from zlib import crc32
 
 from msgspec import EncodeError
@@ -50,20 +48,6 @@ class LookupTable:
         self.checksum = _checksum(cells)
         self.added = {name: (*column, None) for name, column in cells.items() if name not in on}
         """The cells of the other columns. Each has one more at the place `length`, for items without a match."""
-        self._id = uuid4()
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return _received, (vars(self),)
-
-
-_RECEIVED: WeakValueDictionary[UUID, LookupTable] = WeakValueDictionary()
-
-
-def _received(attributes: dict[str, Any]) -> LookupTable:
-    """Return one object for all copies of a table. A worker is sent the graph once for each of its shards."""
-    table = object.__new__(LookupTable)
-    vars(table).update(attributes)
-    return _RECEIVED.setdefault(table._id, table)
 
 
 def _cells_of(owner: object, table: Any) -> dict[Any, list[Any]]:
