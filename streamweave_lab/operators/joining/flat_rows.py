@@ -64,7 +64,7 @@ class FlatRows:
         """Return the row for an item of each input. None stands for an input without an item."""
         if self._sent is not self._columns:
             self._warn_of_renamed()
-        row = self._empty.copy()
+        row: dict[Any, Any] = self._empty.copy()
         # Backwards, so that a shared key has the value of the first input.
         for (port, columns), item in zip(reversed(self._columns.items()), reversed(items), strict=True):
             if item is not None:

@@ -20,6 +20,7 @@ _PLAIN = frozenset((str, int, bool, bytes, date, NoneType))
 """Keys of these types are compared as they are."""
 _MOST_SHAPES = 32
 """Tuples have any number of shapes, and each new one is compared with all before it."""
+_MOST_KNOWN = 10_000
 
 
 def comparable(key: Any) -> Any:
@@ -66,6 +67,8 @@ class JoinKeys:
         """Why some keys can never match, and what to do; "" if no such keys have come."""
         self._examples: dict[str, dict[Any, Any]] = {port: {} for port in arguments}
         """For each input: a key of each shape."""
+        self._known: dict[str, set[Any]] = {port: set() for port in arguments}
+        """For each input: recent keys of other types, such as times, that are kept as they are."""
         self._stand_ins = {port: (None, f"missing on {port}") for port in arguments}
         self._by_name = {port for port, argument in arguments.items() if expression_of(argument.read) is not None}
         self._warned: set[str] = set()
@@ -83,11 +86,16 @@ class JoinKeys:
             return key
         if type(key) in NOT_VALUES:
             check_value(self._node, self._arguments[port].name, key)
+        if key in (known := self._known[port]):
+            return key
         if (found := join_key(key)) is None:
             if port in self._by_name or any(part is not None and is_missing(part) for part in _parts(key)):
                 return self._stand_ins[port]
             found = comparable(key)
-        hash(found)
+        if len(known) >= _MOST_KNOWN:
+            known.clear()
+        if found is key:
+            known.add(key)
         if (shape := _shape(key)) not in self._examples[port]:
             self._learn(port, shape, key)
         return found

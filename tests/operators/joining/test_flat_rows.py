@@ -130,6 +130,13 @@ def test_flat_can_be_added_between_runs(kind: str) -> None:
     assert again.batch([{"id": 1, "n": 1}], [2.0], port=left).finish().out["out"] == [{"id": 1, "n": 1, "n_right": 5}]
 
 
+def test_a_window_join_by_months_resumes() -> None:
+    first, again = (Drive(sw.WindowJoin("join", "id", "id", sw.Calendar("month"), flat=True)) for _ in range(2))
+    again.node.restore(first.batch([{"id": 1, "a": 1}], [0.0], port="left").node.snapshot())
+    again.batch([{"id": 1, "b": day} for day in (31, 32)], [30 * 86_400.0, 31 * 86_400.0], port="right").finish()
+    assert again.out["out"] == [{"id": 1, "a": 1, "b": 31}]
+
+
 def test_the_check_of_types_knows_whether_a_join_sends_pairs_or_rows() -> None:
     def of_row(row: dict[str, Any]) -> int:
         return len(row)

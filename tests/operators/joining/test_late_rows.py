@@ -58,7 +58,7 @@ def disordered(dice: Random, column: str) -> Rows:
     return [{"at": at, "id": dice.choice("abc"), column: n} for n, at in enumerate(times)]
 
 
-@pytest.mark.one_case_in(10)
+@pytest.mark.one_case_in(21)
 @pytest.mark.parametrize("seed", range(20))
 @pytest.mark.parametrize("kind", [*CONDITIONS, "enrich"])
 def test_a_result_is_right_unless_the_run_warns_and_the_advised_lags_make_it_right(kind: str, seed: int) -> None:

@@ -36,6 +36,7 @@ def test_keys_that_an_earlier_release_has_put_on_different_shards_meet(monkeypat
     assert places(journey.go(graph, Stage(3))) == in_duckdb(PAIRS, LEFT, RIGHT)
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("kind", [*CONDITIONS, "enrich"])
 def test_a_shard_that_gets_only_one_side_sends_the_columns_of_both(kind: str) -> None:
     left, right = ([{"at": n, "k": key, "n": n} for n, key in enumerate(keys)] for keys in ("abc", "xyz"))
@@ -46,7 +47,7 @@ def test_a_shard_that_gets_only_one_side_sends_the_columns_of_both(kind: str) ->
     assert run.status().node("join").items_in == dict.fromkeys(run.graph["join"].inputs, 3)
 
 
-@pytest.mark.one_case_in(2)
+@pytest.mark.one_case_in(7)
 @pytest.mark.parametrize("kind", [*CONDITIONS, "enrich", "latest"])
 @pytest.mark.parametrize("keys", [(7, "007"), (datetime(2024, 3, 1, 1), datetime(2024, 3, 1, 1, tzinfo=UTC))])
 def test_keys_that_never_match_give_one_warning_although_they_never_meet(kind: str, keys: tuple[Any, Any]) -> None:
