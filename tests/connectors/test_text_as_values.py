@@ -244,6 +244,12 @@ def test_codes_stay_text_and_a_stray_that_nothing_reads_costs_nothing(saved):
     assert row["seat"] == "99"
 
 
+def test_a_rare_word_is_data_if_the_graph_only_passes_it_on_or_expects_it(saved):
+    path = saved("at,n\n" + "".join(f"{n},{n or 'several'}\n" for n in range(100)))
+    assert through(CSV("rows", path, time="at"))[:2] == [{"at": 0, "n": "several"}, {"at": 1, "n": "1"}]
+    assert len(through(CSV("rows", path, time="at"), sw.Filter("known", lambda row: row["n"] != "several"))) == 99
+
+
 # --- Dates as numbers ---
 
 

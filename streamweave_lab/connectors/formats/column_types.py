@@ -24,10 +24,12 @@ from streamweave_lab.connectors.formats.guessing import (
     BY_CELL,
     GIVEN_KINDS,
     KINDS,
+    NEEDS_VALUES,
     UNREAD,
     UndecidedColumn,
     guess_among_strays,
     guess_kind,
+    words_among,
 )
 from streamweave_lab.connectors.formats.headers import simplified
 from streamweave_lab.connectors.formats.record_types import Field, builder, fields_of, is_model
@@ -154,15 +156,15 @@ class RowTypes:
             name: bare(kind)[0].__name__ for name, kind in self._given.items()
         }
         cells = dict(zip(self._names, columns, strict=True))
-        own = {name: self._guessed_kind(cells[name], self._uses.of(name)) for name in cells if name not in known}
+        own = {name: self._guessed_kind(name, cells[name], self._uses.of(name)) for name in cells if name not in known}
         for pair in self._uses.pairs:
             if any(own.get(name) in ("str", "") and any(cells[name]) for name in pair):  # such as "A" + "07"
                 for name in filter(own.__contains__, pair):
-                    own[name] = "str" if self._is_by_use else self._guessed_kind(cells[name], Use.TEXT)
+                    own[name] = "str" if self._is_by_use else self._guessed_kind(name, cells[name], Use.TEXT)
         found = (self._others.kinds(own) if own else {}) | known
         return [found[name] or BY_CELL for name in self._names]
 
-    def _guessed_kind(self, cells: list[str], use: Use) -> str:
+    def _guessed_kind(self, name: str, cells: list[str], use: Use) -> str:
         absent = self._spelling.absent
         texts = {cell.strip() for cell in set(cells)} - absent
         kind = guess_kind(texts, self._spelling, use)
@@ -171,7 +173,13 @@ class RowTypes:
         counts = Counter(map(str.strip, cells))
         for text in absent:
             counts.pop(text, None)
-        return guess_among_strays(counts, self._spelling, use)
+        kind = guess_among_strays(counts, self._spelling, use)
+        if kind == "str" or use & NEEDS_VALUES:
+            return kind
+        # The graph works with this column as text too, so a word in it may be data.
+        words = words_among(texts, self._spelling)
+        is_read, is_expected = name in self._uses.function_texts, bool(words & self._uses.function_texts)
+        return kind if not words or (is_read and not is_expected) else "str"
 
     def _cells(self, rows: Sequence[Sequence[str]], index: int) -> list[str]:
         if index < self._width:

@@ -22,6 +22,8 @@ BY_CELL = "by cell"
 """Stands for the kind of a column that has no value in the first rows."""
 UNREAD = "text"
 """Stands for the kind of a column that was not looked at, because the graph needs no values in it."""
+NEEDS_VALUES = Use.CALCULATED | Use.TIME | Use.ORDERED | Use.TRUTH
+"""The uses that go wrong with text."""
 
 _FAMILY = {"int": "number", "float": "number", "date": "time", "datetime": "time", "bool": "bool"}
 _PLACEHOLDER = re.compile(r"#[A-Z_ÄÜ/0.]+[!?]?|Err:\d+|[-–—?.*#]+|n\.?/?a\.?|null|none|nil|error|err", re.IGNORECASE)
@@ -54,7 +56,7 @@ def guess_among_strays(counts: Mapping[str, int], spelling: Spelling, use: Use) 
     `counts` says how often each text is there. The more the graph needs values, the more strays there may be.
     """
     is_calculated = bool(use & (Use.CALCULATED | Use.TIME))
-    is_needed = is_calculated or bool(use & (Use.ORDERED | Use.TRUTH))
+    is_needed = bool(use & NEEDS_VALUES)
     if not is_needed and use & (Use.KEY | Use.TEXT):
         return "str"
     total = sum(counts.values())
@@ -81,6 +83,16 @@ def guess_among_strays(counts: Mapping[str, int], spelling: Spelling, use: Use) 
     strays = (text for each in families.values() if each is not usual for text in each)
     are_codes = kind == "int" and any(character.isdigit() for text in strays for character in text)  # 12, 13, 14A
     return "str" if are_codes and not is_calculated else kind
+
+
+def words_among(texts: set[str], spelling: Spelling) -> set[str]:
+    """Return the texts that are neither values nor errors of a spreadsheet."""
+    others = {text for text in texts if guess_kind({text}, spelling, Use.CALCULATED) == "str"}
+    return {text for text in others if not _is_spreadsheet_error(text)}
+
+
+def _is_spreadsheet_error(text: str) -> bool:
+    return text.startswith(("#", "Err:")) and _PLACEHOLDER.fullmatch(text) is not None
 
 
 def given_types_problem(given: Mapping[Any, Any]) -> str | None:
@@ -115,7 +127,7 @@ class UndecidedColumn(Column):
         if (text := cell.strip()) in self._absent:
             return None
         if (kind := guess_kind({text}, self.spelling, self._use)) == "str":
-            if Use.CALCULATED in self._use and text.startswith("#") and _PLACEHOLDER.fullmatch(text):
+            if Use.CALCULATED in self._use and _is_spreadsheet_error(text):
                 raise ValueError("is an error of a spreadsheet")
             return str(cell)
         if kind not in self._readers:

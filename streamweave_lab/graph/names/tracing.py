@@ -89,7 +89,7 @@ class _Trace:
         for name in by_name:
             if self._has_unknown_code or name in self._in_functions:
                 by_name[name] |= Use.IN_FUNCTION
-        return FieldUses(by_name, tuple(self._pairs), self._is_table, self._shows_all)
+        return FieldUses(by_name, tuple(self._pairs), self._is_table, self._shows_all, frozenset(self._in_functions))
 
     def may_have_values(self, name: str) -> bool:
         """Return whether a field is known to be more than text."""

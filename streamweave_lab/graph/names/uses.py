@@ -51,6 +51,8 @@ class FieldUses:
     """Whether the rows reach a node for tables, such as Lookup, which wants values in all columns."""
     shows_all: bool = True
     """Whether whole rows reach a function or a sink. If not, the fields that no node names make no difference."""
+    function_texts: frozenset[str] = frozenset()
+    """The texts in the code of the user's functions: names of the fields that they read, and cells that they expect."""
 
     def of(self, name: str) -> Use:
         """Return the uses of a field."""
