@@ -125,8 +125,8 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "ends": ends(status),
         "behind": behind(status),
         "columns": _columns_notes(status),
-        "partly_late": {str(n): node.partly_late for n, node in enumerate(status.nodes) if node.partly_late},
-        "unmatched": {str(n): node.unmatched for n, node in enumerate(status.nodes) if node.unmatched},
+        "partly_late": _by_index([node.partly_late for node in status.nodes]),
+        "unmatched": _by_index([node.unmatched for node in status.nodes]),
         "started": status.started_at,
         "ended": status.ended_at,
         "stall": {"by": status.loop.blocked_by, "longest": status.loop.longest_stall_seconds},
@@ -136,6 +136,10 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "losses": [{"cause": loss.cause, "place": loss.place, "advice": loss.advice} for loss in status.losses],
         "drain": drain and {"phase": drain.phase, "complete": drain.complete, "dropped": drain.dropped},
     }
+
+
+def _by_index(counts: list[int | None]) -> dict[str, int]:
+    return {str(index): count for index, count in enumerate(counts) if count}
 
 
 def _columns_notes(status: Status | Counters) -> Mapping[str, str]:

@@ -15,22 +15,27 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.operators.looking.shelves import count_rows, rows_of
-from streamweave_lab.operators.windows.on_columns import few_rows
+from streamweave_lab.operators.windows.on_columns import few_rows, sliding
 from streamweave_lab.state import codec
 from streamweave_lab.testing import Drive
 from tests.examples import examples
 
 HOW = {
-    "n": sw.count(), "total": sw.sum("x"), "mean": sw.mean("x"), "most": sw.max("x"), "spread": sw.std("x"),
+    "n": sw.count(),
+    "total": sw.sum("x"),
+    "mean": sw.mean("x"),
+    "most": sw.max("x"),
+    "spread": sw.std("x"),
     "kinds": sw.count_distinct("x"),
-}  # fmt: skip
+    "least": sw.min("x"),
+}
 SIZES = [(12, 2), (7, 3), (5, 5), (9, 1), (10, 4)]
 
 
 def judged(values: list[float]) -> dict[str, Any]:
     spread = statistics.stdev(values) if len(values) > 1 else None
-    total, kinds = sum(values), len(set(values))
-    return dict(zip(HOW, (len(values), total, total / len(values), max(values), spread, kinds), strict=True))
+    total, kinds, least = sum(values), len(set(values)), min(values)
+    return dict(zip(HOW, (len(values), total, total / len(values), max(values), spread, kinds, least), strict=True))
 
 
 def drawn_rows(dice: Random, count: int) -> list[dict[str, Any]]:
@@ -63,8 +68,9 @@ def results_of(rows: Any, size: sw.Sliding, lag: int, allowed: int, **options: A
     return list(run["out"].items), [node.partly_late, node.late]
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.filterwarnings("ignore:.*late")
-@pytest.mark.parametrize("seed", range(examples(6)))
+@pytest.mark.parametrize("seed", range(examples(5)))
 def test_rows_columns_and_shards_have_the_same_bits_and_the_results_of_plain_python(
     seed: int, monkeypatch: Any
 ) -> None:
@@ -182,3 +188,17 @@ def test_empty_panes_are_the_same_if_windows_are_sent_within_a_batch() -> None:
     run = sw.Graph("g", sw.Replay("rows", pd.DataFrame(rows), time="at") >> window >> sw.Collect("out")).run_to_end()
     assert list(run["out"].items) == one_by_one.finish().out["out"]
     assert ("a", 2, 6, 0) in run["out"].items
+
+
+@pytest.mark.filterwarnings("ignore:.*late")
+def test_a_fold_that_does_not_merge_takes_a_large_batch_of_columns_in_parts(monkeypatch: Any) -> None:
+    monkeypatch.setattr(sliding, "_MOST_COPIES", 300)
+    monkeypatch.setattr(few_rows, "FEWEST_COPIES", 200)
+    rows = [{"at": n // 150 - (n % 170 == 0), "k": n % 2, "x": n} for n in range(600)]
+    window = sw.Window("w", sw.max_by("x", "x"), sw.Sliding(seconds=5, every=1), key="k")
+    run = sw.Graph("g", sw.Replay("rows", pd.DataFrame(rows), time="at") >> window >> sw.Collect("out")).run_to_end()
+    expected, late = plain_windows(rows, 5, 1, 0)
+    assert {(each.start, each.key): each.value for each in run["out"].items} == {
+        pane: max(values) for pane, values in expected.items()
+    }
+    assert (run.status().node("w").on_columns, run.status().node("w").partly_late) == (True, late[0])

@@ -23,7 +23,8 @@ def are_few(state: SlidingState, rows: int) -> bool:
     """Return whether so many rows are taken more quickly as rows."""
     if isinstance(state, SlicedState):
         return rows < FEWEST_ROWS
-    return rows * state.options.size.overlap < FEWEST_COPIES
+    overlap: int = state.options.size.overlap
+    return rows * overlap < FEWEST_COPIES
 
 
 def rows_for(state: SlidingState, columns: Columns) -> list[Any]:
