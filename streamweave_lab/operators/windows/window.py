@@ -310,8 +310,11 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
 
     def _take_columns(self, columns: Any, times: Any) -> None:
         from streamweave_lab.operators.windows.on_columns.arrival_order import watch_columns
-        from streamweave_lab.operators.windows.on_columns.taking import take_columns
+        from streamweave_lab.operators.windows.on_columns.taking import quicker_as_rows, take_columns
 
+        if (rows := quicker_as_rows(self._state, columns, times)) is not None:
+            self.on_batch("in", rows)
+            return
         self._expect(columns)
         take_columns(self._state, columns, times)
         if self._order:
