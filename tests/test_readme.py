@@ -47,8 +47,8 @@ PAGES = sorted(path.relative_to(ROOT).as_posix() for path in (ROOT / "docs").glo
 
 
 WITH_EXAMPLES = (
-    "charts columns connectors csv feeding files formats history joins mermaid operators runs slow-graphs streams "
-    "tables time upgrades workers writing-files"
+    "calculating charts columns connectors csv feeding files formats history joins mermaid operators runs "
+    "slow-graphs streams tables time upgrades workers writing-files"
 )
 
 

@@ -17,8 +17,8 @@ from streamweave_lab.graph.names.expressions import Expression
 from streamweave_lab.graph.names.on_rows import ARITHMETIC, BITS, COMPARISONS, is_condition, of_one_value, of_two_values
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.values.calculating import rounded
+from streamweave_lab.graph.values.comparing import truth_of
 from streamweave_lab.graph.values.equality import float32_of
-from streamweave_lab.graph.values.order import truth_of
 
 _NUMBERS = ("bool", "int", "float")
 _INT64 = 2**63

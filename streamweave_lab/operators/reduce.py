@@ -18,7 +18,8 @@ from streamweave_lab.graph.functions import function_name
 from streamweave_lab.graph.names.picking import Names, expression_of, may_be_mistaken_text, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
-from streamweave_lab.graph.values.order import doubt_order_of_texts
+from streamweave_lab.graph.values.comparing import doubt_order_of_texts
+from streamweave_lab.graph.values.ordering import UnorderedError, check_order, check_orders
 from streamweave_lab.operators.copies import (
     PIECE,
     TooLargeError,
@@ -37,7 +38,6 @@ from streamweave_lab.operators.looking.so_far import so_far
 from streamweave_lab.operators.tabular import Tabular
 from streamweave_lab.operators.value_shapes import SCALARS
 from streamweave_lab.operators.windows.folds import Fold
-from streamweave_lab.operators.windows.ordering import UnorderedError, check_order, check_orders
 from streamweave_lab.operators.windows.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.several import combined, refuse_uncalled
 

@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.operators.windows.ordering import UnorderedError, check_order, check_orders
+from streamweave_lab.graph.values.ordering import UnorderedError, check_order, check_orders
 from tests.messages import wording
 
 

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.names.on_rows import condition_of, function_of
 from streamweave_lab.graph.values.casting import TYPES
+from streamweave_lab.graph.values.comparing import member_of
 from streamweave_lab.graph.values.missing import is_missing
-from streamweave_lab.graph.values.order import member_of
 from streamweave_lab.showing import show
 
 Function = Callable[[Any], Any]

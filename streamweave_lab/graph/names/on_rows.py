@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.graph.names.fields import field_reader
 from streamweave_lab.graph.values.calculating import bits_of, calculated, rounded
 from streamweave_lab.graph.values.casting import cast_value
+from streamweave_lab.graph.values.comparing import compared, comparer, doubt_order_of_texts, is_order, truth_of
 from streamweave_lab.graph.values.doubts import doubt
 from streamweave_lab.graph.values.equality import float32_of, settled
 from streamweave_lab.graph.values.kinds import GIVE_TYPES, as_written, is_numeral
-from streamweave_lab.graph.values.order import compared, comparer, doubt_order_of_texts, is_order, truth_of
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:

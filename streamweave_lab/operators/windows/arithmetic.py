@@ -13,9 +13,9 @@ from math import sqrt
 from operator import add, ge, gt, lt, or_
 from typing import Any, NamedTuple
 
+from streamweave_lab.graph.values.comparing import doubt_order_of_texts
 from streamweave_lab.graph.values.kinds import alike
-from streamweave_lab.graph.values.order import doubt_order_of_texts
-from streamweave_lab.operators.windows.ordering import check_order, check_orders
+from streamweave_lab.graph.values.ordering import check_order, check_orders
 from streamweave_lab.showing import show
 
 

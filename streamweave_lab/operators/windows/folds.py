@@ -19,9 +19,9 @@ from streamweave_lab.graph.functions import check_function
 from streamweave_lab.graph.names.expressions import Expression
 from streamweave_lab.graph.names.picking import Names, expression_of, may_be_mistaken_text, names_of, picker
 from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.graph.values.ordering import NotANumberError, check_order, check_orders, is_nan
 from streamweave_lab.operators.windows import arithmetic
 from streamweave_lab.operators.windows.arithmetic import Arithmetic
-from streamweave_lab.operators.windows.ordering import NotANumberError, check_order, check_orders, is_nan
 from streamweave_lab.showing import show
 
 I = TypeVar("I", contravariant=True, bound=Any)  # noqa: E741 - the item, as in Step[I, O]
