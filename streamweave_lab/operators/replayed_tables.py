@@ -161,7 +161,7 @@ def _cells(array: Any) -> list[Any]:
     import numpy as np
     import pandas as pd
 
-    if isinstance(array.dtype, pd.ArrowDtype) and array.dtype.pyarrow_dtype.num_fields:
+    if isinstance(array.dtype, pd.ArrowDtype) and array.dtype.type is dict:
         return list(array.__arrow_array__().to_pylist())  # NumPy would make floats of whole numbers beside a gap
     cells: list[Any] = (array if isinstance(array, np.ndarray) else np.asarray(array.astype(object))).tolist()
     if not isinstance(array, np.ndarray) and any(issubclass(kind, np.generic) for kind in set(map(type, cells))):
