@@ -220,7 +220,7 @@ def _compared(expression: Expression, one: Vector, other: Vector) -> Array:
         if "float" in (one.kind, other.kind):
             _check_exact(one, other)
         if one.kind == "float" and (float32 := float32_of(constant)) is not None:
-            values = np.where(values == float32, constant, values)
+            values = np.where(values == float32, other.values, values)
     elif one.kind != other.kind or one.is_cut or other.is_cut:
         raise TypeError
     compared: Array = compare(values, other.values)

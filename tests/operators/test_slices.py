@@ -166,10 +166,16 @@ def test_a_value_that_cannot_be_compared_with_an_earlier_slice_is_refused_alone(
 
 
 def test_a_merge_that_raises_refuses_only_the_panes_that_need_it() -> None:
-    how = sw.fold(0, add, merge=lambda one, other: one + other + 0 // other)
+    how = sw.fold(0, add, merge=lambda one, other: one + other + 0 // (other or not one))
     drive = Drive(sw.Window("w", how, sw.Sliding(seconds=2, every=1))).batch([1, 0, 2], [0.0, 1.0, 2.0]).finish()
     assert [(each.item.start, type(each.error)) for each in drive.failures] == [(0, ZeroDivisionError)]
     assert ([each.value for each in drive.out["out"]], drive.node.holds) == ([1, 2, 2], 0)
+
+
+def test_a_fold_that_does_not_begin_with_nothing_begins_once_in_each_window() -> None:
+    how = sw.fold(100, add, merge=add)
+    drive = Drive(sw.Window("w", how, sw.Sliding(seconds=2, every=1))).batch([1, 2], [0.0, 1.0]).finish()
+    assert [each.value for each in drive.out["out"]] == [101, 103, 102]
 
 
 def test_a_fold_that_collects_items_has_them_in_the_order_in_which_they_arrived() -> None:

@@ -90,7 +90,8 @@ def fold(initial: V, f: Callable[[V, S], V], *, merge: Callable[[V, V], V] | Non
     again, as with `early` or `allowed_lateness`, a copy is sent, so a result does not change after it was sent.
 
     `merge(first, second)` combines the values of two sessions that become one. Without it, sessions keep their items,
-    and go through them again in the order in which they arrived. Other windows do not need it.
+    and go through them again in the order in which they arrived. If `initial` is a number or a tuple of numbers that
+    changes nothing in a merge, sliding windows use it too: they fold each item once, and merge slices in time order.
     """
     check_function("sw.fold()", "f", f, needed=True)
     check_function("sw.fold()", "merge", merge)

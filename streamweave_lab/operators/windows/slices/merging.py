@@ -35,7 +35,18 @@ def merges_slices(how: object) -> bool:
     """
     if not isinstance(how, Fold) or how.merge is None:
         return False
-    return all(part.plain or part.check is not None or _are_numbers(part.initial) for part in _parts(how))
+    return all(map(_can_be_sliced, _parts(how)))
+
+
+def _can_be_sliced(part: Fold[Any, Any]) -> bool:
+    if part.name not in ("", "fold"):
+        return part.plain or part.check is not None or _are_numbers(part.initial)
+    if part.merge is None or not _are_numbers(part.initial):
+        return False
+    try:  # each slice begins with `initial`, so a total that begins with 100 would get that many times
+        return bool(part.merge(part.initial, part.initial) == part.initial)
+    except user_failure():
+        return False
 
 
 class Merging(NamedTuple):
