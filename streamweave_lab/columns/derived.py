@@ -60,6 +60,8 @@ def assigned(columns: Columns, expressions: Mapping[str, Expression], new_row: N
     for name, expression in expressions.items():
         made = made | {name: _calculated(expression, columns)}
         names = names | {name: None}
+        if expression.symbol == "fill_null" and made[name]().kind == "float":
+            new_rows = partial(_with_floats, new_rows, name)
         columns = Columns(DerivedBlock(parent, names, made, new_rows if name == last else _not_yet))
     return columns
 
@@ -100,6 +102,15 @@ def _rows(parent: Columns, new_rows: Callable[..., list[Any]], indexes: Sequence
 
 def _each(new_row: NewRow, rows: list[Any], _indexes: Sequence[int]) -> list[Any]:
     return list(map(new_row, rows))
+
+
+def _with_floats(new_rows: Callable[..., list[Any]], name: str, rows: list[Any], indexes: Sequence[int]) -> list[Any]:
+    """Give a whole number that fills a gap the type of its column, because sinks take types from the first row."""
+    made = new_rows(rows, indexes)
+    for row in made:
+        if type(row[name]) is int:
+            row[name] = float(row[name])
+    return made
 
 
 def _not_yet(_rows: list[Any], _indexes: Sequence[int]) -> NoReturn:

@@ -225,6 +225,8 @@ class Execution:
             self.events.add("config.differs", resume.differs, level="warning")
         if resume is not None and resume.closed:
             self.events.add("run.windows_closed", resume.closed)
+            for state in core.states:
+                state.was_cut_short = True
         for event, said, level, about in resume.way_back.events() if resume and resume.way_back else ():
             self.events.add(event, said, level=level, node=about)
         for event, node, gap in () if resume is None or resume.way_back else gaps_of(core, resume):

@@ -89,6 +89,9 @@ class NodeRunner:
     finished_earlier = False
     """Whether the node had met such a barrier in the run that has handed over its state."""
 
+    was_cut_short = False
+    """Whether the run resumes from an end or a drain, at which open windows were sent."""
+
     taken_earlier = 0
     """The part of `items_in` that a shard had counted before it was taken over."""
 

@@ -19,7 +19,7 @@ from streamweave_lab.engine.core.watermarks import Watermarker
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.event_time import UNITS
-from streamweave_lab.graph.names.times import changing_zone_of, named_time_of
+from streamweave_lab.graph.names.times import changing_zone_of, has_own_zone, named_time_of
 from streamweave_lab.graph.number_dates import date_advice, likely_format
 from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.own_names import declares
@@ -220,7 +220,7 @@ class SourceRunner(NodeRunner):
                 if self.watermarker.rows_behind:
                     self._tell_of_rows_behind()
                 if self._changing_zone is not None and entry.times:
-                    self._look_for_repeated_hour(self._changing_zone, entry.times)
+                    self._look_for_repeated_hour(self._changing_zone, entry.items, entry.times)
                 if self._calendar_doubts and entry.times:
                     for window, event, said in self._calendar_doubts.warnings(entry.items, entry.times):
                         self.core.report(event, said, level="warning", node=window)
@@ -256,9 +256,11 @@ class SourceRunner(NodeRunner):
             advice = date_advice(*found, field, takes_format=getattr(self.source, "_takes_date_format", False))
             self.core.report("source.time_unit", f"{self.node.name}: {advice}", level="warning", node=self.node.name)
 
-    def _look_for_repeated_hour(self, zone: tzinfo, times: list[float]) -> None:
+    def _look_for_repeated_hour(self, zone: tzinfo, items: list[Any], times: list[float]) -> None:
         if (time := first_repeated(zone, times)) is not None:
             self._changing_zone = None
+            if has_own_zone(self.source.time, items[times.index(time)]):
+                return
             said = (
                 f"{self.node.name}: the time {datetime.fromtimestamp(time, zone):%Y-%m-%d %H:%M} came twice in {zone}, "
                 f"because the clocks went back. Times without a zone count as the first, so those of the second hour "

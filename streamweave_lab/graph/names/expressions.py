@@ -135,7 +135,12 @@ class Expression:
         return Expression("cast", self, to.__name__)
 
     def fill_null(self, value: Any) -> Expression:
-        """Return `value`, a constant or an expression, where this one is missing. Raises: GraphError for None."""
+        """Return `value`, a constant or an expression, where this one is missing.
+
+        Single rows do not show the type of their column, so fill floats with 0.0 rather than 0.
+
+        Raises: GraphError for None.
+        """
         if not isinstance(value, Expression) and (is_missing(value) or callable(value)):
             raise GraphError(f"{_inner(self)}.fill_null() needs a value or an expression, not {show(value, 80)}")
         return Expression("fill_null", self, _operand(value))

@@ -14,10 +14,18 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.graph.names.fields import field_reader
 from streamweave_lab.graph.values.calculating import bits_of, calculated, rounded
 from streamweave_lab.graph.values.casting import cast_value
-from streamweave_lab.graph.values.comparing import compared, comparer, doubt_order_of_texts, is_order, truth_of
+from streamweave_lab.graph.values.comparing import (
+    compared,
+    compared_texts,
+    comparer,
+    doubt_order_of_texts,
+    is_order,
+    may_be_misordered,
+    truth_of,
+)
 from streamweave_lab.graph.values.doubts import doubt
 from streamweave_lab.graph.values.equality import float32_of, settled
-from streamweave_lab.graph.values.kinds import GIVE_TYPES, as_written, is_numeral
+from streamweave_lab.graph.values.kinds import GIVE_TYPES, as_written, is_numeral, time_in
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
@@ -196,14 +204,16 @@ def _bits_or_logic(expression: Expression) -> Function:
 
 def _comparing(expression: Expression) -> Operator:
     owner, compare, last = repr(expression), COMPARISONS[expression.symbol], expression.operands[1]
-    doubts_texts = is_order(compare) and not is_meant_as_text(expression)
+    is_text = is_meant_as_text(expression)
     with_constant = comparer(owner, compare, last.operands[0]) if last.symbol == "value" else None
 
     def apply(one: Any, other: Any) -> Any:
         if type(one) is str and type(other) is str:
-            if doubts_texts:
+            if is_text:
+                return compare(one, other)
+            if is_order(compare) and time_in(one) is None:
                 doubt_order_of_texts(owner, one, other)
-            return compare(one, other)
+            return compared_texts(compare, one, other)
         return compared(owner, compare, one, other) if with_constant is None else with_constant(one)
 
     return apply
@@ -238,7 +248,8 @@ def _plainly_compared(compare: Operator, constant: Any) -> tuple[type, ...]:
     if type(constant) in _NUMBERS:
         return _NUMBERS
     if type(constant) is str:
-        return () if is_order(compare) and is_numeral(constant) else (str,)
+        is_ambiguous = time_in(constant) is not None or (is_order(compare) and may_be_misordered(constant))
+        return () if is_ambiguous else (str,)
     return (bool,) if type(constant) is bool else ()
 
 

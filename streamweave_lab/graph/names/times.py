@@ -75,6 +75,15 @@ def changing_zone_of(f: object) -> tzinfo | None:
     return zone
 
 
+def has_own_zone(f: object, item: Any) -> bool:
+    """Return whether a source's `time` names one field, in which an item has a time that does not need `zone=`."""
+    named = named_time_of(f)
+    if named is None or named.expression.symbol == "tuple":
+        return False
+    moment = _moment(named.expression.function(item))
+    return not isinstance(moment, datetime) or moment.tzinfo is not None
+
+
 def named_time_of(f: object) -> NamedTime | None:
     """Return the field and zone of a source's `time`; None if it is a function of the user's."""
     found = getattr(f, "__dict__", {}).get("named_time")

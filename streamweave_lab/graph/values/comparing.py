@@ -22,6 +22,8 @@ from streamweave_lab.graph.values.kinds import (
     is_numeral,
     kind_of_value,
     never_equal,
+    number_in,
+    time_in,
 )
 
 Compare = Callable[[Any, Any], Any]
@@ -75,14 +77,42 @@ def member_of(owner: object, constants: frozenset[Any]) -> Callable[[Any], bool]
     return is_in
 
 
+def compared_texts(compare: Compare, one: str, other: str) -> Any:
+    """Return `compare(one, other)`. Two ISO texts are compared as times, because JSON has no other form for those.
+
+    If only the first has a zone, the second is in that zone.
+    """
+    second = time_in(other)
+    first = None if second is None else time_in(one)
+    if first is None or second is None or (first.tzinfo is None and second.tzinfo is not None):
+        return compare(one, other)
+    return compare(first, _moment_like(first, second))
+
+
+def may_be_misordered(value: object) -> bool:
+    """Return whether `doubt_order_of_texts` may warn of this value."""
+    return number_in(value) is not None or _instant_in(value) is not None
+
+
 def doubt_order_of_texts(owner: object, one: Any, other: Any) -> None:
-    """Warn if two texts are in another order than the numbers that they stand for."""
-    if is_numeral(one) and is_numeral(other) and (one < other) != (Decimal(one) < Decimal(other)):
-        doubt(
-            "data.numbers_as_text",
-            f'{owner} orders numbers as text, in which "9" is greater than "10"; {GIVE_TYPES}, '
-            f"or write .cast(str) if text is meant",
-        )
+    """Warn if two texts are in another order than the numbers or the instants that they show."""
+    if _is_misordered(number_in, one, other):
+        remedy = GIVE_TYPES if is_numeral(one) else "make numbers of them in a function, without their signs and commas"
+        said = f'{owner} orders numbers as text, in which "9" is greater than "10"; {remedy}'
+        doubt("data.numbers_as_text", f"{said}, or write .cast(str) if text is meant")
+    elif _is_misordered(_instant_in, one, other):
+        doubt("data.times_as_text", f"{owner} orders times as text, although their offsets differ; add .cast(datetime)")
+
+
+def _is_misordered(meaning_of: Callable[[object], Any], one: Any, other: Any) -> bool:
+    first = meaning_of(one)
+    second = None if first is None else meaning_of(other)
+    return second is not None and (one < other) != (first < second)
+
+
+def _instant_in(text: object) -> datetime | None:
+    moment = time_in(text)
+    return None if moment is None or moment.tzinfo is None else moment
 
 
 def truth_of(owner: object, value: Any) -> bool:

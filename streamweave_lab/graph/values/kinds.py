@@ -12,10 +12,12 @@ from typing import Any
 NUMBER, TEXT, TRUTH = "number", "text", "truth value"
 LOCAL_TIME, INSTANT = "time without a zone", "time with a zone"
 
-GIVE_TYPES = "give the column its type, with types= of a file or with .cast(float)"
+GIVE_TYPES = "give the column its type, with types= of a file or with a cast such as .cast(float)"
 """The remedy for text that stands for something else."""
 
 _NUMERAL = re.compile(r"\s*[+-]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][+-]?[0-9]{1,4})?\s*")
+_AMOUNT = re.compile(r"\s*([+-]?)[$€£¥]? ?([0-9]{1,3}(?:,[0-9]{3})+|[0-9]+)(\.[0-9]+)? ?[$€£¥%]?\s*")
+_ISO_DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _KINDS: tuple[tuple[Any, str], ...] = (
     (str, TEXT),
     (bool, TRUTH),
@@ -59,6 +61,26 @@ def _with_article(kind: str) -> str:
 def is_numeral(value: object) -> bool:
     """Return whether a value is the text of a number."""
     return isinstance(value, str) and _NUMERAL.fullmatch(value) is not None
+
+
+def number_in(text: object) -> Decimal | None:
+    """Return the number that a text shows, also as "$1,200.50" or "45%"; None for any other value."""
+    if not isinstance(text, str):
+        return None
+    if is_numeral(text):
+        return Decimal(text)
+    found = _AMOUNT.fullmatch(text)
+    return None if found is None else Decimal("".join(filter(None, found.groups())).replace(",", ""))
+
+
+def time_in(text: object) -> datetime | None:
+    """Return the time that ISO text such as "2024-03-01 12:00" shows; None for any other value."""
+    if not isinstance(text, str) or not _ISO_DATE.match(text):
+        return None
+    try:
+        return datetime.fromisoformat(text)
+    except ValueError:
+        return None
 
 
 def as_written(number: float) -> Decimal:

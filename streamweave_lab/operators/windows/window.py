@@ -45,6 +45,7 @@ from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Se
 from streamweave_lab.operators.windows.slices.merging import merges_slices
 from streamweave_lab.operators.windows.slices.state import SlicedState
 from streamweave_lab.operators.windows.sliding import MANY, SlidingState
+from streamweave_lab.operators.windows.split_results import warn_of_split_result
 from streamweave_lab.operators.windows.tumbling import TumblingState
 from streamweave_lab.operators.windows.window_state import Pane, WindowOptions, WindowState
 from streamweave_lab.showing import show
@@ -291,15 +292,18 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Put each item into its panes."""
-        self._expect(batch.items)
+        self._expect(batch.items, batch.times)
         self._state.take(batch)
         if self._order and batch.times:
             self._order.watch(batch.items, batch.times)
 
-    def _expect(self, items: Sequence[Any]) -> None:
+    def _expect(self, items: Sequence[Any], times: Sequence[float] | None) -> None:
         if self._resumed:
             self._resumed = False
-            self._state.keep_closed(getattr(self._outbox, "promised", -math.inf))
+            promised = getattr(self._outbox, "promised", -math.inf)
+            self._state.keep_closed(promised)
+            if times and getattr(self._outbox, "was_cut_short", False):
+                warn_of_split_result(self, self._size, times[0], promised)
         if self._state.rows:
             self._state.rows.learn(items)
         if self._early is not None and self._early_at is None:
@@ -315,7 +319,7 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
         if (rows := quicker_as_rows(self._state, columns, times)) is not None:
             self.on_batch("in", rows)
             return
-        self._expect(columns)
+        self._expect(columns, times)
         take_columns(self._state, columns, times)
         if self._order:
             watch_columns(self._order, columns, times)

@@ -174,6 +174,36 @@ def test_numbers_and_blank_text_can_be_cast_to_dates():
     assert [c("a").cast(date)({"a": each}) for each in (20240301, "2024-03-01", " ")] == [date(2024, 3, 1)] * 2 + [None]
 
 
+def test_iso_texts_are_compared_as_times():
+    rows = [{"at": f"2024-07-01T{hour:02}:00:00+02:00"} for hour in (8, 12, 15)]
+    assert results(rows, sw.Map("it", c("at") >= "2024-07-01 12:00")) == ([False, True, True], [])
+    assert results(rows, sw.Map("it", c("at") == "2024-07-01T10:00Z")) == ([False, True, False], [])
+
+
+@pytest.mark.parametrize("given", [list, pd.DataFrame])
+@pytest.mark.parametrize(
+    ("texts", "words"),
+    [
+        (["$1,200.50", "$3.00"], "make numbers of them in a function"),
+        (["9%", "45%"], "make numbers of them in a function"),
+        (["2024-10-27T02:50+02:00", "2024-10-27T02:10+01:00"], "add .cast(datetime)"),
+    ],
+)
+def test_amounts_and_times_that_are_ordered_as_text_get_a_warning(given, texts, words):
+    most = sw.Window("it", {"most": sw.max("text")}, sw.Tumbling("1min"))
+    _, [said] = results(given([{"at": 1, "text": text} for text in texts]), most, time="at")
+    assert words in said
+
+
+def test_a_whole_number_that_fills_a_column_of_floats_becomes_a_float():
+    rows, _ = results(pd.DataFrame({"tax": [None, 2.5]}), sw.Assign("it", tax=c("tax").fill_null(0)))
+    assert repr(rows) == "[{'tax': 0.0}, {'tax': 2.5}]"
+
+
+def test_times_with_an_offset_get_no_warning_of_the_repeated_hour():
+    assert results([{"at": at.isoformat()} for at in NIGHT], time="at", zone="Europe/Berlin")[1] == []
+
+
 OPTIONAL = [{"at": 1}, {"at": 2, "temp": 20.0, "place": {"city": "Ulm"}}, {"at": 3, "place": {}}]
 
 

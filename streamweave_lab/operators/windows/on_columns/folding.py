@@ -20,7 +20,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.names.expressions import Expression
 from streamweave_lab.graph.names.picking import expression_of, may_be_mistaken_text
 from streamweave_lab.graph.on_columns import NeedsRows
-from streamweave_lab.graph.values.kinds import is_numeral
+from streamweave_lab.graph.values.comparing import may_be_misordered
 from streamweave_lab.operators.windows.folds import Fold
 
 
@@ -191,8 +191,8 @@ def _ordered(values: _Values) -> Array:
         return vector.values
     found, codes = distinct_of(vector.values)
     labels = [vector.labels[code] for code in found.tolist()]
-    if may_be_mistaken_text(values.expression.function) and any(map(is_numeral, labels)):
-        raise ValueError  # rows warn if the order of such texts is not that of their numbers
+    if may_be_mistaken_text(values.expression.function) and any(map(may_be_misordered, labels)):
+        raise ValueError  # rows warn if the order of such texts is not that of their numbers or instants
     ranks: Array = np.argsort(sorted(range(len(labels)), key=labels.__getitem__))[codes]
     return ranks
 
