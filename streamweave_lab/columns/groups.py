@@ -52,18 +52,22 @@ class Groups:
 
     def divided_by(self, vector: Vector) -> Groups:
         """Divide each group by the values of a vector. Missing values are a group of their own."""
-        codes, bound = _codes(vector)
-        if len(self.first_rows) > 1:
-            codes = self.of_row * bound + codes
-        return Groups.of_codes(codes, len(self.first_rows) * bound)
+        return _divided(self.of_row, len(self.first_rows), [vector])
 
 
 def by_key(groups: Groups, key: Expression, columns: Columns) -> tuple[Groups, list[Any]]:
     """Divide groups by a key. Return them, and the key of each. Raises: NeedsRows."""
+    return by_code_and_key(groups.of_row, len(groups.first_rows), key, columns)
+
+
+def by_code_and_key(codes: Array, bound: int, key: Expression | None, columns: Columns) -> tuple[Groups, list[Any]]:
+    """Group rows by whole numbers below `bound` and by a key. Return the groups, and their keys. Raises: NeedsRows."""
+    if key is None:
+        groups = Groups.of_codes(codes, bound)
+        return groups, [None] * len(groups.first_rows)
     parts: tuple[Expression, ...] = key.operands if key.symbol == "tuple" else (key,)
     vectors = [values_of(part, columns) for part in parts]
-    for vector in vectors:
-        groups = groups.divided_by(vector)
+    groups = _divided(codes, bound, vectors)
     values = [values_at(groups.first_rows, *each, columns) for each in zip(vectors, parts, strict=True)]
     return groups, list(zip(*values, strict=True)) if key.symbol == "tuple" else values[0]
 
@@ -73,6 +77,13 @@ def values_at(rows: Array, vector: Vector, expression: Expression, columns: Colu
     if vector.kind in ("instant", "local time"):  # only the rows know the class and the zone of a time
         return list(map(expression.function, columns.at(rows)))
     return vector.at(rows).tolist()
+
+
+def _divided(codes: Array, bound: int, vectors: list[Vector]) -> Groups:
+    """Group rows by `codes` and by the values of one or more vectors."""
+    own, own_bound = _codes(vectors[0])
+    groups = Groups.of_codes(own if bound == 1 else codes * own_bound + own, bound * own_bound)
+    return _divided(groups.of_row, len(groups.first_rows), vectors[1:]) if vectors[1:] else groups
 
 
 def _codes(vector: Vector) -> tuple[Array, int]:

@@ -13,7 +13,7 @@ import pyarrow as pa
 
 from streamweave_lab.columns.batch import BLOCK_ROWS, Columns
 from streamweave_lab.columns.derived import DerivedBlock, names_in
-from streamweave_lab.columns.groups import Groups, by_key
+from streamweave_lab.columns.groups import by_code_and_key
 from streamweave_lab.columns.vector import Array, Vector, vector_of
 from streamweave_lab.graph.names.expressions import Expression
 from streamweave_lab.graph.on_columns import NeedsRows
@@ -76,7 +76,7 @@ class ColumnLookup:
             low, high = int(first.values.min()) // 256 * 256, (int(first.values.max()) // 256 + 1) * 256
             if high - low <= len(columns):
                 return range(low, high), first.values - low, missing
-        groups, keys = by_key(Groups.of_codes(np.zeros(len(columns), int), 1), self._key, columns)
+        groups, keys = by_code_and_key(np.zeros(len(columns), int), 1, self._key, columns)
         return keys, groups.of_row, missing
 
     def _places_of(self, keys: Sequence[Any]) -> Array:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from math import inf
 from typing import Any
 
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
-from streamweave_lab.columns.groups import Groups, by_key
+from streamweave_lab.columns.groups import Groups, by_code_and_key
 from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.names.picking import expression_of
@@ -35,11 +35,14 @@ def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
         kept = np.flatnonzero(~is_behind)
         on_time, interval = columns.at(kept), interval[kept]
     if len(on_time):
-        groups = Groups.of_codes(interval, len(bounds))
-        opened = [windows.at(bounds[index][0]) for index in interval[groups.first_rows].tolist()]
-        add_to_panes(state, on_time, groups, opened)
-        for window, count in zip(opened, groups.sizes.tolist(), strict=True):
-            window.held += count
+        groups, keys = by_code_and_key(interval, len(bounds), expression_of(state.options.key), on_time)
+        of_group = interval[groups.first_rows]
+        indexes = of_group.tolist()
+        opened = {index: windows.at(bounds[index][0]) for index in dict.fromkeys(indexes)}
+        _fold_groups(state, on_time, groups, keys, [opened[index] for index in indexes])
+        counts = np.bincount(of_group, groups.sizes)
+        for index, window in opened.items():
+            window.held += int(counts[index])
         state.node.holds += len(on_time)
     if len(behind) and state.options.allowed_lateness:
         state.take_behind(list(columns.at(behind)), seconds[behind].tolist())
@@ -96,17 +99,21 @@ def _interval_after(before: float, time: float, around: _Around) -> tuple[float,
 
 def add_to_panes(state: EventTimeState, columns: Columns, by_window: Groups, windows: list[OpenWindow]) -> None:
     """Add each row to the pane of its key. `windows` has the window of each group. Raises: NeedsRows."""
-    groups, keys, panes_of = by_window, [None] * len(windows), [window.panes for window in windows]
-    indexes: Sequence[int] = range(len(windows))
-    if (key := expression_of(state.options.key)) is not None:
-        groups, keys = by_key(by_window, key, columns)
-        indexes = by_window.of_row[groups.first_rows].tolist()
-        panes_of = [panes_of[index] for index in indexes]
-    touchers = [None if window.table is None else window.table.toucher() for window in windows]
-    if any(touchers):
-        for index, each in zip(indexes, keys, strict=True):
-            if touch := touchers[index]:
+    groups, keys = by_code_and_key(by_window.of_row, len(windows), expression_of(state.options.key), columns)
+    indexes = by_window.of_row[groups.first_rows].tolist()
+    _fold_groups(state, columns, groups, keys, [windows[index] for index in indexes])
+
+
+def _fold_groups(
+    state: EventTimeState, columns: Columns, groups: Groups, keys: list[Any], windows: list[OpenWindow]
+) -> None:
+    """Add the rows of each group to the pane with its key and window. Raises: NeedsRows."""
+    touchers = {window: window.table.toucher() for window in dict.fromkeys(windows) if window.table is not None}
+    if any(touchers.values()):
+        for window, each in zip(windows, keys, strict=True):
+            if touch := touchers.get(window):
                 touch(each)
+    panes_of = [window.panes for window in windows]
     before = [panes[key] for panes, key in zip(panes_of, keys, strict=True)]
     for panes, each, after in zip(panes_of, keys, folded(state.fold, before, groups, columns), strict=True):
         panes[each] = after
