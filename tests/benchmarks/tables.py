@@ -139,9 +139,10 @@ def _in_other_python(python: str, script: str, expected: Rows, *paths: Path) -> 
     return float(found["seconds"]) / ROWS * 1e6
 
 
-def _peers(text: Path, packed: Path, expected: Rows) -> dict[str, float]:
+def _peers(folder: Path) -> dict[str, float]:
     """Measure the peers that are there, once."""
-    times = {}
+    text, packed = jobs.write_tables(folder, ROWS)
+    times, expected = {}, jobs.with_polars(text)
     if find_spec("bytewax"):
         from tests.benchmarks.peer_bytewax import sensors
 
@@ -149,7 +150,7 @@ def _peers(text: Path, packed: Path, expected: Rows) -> dict[str, float]:
     if python := os.environ.get(PATHWAY) or (find_spec("pathway") and sys.executable):
         times["CSV, Pathway"] = _in_other_python(python, "peer_pathway.py", expected, text)
     if python := os.environ.get(FLINK):
-        tiny_text, tiny_packed = jobs.write_tables(text.parent, 100)
+        tiny_text, tiny_packed = jobs.write_tables(folder, 100)
         times["CSV, Flink"] = _in_other_python(python, "peer_flink.py", expected, text, tiny_text)
         times["Parquet, Flink"] = _in_other_python(python, "peer_flink.py", expected, packed, tiny_packed)
     return times
@@ -182,9 +183,9 @@ def _times(folder: Path, rounds: int) -> dict[str, list[float]]:
     for way in (ways(*few) | sliding_ways(*few) | shop_ways(*shop.write_tables(folder, 10_000))).values():
         way()  # so that no import is measured
     readings, sales = jobs.write_tables(folder, ROWS), shop.write_tables(folder, ROWS)
-    sparse, expected = jobs.write_tables(folder, SPARSE_ROWS), jobs.with_polars(readings[0])
+    sparse = jobs.write_tables(folder, SPARSE_ROWS)
     measured = [
-        (ways(*readings), ROWS, expected),
+        (ways(*readings), ROWS, jobs.with_polars(readings[0])),
         (sliding_ways(*readings), ROWS, jobs.sliding_with_polars(readings[0])),
         (shop_ways(*sales), ROWS, shop.with_polars(sales[0])),
         (sparse_ways(*sparse), SPARSE_ROWS, jobs.with_polars(sparse[0], "3s")),
@@ -193,7 +194,7 @@ def _times(folder: Path, rounds: int) -> dict[str, list[float]]:
     for each in measured * rounds:  # the ways take turns, so that all meet the same noise
         for name, time in _timed(*each).items():
             times[name].append(time)
-    return times | _lateness(readings, sales) | {name: [time] for name, time in _peers(*readings, expected).items()}
+    return times | _lateness(readings, sales)
 
 
 def _memory() -> list[Result]:
@@ -223,6 +224,7 @@ def measure(rounds: int) -> list[Result]:
     told("tables")
     with TemporaryDirectory() as folder:
         times = alone("tables", "times", folder, rounds)
+        times |= {name: [time] for name, time in alone("tables", "peers", folder).items()}
     if "CSV, Bytewax" not in times:
         show("Bytewax is left out, because it is not installed.")
     for peer, variable in (("Pathway", PATHWAY), ("Flink", FLINK)):
@@ -241,6 +243,8 @@ if __name__ == "__main__":
     task, place = sys.argv[1], Path(sys.argv[2])
     if task == "times":
         answer(_times(place, int(sys.argv[3])))
+    elif task == "peers":
+        answer(_peers(place))
     elif task == "peak":
         answer({"peak": _peak(place, sys.argv[3])})
     else:
