@@ -10,7 +10,7 @@ from tests.judge.questions import joins, steps, windows
 from tests.judge.questions.aggregates import draw_aggregates, draw_key
 from tests.judge.questions.question import Question
 from tests.judge.questions.sources import begin
-from tests.judge.saving import Format, draw_format
+from tests.judge.saving import WITH_COLUMNS, Format, draw_format
 from tests.judge.tables import Table, draw_setting, draw_table
 from tests.judge.troubles import TROUBLES, Trouble
 
@@ -44,7 +44,8 @@ def draw_case(seed: int) -> Case:
 
 
 def _clean_question(dice: Random) -> Question:
-    question, saved = Question(dice, draw_setting(dice)), draw_format(dice)
+    question = Question(dice, draw_setting(dice))
+    saved = dice.choice(WITH_COLUMNS) if dice.random() < 0.4 else draw_format(dice)
     table = draw_table(dice, "sales", question.setting, lacks=saved.lacks)
     shapes = {_without_windows: 5, _with_two_streams: 5, _with_windows: 10, _with_empty_panes: 2, _with_corrections: 2}
     dice.choices([*shapes], [*shapes.values()])[0](question, table, saved)

@@ -219,6 +219,9 @@ FOLDERS = (
     Format(as_csv_partitions, "CSV", _NOT_IN_CSV, keeps_order=False),
     Format(as_csv_folder, "CSV", _NOT_IN_CSV, keeps_order=False),
 )
+WITH_COLUMNS = tuple(
+    each for each in (*IN_MEMORY, *FILES, *FOLDERS) if "dicts" not in each.save.__name__ and each.source != "JSONLines"
+)
 
 
 def draw_format(dice: Random) -> Format:

@@ -58,6 +58,7 @@ EXPRESSIONS = {
     "float32 is calculated as float64": (col("share") * 3, 0.30000000447034836, "share * 3", 0.30000001192092896),
     "a quotient of decimals is a decimal": (col("price") / 4, Decimal("0.25"), "price / 4", 0.25),
     "a constant such as 0.1 is a float": (col("n") * 0.1, -0.7000000000000001, "n * 0.1", Decimal("-0.7")),
+    "fill_null keeps the type of its value": (col("nothing").fill_null("7"), "7", "coalesce(\"nothing\", '7')", 7),
     "+ joins texts": (col("word") + col("word"), "aa", "word + word", REFUSED),
     "dates differ by a duration": (col("day") - col("day"), timedelta(), "day - day", 0),
     "columns of 0 and 1 are conditions too": (col("zero") & col("nothing"), 0, 'zero & "nothing"', None),

@@ -94,6 +94,10 @@ def _as_double(term: Term) -> str:
     return f"{term.sql}::DOUBLE"
 
 
+def _in_float64(term: Term) -> Term:
+    return term._replace(sql=_as_double(term), kind="float") if term.kind == "float32" else term
+
+
 def _calculated(question: Question, depth: int) -> Term | None:
     dice, one, other = question.dice, number(question, depth), number(question, 0)
     if not one or not other:
@@ -147,7 +151,7 @@ def _whole(question: Question, depth: int) -> Term | None:
 def _signed(question: Question, depth: int) -> Term | None:
     if not (one := number(question, depth)):
         return None
-    sql, kind = (_as_double(one), "float") if one.kind == "float32" else (one.sql, one.kind)
+    _, sql, kind = _in_float64(one)
     sign = question.dice.choice(("-", "abs"))
     return Term(f"({sign}({one.python}))", f"({sign}({sql}))", kind)
 
@@ -156,14 +160,15 @@ def _filled(question: Question, depth: int) -> Term | None:
     if not (one := number(question, depth)):
         return None
     constant = question.dice.choice(("0", "2", "0" if one.kind in ("int", "float32") else "0.5"))
-    other = question.dice.choice((any_column(question, one.kind), None)) or Term(constant, constant, one.kind)
+    python = f"Decimal('{constant}')" if one.kind == "decimal" else constant  # on purpose: it keeps its own type
+    other = question.dice.choice((any_column(question, one.kind), None)) or Term(python, constant, one.kind)
     return Term(f"{one.python}.fill_null({other.python})", f"coalesce({one.sql}, {other.sql})", one.kind)
 
 
 def _rounded(question: Question, depth: int) -> Term | None:
     if not (one := number(question, depth)):
         return None
-    sql, kind = (_as_double(one), "float") if one.kind == "float32" else (one.sql, one.kind)
+    _, sql, kind = _in_float64(one)
     digits = question.dice.choice((0, 0, 1, 2, -1))
     return Term(f"{one.python}.round({digits or ''})", f"round({sql}, {digits})", kind)
 
@@ -213,10 +218,8 @@ def _time(question: Question, depth: int) -> Term | None:
         return None
     way = dice.choice(("difference", "later", "cast", "filled"))
     if way == "filled":
-        other = dice.choice((any_column(question, one.kind), constant_for(question, one.kind)))
-        other_sql = f"{other.sql}::DATE" if one.kind == "date" and "(" not in other.python else other.sql
-        if one.kind != "date" or "datetime" not in other.python:
-            return Term(f"{one.python}.fill_null({other.python})", f"coalesce({one.sql}, {other_sql})", one.kind)
+        other = any_column(question, one.kind)
+        return Term(f"{one.python}.fill_null({other.python})", f"coalesce({one.sql}, {other.sql})", one.kind)
     if way == "difference":  # on purpose: that of two dates is a duration too, not a number of days
         other = any_column(question, one.kind)
         sql = f"to_microseconds(epoch_us({one.sql}) - epoch_us({other.sql}))"
@@ -259,7 +262,8 @@ def _compared(question: Question, depth: int) -> Term | None:
     other = constant_for(question, one.kind)
     if dice.random() < 0.35:
         comparable = next((kinds for kinds in (NUMBERS, ("date", "local")) if one.kind in kinds), (one.kind,))
-        other = any_column(question, *comparable) or other
+        if column := any_column(question, *comparable):
+            one, other = _in_float64(one), _in_float64(column)
     one, other = (one, other) if dice.random() < 0.85 else (other, one)
     python, sql = dice.choice([*_COMPARISONS.items()][: 2 if one.kind == "numeral" else None])
     return Term(f"({one.python} {python} {other.python})", f"({one.sql} {sql} {other.sql})", "bool")
