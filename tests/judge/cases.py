@@ -100,8 +100,12 @@ def _with_corrections(question: Question, table: Table, saved: Format) -> None:
 
 def _maybe_go_on_behind_window(question: Question) -> None:
     _add_row_steps(question, question.dice.choice((0, 0, 0, 1)))
-    if question.dice.random() < 0.2:
+    chance = question.dice.random()
+    if chance < 0.2:
         windows.window(question)
+    elif chance < 0.3 and len(question.inputs) == 1:
+        question.dice.choice((joins.join, joins.enrich))(question)
+        return
     _maybe_add_last_step(question, 0.15)
 
 

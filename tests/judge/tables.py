@@ -83,7 +83,7 @@ def draw_setting(dice: Random) -> Setting:
 
 
 def draw_length(dice: Random) -> int:
-    return LARGE if dice.random() < 0.02 else dice.choice((1, 4, 12, 12, 25, 25, 40))
+    return LARGE if dice.random() < 0.02 else dice.choice((1, 4, 12, 12, 25, 25, 25, 25, 40, 40))
 
 
 def draw_instants(dice: Random, setting: Setting, length: int, *, has_ties: bool, disorder: int) -> list[datetime]:

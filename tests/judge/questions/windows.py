@@ -91,6 +91,8 @@ def place_sliding(question: Question, every: float | None = None) -> str:
 
 def place_sessions(question: Question, key: Key) -> str:
     gap = draw_seconds(question)
+    if question.is_behind_window:  # a result counts as the end of its window
+        question.query(f"SELECT * REPLACE (_t + 1 AS _t) FROM {question.last}")
     by_time = f"{key.partition} ORDER BY _t"
     question.query(f"SELECT *, _t - lag(_t) OVER ({by_time}) >= {micros(gap)} AS _is_new FROM {question.last}")
     question.query(f"SELECT *, count(*) FILTER (_is_new) OVER ({by_time}) AS _session FROM {question.last}")
@@ -105,7 +107,7 @@ def place_any(question: Question, key: Key) -> str:
     way = question.dice.choice(("consecutive", "consecutive", "sliding", "sessions"))
     if way == "sliding":
         return place_sliding(question)
-    if way == "sessions" and not question.is_behind_window:  # a result's last instant is no whole microsecond
+    if way == "sessions":
         return place_sessions(question, key)
     return place(question, consecutive_size(question))
 
