@@ -61,10 +61,12 @@ EXPRESSIONS = {
     "fill_null keeps the type of its value": (col("nothing").fill_null("7"), "7", "coalesce(\"nothing\", '7')", 7),
     "+ joins texts": (col("word") + col("word"), "aa", "word + word", REFUSED),
     "dates differ by a duration": (col("day") - col("day"), timedelta(), "day - day", 0),
+    "~ means not": (~col("zero"), True, "~zero", -1),
     "columns of 0 and 1 are conditions too": (col("zero") & col("nothing"), 0, 'zero & "nothing"', None),
 }
 
 
+@pytest.mark.filterwarnings("ignore:.*inverts no bits")
 @pytest.mark.parametrize(("expression", "ours", "sql", "theirs"), EXPRESSIONS.values(), ids=EXPRESSIONS)
 def test_an_expression_differs_on_purpose(expression: Any, ours: Any, sql: str, theirs: Any) -> None:
     assert repr(in_a_graph(sw.Assign("assign", value=expression))) == repr(ours)

@@ -73,9 +73,9 @@ def _names(cause: str, message: str) -> bool:
 
 
 def _is_truly_absent(case: Case, message: str) -> bool:
-    """JSON has no list of its columns, so a name that a node never finds may as well be misspelt."""
+    """JSON, and a join's side without rows, have no list of columns. So a name that a node never finds may as well be misspelt."""
     found = re.search(r"(\w+): the field '(\w+)' was found in no item", message)
-    return bool(found) and case.mentions("as_sparse") and gets_no_value(case.question, *found.groups())
+    return bool(found) and case.mentions("as_sparse|flat=True") and gets_no_value(case.question, *found.groups())
 
 
 def compare(ours: list[Row], theirs: list[Row], kinds: dict[str, str]) -> list[str]:

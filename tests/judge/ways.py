@@ -33,7 +33,13 @@ from zoneinfo import ZoneInfo
 import streamweave_lab as sw
 from streamweave_lab import col
 """
-_FEWEST_ROWS = ("connectors.formats.csv.blocks.FEWEST_ROWS", "connectors.files.read.columnar.blocks._FEWEST_ROWS")
+_FEWEST_ROWS = (
+    "connectors.formats.csv.blocks.FEWEST_ROWS",
+    "connectors.files.read.columnar.blocks._FEWEST_ROWS",
+    "operators.windows.on_columns.few_rows.FEWEST_ROWS",
+    "operators.windows.on_columns.few_rows.FEWEST_COPIES",
+    "operators.windows.on_columns.sliding._ROWS_OF_A_PANE",
+)
 _BATCH_SIZES = (
     "engine.to_end._FIXED_BATCH",
     "cluster.virtual._BATCH",
@@ -120,7 +126,7 @@ def _listening(answer: Answer) -> Iterator[None]:
 
 @contextmanager
 def _like_large_tables(case: Case) -> Iterator[None]:
-    """Let a small table take the paths of a large one: several batches, and files as columns."""
+    """Let a small table take the paths of a large one: several batches, and columns although rows would be quicker."""
     with ExitStack() as patches:
         if len(case.question.inputs[0].table) < LARGE:
             for name, size in (dict.fromkeys(_FEWEST_ROWS, 1) | dict.fromkeys(_BATCH_SIZES, case.batch)).items():

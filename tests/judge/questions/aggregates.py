@@ -97,7 +97,9 @@ def _spread(question: Question) -> Term | None:
         or max(len(each.table) for each in question.inputs) > 40
         or len(question.inputs) > 1
     ):
-        return Term(f"sw.std({argument(of)})", f"stddev_samp({of.sql}::DOUBLE)", "rough")
+        value = f"{of.sql}::DOUBLE"  # DuckDB's stddev_samp loses digits if the values are large and near each other
+        sql = f"list_stddev_samp([each_one - min({value}) for each_one in list({value})])"
+        return Term(f"sw.std({argument(of)})", sql, "rough")
     share = question.dice.choice((0, 0.5, 0.9))  # exact only up to 512 values
     return Term(f"sw.quantiles({argument(of)}, {share})", f"quantile_cont({of.sql}::DOUBLE, {share})", "rough")
 

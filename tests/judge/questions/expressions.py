@@ -52,8 +52,8 @@ def constant_for(question: Question, kind: str) -> Term:
         minutes = dice.choice((0, 30, 60, 1440))
         return Term(f"timedelta(minutes={minutes})", f"INTERVAL {minutes} MINUTE", kind)
     text = dice.choice(_CONSTANTS.get(kind, _CONSTANTS["float"]))
-    if kind in ("decimal", "float", "int") and dice.random() < 0.15:
-        return Term(f"Decimal('{text}')", f"({text})", kind)
+    if kind in ("decimal", "float", "int") and dice.random() < 0.2:
+        return Term(dice.choice((f"Decimal('{text}')", repr(text))), f"({text})", kind)
     return Term(f"({text})" if text.startswith("-") else text, f"({text})", kind)
 
 
@@ -137,15 +137,16 @@ def _divided(question: Question, depth: int) -> Term | None:
 
 
 def _whole(question: Question, depth: int) -> Term | None:
-    if not (one := any_column(question, "int")):
+    if not (one := any_column(question, "int", "decimal")):
         return None
-    symbol, other = question.dice.choice(("//", "%", "&", "|")), _divisor(question)
+    symbols = ("//", "%", "&", "|") if one.kind == "int" else ("//", "%")
+    symbol, other = question.dice.choice(symbols), _divisor(question)
     floor = f"floor({one.sql} / {other.sql})::BIGINT"  # on purpose: `//` and `%` round down, not towards zero
     sql = {"//": floor, "%": f"({one.sql} - {floor} * {other.sql})"}.get(symbol, f"({one.sql} {symbol} {other.sql})")
     if symbol in "&|" and other.python.startswith("col"):  # on purpose: two columns of 0 and 1 may be conditions
         decides = int(symbol == "|")
         sql = f"coalesce({sql}, if({decides} IN ({one.sql}, {other.sql}), {decides}, NULL))"
-    return Term(f"({one.python} {symbol} {other.python})", sql, "int")
+    return Term(f"({one.python} {symbol} {other.python})", sql, one.kind)
 
 
 def _signed(question: Question, depth: int) -> Term | None:

@@ -93,7 +93,7 @@ def _interval(question: Question) -> tuple[str, str, str, str]:
     before = question.dice.choice((0, 1, 1, -0.25)) * after
     left = "(a._t + 1)" if question.is_behind_window else "a._t"  # a result counts as the end of its window
     near = f"b._t - {left} BETWEEN {-micros(before)} AND {micros(after)}"
-    alone = f"WHEN b._t IS NULL THEN a._t + {micros(after)} WHEN a._t IS NULL THEN b._t + {micros(before)}"
+    alone = f"WHEN b._t IS NULL THEN a._t + {micros(after)} WHEN a._t IS NULL THEN b._t + {micros(max(before, 0))}"
     return "IntervalJoin", f"within=({before}, {after})", near, f"CASE {alone} ELSE greatest(a._t, b._t) END"
 
 
