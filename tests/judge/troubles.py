@@ -260,6 +260,14 @@ def keys_of_two_types(dice: Random) -> Question:
     return question
 
 
+@_trouble(r"'n_right'.*rename")
+def a_name_on_both_sides_of_a_join(dice: Random) -> Question:
+    question = _begun(dice, saving.draw_format(dice))
+    other = joins.renamed(joins.draw_other(question), {"other_n": "n"})
+    dice.choice((joins.join, joins.enrich))(question, other)
+    return question
+
+
 @_trouble(r"twice|repeat|more than once|several rows|2 rows", has_answer=False)
 def repeated_keys_in_a_lookup(dice: Random) -> Question:
     question = _begun(dice)

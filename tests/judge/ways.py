@@ -73,6 +73,8 @@ def _from_duckdb(value: Any, kind: str) -> Any:
         return timedelta(days=value.days, microseconds=value.nanoseconds // 1000)
     if value is not None and kind in ("int", "big", "int or its text"):  # Arrow has no HUGEINT, and gives decimals
         return int(value)
+    if value is not None and kind == "float or int":
+        return float(value)
     return value
 
 

@@ -79,8 +79,9 @@ def _sum(question: Question) -> Term | None:
     of = any_column(question, "big") if question.dice.random() < 0.1 else _summand(question)
     if not of:
         return None
-    kind = {"int": "big", "bool": "int", "big": "big", "decimal": "decimal"}.get(of.kind, "rough")
-    # On purpose: the sum of no values is 0.
+    # On purpose: the sum of no values is 0, and a float until a value has shown the type.
+    kinds = {"int": "float or int", "bool": "float or int", "decimal": "decimal"}
+    kind = "big" if of.kind == "big" and not question.is_behind_window else kinds.get(of.kind, "rough")
     return Term(f"sw.sum({argument(of)})", f"coalesce(sum({of.sql}) {{over}}, 0)", kind)
 
 

@@ -202,7 +202,8 @@ def rough_number(question: Question, depth: int = 1) -> Term | None:
 
 def _text(question: Question, depth: int) -> Term | None:
     dice, one = question.dice, any_column(question, "text")
-    if dice.random() < 0.4 and (other := any_column(question, "int", "big", "decimal", "bool", "date", "local")):
+    numbers = () if question.is_behind_window else ("big", "decimal")  # an empty sum would give "0.0"
+    if dice.random() < 0.4 and (other := any_column(question, "int", "bool", "date", "local", *numbers)):
         kind = "numeral" if other.kind in ("int", "big", "decimal") else "text"
         return Term(f"{other.python}.cast(str)", f"{other.sql}::VARCHAR", kind)
     if not one:

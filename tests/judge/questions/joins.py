@@ -54,18 +54,22 @@ def draw_other(question: Question, saved: Format | None = None, **options: objec
     return Other(table, saved, dice.choice(possible)) if possible else None
 
 
-def _renamed(other: Other, names: dict[str, str]) -> Other:
+def renamed(other: Other, names: dict[str, str]) -> Other:
     columns = {names.get(name, name): column for name, column in other.table.columns.items()}
     keys = [(left, names.get(right, right)) for left, right in other.keys]
     return other._replace(table=replace(other.table, columns=columns), keys=keys)
 
 
-def _with_shared_names(question: Question, other: Other) -> Other:
-    """Sometimes let `n` and the keys have the same names on both sides."""
+def _with_shared_keys(question: Question, other: Other) -> Other:
+    """Sometimes let the keys have the same names on both sides."""
     if question.dice.random() < 0.6:
         return other
-    alike = [left for left, right in [*other.keys, ("n", "other_n")] if right == f"other_{left}"]
-    return _renamed(other, {f"other_{name}": name for name in alike})
+    alike = [left for left, right in other.keys if right == f"other_{left}"]
+    return renamed(other, {f"other_{name}": name for name in alike})
+
+
+def _clashes(question: Question, other: Other) -> bool:
+    return any(name in question.columns for name in other.table.columns)
 
 
 def _joined(question: Question, other: Other, how: str, near: str, time: str) -> None:
@@ -108,9 +112,9 @@ def join(question: Question, other: Other | None = None, **options: object) -> N
     dice = question.dice
     if not (other := other or draw_other(question)):
         return
-    how = dice.choice(("pairs", "JOIN", "JOIN", "LEFT JOIN", "FULL JOIN"))
+    how = dice.choice(("JOIN" if _clashes(question, other) else "pairs", "JOIN", "JOIN", "LEFT JOIN", "FULL JOIN"))
     if how != "pairs":
-        other = _with_shared_names(question, other)
+        other = _with_shared_keys(question, other)
     source = add_source(question, other.table, other.format, **options)
     kind, option, near, time = dice.choice((_interval, _interval, _same_window))(question)
     name = question.node(kind, other.names(0), other.names(1), option, "" if how == "pairs" else "flat=True")
@@ -129,10 +133,10 @@ def join(question: Question, other: Other | None = None, **options: object) -> N
 def enrich(question: Question, other: Other | None = None, **options: object) -> None:
     if not (other := other or draw_other(question)):
         return
-    if question.dice.random() < 0.25:
+    if question.dice.random() < 0.25 and not _clashes(question, other):
         how = f"how=lambda item, row: item | row, otherwise=lambda item: item | {dict.fromkeys(other.table.columns)}"
     else:
-        how, other = "flat=True", _with_shared_names(question, other)
+        how, other = "flat=True", _with_shared_keys(question, other)
     source = add_source(question, other.table, other.format, **options)
     name = question.step("Enrich", f"key={other.names(0)}", f"table_key={other.names(1)}", how)
     question.side_paths.append(f"{source} >> {name}.table")
@@ -154,7 +158,7 @@ def look_up(question: Question, other: Other | None = None) -> None:
         return
     is_renamed = question.dice.random() < 0.5
     if is_renamed:
-        other = _renamed(other, {right: left for left, right in other.keys})
+        other = renamed(other, {right: left for left, right in other.keys})
     add_table(question, other.table, other.format)
     question.step("Lookup", "saved_other", f"on={other.names(0)}", "" if is_renamed else f"table_on={other.names(1)}")
     keys = [right for _, right in other.keys]
