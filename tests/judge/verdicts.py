@@ -73,7 +73,7 @@ def _names(cause: str, message: str) -> bool:
 
 
 def _is_truly_absent(case: Case, message: str) -> bool:
-    """JSON, and a join's side without rows, have no list of columns. So a name that a node never finds may as well be misspelt."""
+    """Neither JSON nor the empty side of a join tells its columns, so the name may as well be misspelt."""
     found = re.search(r"(\w+): the field '(\w+)' was found in no item", message)
     return bool(found) and case.mentions("as_sparse|flat=True") and gets_no_value(case.question, *found.groups())
 
