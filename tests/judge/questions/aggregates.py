@@ -129,6 +129,10 @@ def _picked(question: Question) -> Term | None:
     if question.is_in_order and question.is_sorted and dice.random() < 0.5:
         sql = f"{name}({of.sql} ORDER BY _n) FILTER ({of.sql} IS NOT NULL)"
         return Term(f"sw.{name}({argument(of)})", sql, of.kind)
+    if not question.is_sorted:  # windows that merge break such ties by time, and SQL leaves them open
+        by = question.column(question.unique) if question.unique else None
+    if not by:
+        return None
     sql = f"{name}({of.sql} ORDER BY {by.sql}, _n) FILTER ({of.sql} IS NOT NULL AND {by.sql} IS NOT NULL)"
     return Term(f"sw.{name}({argument(of)}, by={argument(by)})", sql, of.kind)
 
