@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from decimal import Decimal
 from math import inf, nan
 from typing import Any
@@ -25,6 +25,7 @@ TABLE = pa.table(
         "nan": [nan],
         "share": pa.array([0.1], pa.float32()),
         "price": [Decimal("1.00")],
+        "time": [datetime(2024, 3, 1, microsecond=500_000)],
         "word": ["a"],
         "day": [date(2024, 3, 1)],
     }
@@ -61,6 +62,12 @@ EXPRESSIONS = {
     "fill_null keeps the type of its value": (col("nothing").fill_null("7"), "7", "coalesce(\"nothing\", '7')", 7),
     "+ joins texts": (col("word") + col("word"), "aa", "word + word", REFUSED),
     "dates differ by a duration": (col("day") - col("day"), timedelta(), "day - day", 0),
+    "a fraction of a second has six digits": (
+        col("time").cast(str),
+        "2024-03-01 00:00:00.500000",
+        '"time"::VARCHAR',
+        "2024-03-01 00:00:00.5",
+    ),
     "~ means not": (~col("zero"), True, "~zero", -1),
     "columns of 0 and 1 are conditions too": (col("zero") & col("nothing"), 0, 'zero & "nothing"', None),
 }

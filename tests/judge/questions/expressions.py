@@ -205,7 +205,10 @@ def _text(question: Question, depth: int) -> Term | None:
     numbers = () if question.is_behind_window else ("big", "decimal")  # an empty sum would give "0.0"
     if dice.random() < 0.4 and (other := any_column(question, "int", "bool", "date", "local", *numbers)):
         kind = "numeral" if other.kind in ("int", "big", "decimal") else "text"
-        return Term(f"{other.python}.cast(str)", f"{other.sql}::VARCHAR", kind)
+        sql = f"{other.sql}::VARCHAR"
+        if other.kind == "local":  # on purpose: a fraction of a second has six digits
+            sql = f"replace(strftime({other.sql}, '%Y-%m-%d %H:%M:%S.%f'), '.000000', '')"
+        return Term(f"{other.python}.cast(str)", sql, kind)
     if not one:
         return None
     if dice.random() < 0.5:
