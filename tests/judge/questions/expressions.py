@@ -143,6 +143,8 @@ def _whole(question: Question, depth: int) -> Term | None:
     symbol, other = question.dice.choice(symbols), _divisor(question)
     floor = f"floor({one.sql} / {other.sql})::BIGINT"  # on purpose: `//` and `%` round down, not towards zero
     sql = {"//": floor, "%": f"({one.sql} - {floor} * {other.sql})"}.get(symbol, f"({one.sql} {symbol} {other.sql})")
+    if one.kind == "decimal":  # these go towards zero, as in DuckDB
+        sql = f"trunc({one.sql} / {other.sql})::BIGINT" if symbol == "//" else f"({one.sql} % {other.sql})"
     if symbol in "&|" and other.python.startswith("col"):  # on purpose: two columns of 0 and 1 may be conditions
         decides = int(symbol == "|")
         sql = f"coalesce({sql}, if({decides} IN ({one.sql}, {other.sql}), {decides}, NULL))"
