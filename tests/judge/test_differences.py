@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from math import inf, nan
+from pathlib import Path
 from typing import Any
 
 import duckdb
@@ -89,3 +90,17 @@ def test_first_and_last_skip_missing_values() -> None:
     table = pa.table({"n": [None, 1, None]})
     assert [in_a_graph(sw.Reduce("one", pick("n")), table) for pick in (sw.first, sw.last)] == [1, 1]
     assert [in_duckdb(f"{pick}(n)", table) for pick in ("first", "last")] == [None, None]
+
+
+def test_an_empty_cell_of_a_column_that_stays_text_is_empty_text(tmp_path: Path) -> None:
+    (path := tmp_path / "rows.csv").write_text("n,word\n1,a\n2,\n")
+    run = sw.Graph("g", sw.connectors.CSV("rows", path) >> sw.Collect("out")).run_to_end()
+    assert [row["word"] for row in run["out"].items] == ["a", ""]
+    assert database().sql(f"SELECT word FROM read_csv('{path}')").fetchall() == [("a",), (None,)]
+
+
+def test_a_window_behind_a_session_goes_by_its_end_and_not_by_a_column() -> None:
+    visits = sw.Window("visits", {"n": sw.count()}, sw.Session("10s"))
+    minutes = sw.Window("minutes", sw.count(), sw.Tumbling("1min"))
+    path = sw.Replay("rows", [{"at": 55}], time="at") >> visits >> minutes >> sw.Collect("out")
+    assert [result.start for result in sw.Graph("g", path).run_to_end()["out"].items] == [60]
