@@ -74,6 +74,7 @@ def test_only_a_message_about_the_planted_cause_excuses_an_answer() -> None:
     assert verdict_on(clean, Answer([], ["they begin on Thursday"]), []).outcome is Outcome.NEEDLESS
 
 
+@pytest.mark.long
 def test_a_planted_fault_is_found_and_shown_as_a_small_program(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setitem(casting.CASTS, "str", lambda value: "planted")
     cases = (case for case in map(draw_case, range(5000)) if case.mentions(r"(?s)Assign[^\n]*cast\(str\).*\nclean\n"))
