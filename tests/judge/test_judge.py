@@ -10,8 +10,8 @@ import pytest
 
 from streamweave_lab.graph.values import casting
 from tests.examples import examples
-from tests.judge.__main__ import main
 from tests.judge.cases import Case, draw_case
+from tests.judge.command import main
 from tests.judge.showing import as_program, shrunk
 from tests.judge.troubles import TROUBLES
 from tests.judge.verdicts import Outcome, compare, judge, verdict_on

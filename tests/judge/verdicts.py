@@ -30,6 +30,7 @@ class Outcome(Enum):
     WRONG = "WRONG without a message"
     NEEDLESS = "equal, but with a NEEDLESS message"
     UNEXPLAINED = "no right answer, and the message is NOT ABOUT a planted cause"
+    NOT_JUDGED = "NOT JUDGED, because the judge itself has failed"
 
     @property
     def passes(self) -> bool:
