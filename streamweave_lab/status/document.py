@@ -144,6 +144,10 @@ class NodeStatus(_Document):
     """Of a source: items it knows to be waiting outside the graph."""
     total: int | None = None
     """Of a source: how many items there are in total."""
+    partly_late: int | None = None
+    """Of a window or join: items that it used, but that came too late for some results. They are not in `late`."""
+    unmatched: int | None = None
+    """Of a Lookup: items for which its table had no row, also before a resume."""
     guarantee: str | None = None
     """Of a sink: how often an item takes effect if a run resumes from a checkpoint, such as "effectively once".
     It is "at most once" or "best effort" if the sink's supervision may drop items."""
@@ -155,8 +159,6 @@ class NodeStatus(_Document):
     """Of a node that awaits its function: the age of the oldest item in flight."""
     workers_lost: int | None = None
     """Of a Map with worker processes: how many of them died and were replaced."""
-    partly_late: int | None = None
-    """Of a window or join: items that it used, but that came too late for some results. They are not in `late`."""
     advice: str | None = None
     """Of a node that can use only one of several shards: how to make it faster."""
     refusals: tuple[RefusalStatus, ...] = ()
@@ -200,8 +202,6 @@ class NodeStatus(_Document):
     """Of a node that can find items late: how late they came. None in the nodes of `Status.shards`."""
     edited: str = ""
     """A sentence if a function or class that it uses was defined again with other code, as in a notebook's cell."""
-    unmatched: int | None = None
-    """Of a Lookup: items for which its table had no row, also before a resume."""
 
     @property
     def is_away(self) -> bool:

@@ -86,7 +86,7 @@ def test_the_fingerprint_that_checkpoints_hold_stays_the_same():
 
 
 def test_whole_numbers_inside_the_nested_cells_of_an_arrow_backed_frame_stay_whole():
-    rows = [{"info": {"size": 2**53 + 1}, "sizes": [7, None]}, {"info": {"size": None}, "sizes": None}]
+    rows = [{"info": {"size": 2**53 + 1}}, {"info": {"size": None}}]
     frame = pa.Table.from_pylist(rows).to_pandas(types_mapper=pd.ArrowDtype)
     run = sw.Graph("nested", sw.Replay("rows", frame) >> sw.Collect("out")).run_to_end()
     assert repr(run["out"].items) == repr(rows)

@@ -3,6 +3,7 @@ from typing import NamedTuple
 
 import pytest
 
+import streamweave_lab as sw
 from streamweave_lab import Pane, Tumbling, Window, WindowResult, count, fold, sum
 from streamweave_lab.errors import GraphError, NoEventTimeError
 from streamweave_lab.testing import Drive
@@ -195,3 +196,11 @@ def test_exact_watermarks_are_needed_where_windows_end_and_where_they_close():
 def test_wrong_arguments_of_a_window_are_refused_when_it_is_drawn(args, kwargs, message):
     with pytest.raises(GraphError, match=message):
         Window("w", *args, **kwargs)
+
+
+@pytest.mark.parametrize("begin", [0, 1_700_000_000])
+def test_results_of_windows_that_are_a_whole_gap_apart_are_two_sessions(begin: int) -> None:
+    tens = sw.Window("tens", sw.count(), sw.Tumbling("10s"))
+    path = sw.Replay("times", [begin + 5, begin + 35], time=float) >> tens
+    run = sw.Graph("gap", path >> sw.Window("visits", sw.count(), sw.Session("30s")) >> sw.Collect("out")).run_to_end()
+    assert [(each.start - begin, each.end - begin) for each in run["out"].items] == [(10, 40), (40, 70)]

@@ -137,7 +137,8 @@ def of_two_values(expression: Expression) -> Operator:
         except TypeError as error:
             raise _unfit(owner, one, other, error) from None
         except ArithmeticError as error:
-            raise _without_result(owner, one, other, error) from None
+            _explain(error, owner, one, other)
+            raise
 
     return checked
 
@@ -286,19 +287,19 @@ def _calculation(expression: Expression) -> Function:
         if type(one) in _NUMBERS and type(other) in _NUMBERS:
             try:
                 value = apply(one, other)
-            except ArithmeticError:
-                return carefully(one, other)  # it explains the error
+            except ArithmeticError as error:
+                _explain(error, repr(expression), one, other)
+                raise
             return value if value == value and type(value) is not complex else None
         return None if one is None or other is None else carefully(one, other)
 
     return calculate
 
 
-def _without_result(owner: str, one: Any, other: Any, error: ArithmeticError) -> ArithmeticError:
-    remedy = "filter out such items, or connect the port error"
-    if isinstance(error, ZeroDivisionError) or not other or not one:
-        return ZeroDivisionError(f"{owner}: division by zero; {remedy}")
-    return OverflowError(f"{owner}: the result is too large; {remedy}")
+def _explain(error: ArithmeticError, owner: str, one: Any, other: Any) -> None:
+    """Give an error the expression and the remedy as its text. It keeps its class, by which programs may know it."""
+    problem = "the result is too large" if one and other else "division by zero"
+    error.args = (f"{owner}: {problem}; filter out such items, or connect the port error",)
 
 
 def _unfit(owner: str, one: Any, other: Any, error: TypeError) -> TypeError:

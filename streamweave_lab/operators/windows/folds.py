@@ -224,7 +224,8 @@ def first(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = 
 
         sw.first("price", by="at")  # the opening price, in whichever order the trades arrive
 
-    Of items with equal `by`, the earlier one stays, and items whose `by` is missing are skipped.
+    Of items with equal `by`, the earlier one stays; in sliding windows and sessions, that is only sure for items that
+    arrive in time order. Items whose `by` is missing are skipped.
     Missing values of a field are skipped, and the first of none is None. An item for which a function gives NaN or None
     leaves by `error`. Without `by`, sessions keep their items, to know the order when two of them become one.
     """

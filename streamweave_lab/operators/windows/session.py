@@ -129,7 +129,10 @@ class SessionState(WindowState):
 
     def _put(self, key: Any, item: Any, time: float) -> bool:
         """Put one item into its session. Return False if it is late. If this raises, nothing has changed."""
-        start, end = time, plus(time, self._gap)
+        end = plus(time, self._gap)
+        if end - self._gap != time:  # the last instant of another window counts as its end, here as in `end`
+            time = plus(time, 0.0)
+        start = time
         if not start < end < inf:
             raise ValueError(f"the event time {time} belongs to no session; it must be finite")
         mine = self._sessions.get(key, ())
