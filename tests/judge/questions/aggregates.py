@@ -77,12 +77,11 @@ def _summand(question: Question) -> Term | None:
 
 def _sum(question: Question) -> Term | None:
     of = any_column(question, "big") if question.dice.random() < 0.1 else _summand(question)
-    if not of:
+    if not of or (of.kind == "big" and question.is_behind_window):  # with an empty sum's 0.0, it would lose digits
         return None
     # On purpose: the sum of no values is 0, and a float until a value has shown the type.
-    kinds = {"int": "float or int", "bool": "float or int", "decimal": "decimal"}
-    kind = "big" if of.kind == "big" and not question.is_behind_window else kinds.get(of.kind, "rough")
-    return Term(f"sw.sum({argument(of)})", f"coalesce(sum({of.sql}) {{over}}, 0)", kind)
+    kinds = {"int": "float or int", "bool": "float or int", "big": "big", "decimal": "decimal"}
+    return Term(f"sw.sum({argument(of)})", f"coalesce(sum({of.sql}) {{over}}, 0)", kinds.get(of.kind, "rough"))
 
 
 def _mean(question: Question) -> Term | None:
