@@ -94,8 +94,6 @@ class Graph(OwnNames):
         check_callback(f"graph {name!r}", "redact", redact)
         self.name, self.redact, self.drills = name, redact, drills
         self.nodes, self.edges = check_drawing(name, paths)
-        self._all_edges = self.edges
-        """The same, but the graph of a shard keeps those of the whole graph here."""
         self._field_uses = field_uses(self.nodes.values(), self.edges)
         self.supervise = as_supervisions(name, self.nodes, supervise or {})
 

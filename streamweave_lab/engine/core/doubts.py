@@ -18,7 +18,7 @@ _PATIENCE_SECONDS = 5.0
 _MANY = 1000
 """How many rows must lack a field before that says something about rows that are not seen yet."""
 _MANY_ON_A_SHARD = 10
-"""The same at the end, for the rows of other shards."""
+"""How many rows of a shard must have lacked a field at the end, for other shards to be unlikely to have it."""
 
 
 @dataclass

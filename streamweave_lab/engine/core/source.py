@@ -63,7 +63,7 @@ class SourceRunner(NodeRunner):
         self._warned_of_unit = self._has_seen_times = False
         self._changing_zone = changing_zone_of(node.time)
         """The source's zone, until there was a warning of its repeated hour."""
-        self._calendar_doubts = CalendarDoubts(node, core.graph._all_edges)
+        self._calendar_doubts = CalendarDoubts(node, (core.graph._whole or core.graph).edges)
         self._is_needed = True
         self.credit = inf
         """How many more items admission lets the source bring in."""
@@ -250,7 +250,7 @@ class SourceRunner(NodeRunner):
                 continue
             self._has_seen_times |= value is not None
         field = named.expression.operands[0]
-        # A zone means nothing for seconds, so whoever gave one expects dates.
+        # A zone means nothing for seconds, so a user who gave one expects dates.
         if numbers and (found := likely_format(numbers, field, expects_dates=named.zone is not None)):
             self._warned_of_unit = True
             advice = date_advice(*found, field, takes_format=getattr(self.source, "_takes_date_format", False))

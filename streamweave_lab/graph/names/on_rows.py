@@ -96,7 +96,7 @@ def is_condition(expression: Expression) -> bool:
 
 
 def is_meant_as_text(expression: Expression) -> bool:
-    """Return whether an expression says, by `cast(str)`, that text is no mistake."""
+    """Return whether an expression says, by `cast(str)`, that text is meant."""
     operands = (each for each in expression.operands if isinstance(each, type(expression)))
     return _is_cast(expression, "str") or any(map(is_meant_as_text, operands))
 

@@ -40,7 +40,7 @@ def calculated(apply: Callable[[Any, Any], Any], one: Any, other: Any) -> Any:
 
 
 def bits_of(value: Any) -> int | None:
-    """Return the whole number that a value is; None if it is no number. Raises: TypeError for a fraction.
+    """Return the whole number that a value is; None if it is not a number. Raises: TypeError for a fraction.
 
     pandas keeps whole numbers as floats if some are missing.
     """

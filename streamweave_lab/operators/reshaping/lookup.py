@@ -34,7 +34,7 @@ class Lookup(RowStep, Divisible):
     The table is copied here, so later changes to it have no effect. A run that resumes with another table warns, and
     uses the new one. For a table that changes over time, use `Enrich`.
 
-    Raises: GraphError if `table` is no table, lacks the key, or has a key more than once.
+    Raises: GraphError if `table` is not a table, lacks the key, or has a key more than once.
     """
 
     _unmatched: int | None = None

@@ -27,7 +27,7 @@ _LASTING = Encoder(enc_hook=lambda cell: ascii(lasting(cell)), order="determinis
 class LookupTable:
     """Made once, when the node is drawn. It never changes, so all runs and shards of a process share it.
 
-    Raises: GraphError if `table` is no table, lacks a column of `on`, or has a key twice.
+    Raises: GraphError if `table` is not a table, lacks a column of `on`, or has a key twice.
     """
 
     def __init__(self, owner: object, table: Any, on: Sequence[str]) -> None:
