@@ -1,6 +1,6 @@
 """Give cells the types of their columns where nothing is lost, and find what a column loses without a word.
 
-COPY reads text, and does not take "3.0" as an integer. pandas keeps whole numbers with gaps as floats, and a gap as NaN.
+COPY reads text, and refuses "3.0" as an integer. pandas keeps whole numbers with gaps as floats, and a gap as NaN.
 """
 
 from __future__ import annotations
