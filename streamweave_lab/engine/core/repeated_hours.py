@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import lru_cache
+from typing import Any
 
 _YEAR = 365 * 86_400
 _QUARTER = timedelta(minutes=15)
@@ -12,13 +13,20 @@ _MOST_YEARS, _LAST_YEAR = 100, 8000
 
 
 def first_repeated(zone: tzinfo, times: Sequence[float]) -> float | None:
-    """Return a time that the clocks showed again later, if the stretch from the first to the last time has one."""
-    first, last = (int(min(max(time // _YEAR, 0), _LAST_YEAR)) for time in (times[0], times[-1]))
+    """Return one of the times that the clocks showed again later; None if there is none."""
+    earliest, latest = _span(times)
+    first, last = (int(min(max(time // _YEAR, 0), _LAST_YEAR)) for time in (earliest, latest))
     for year in range(first, min(last, first + _MOST_YEARS) + 1):
         for start, end in _repeated_in(zone, year):
-            if times[0] < end and start <= times[-1] and (found := [time for time in times if start <= time < end]):
+            if earliest < end and start <= latest and (found := [time for time in times if start <= time < end]):
                 return found[0]
     return None
+
+
+def _span(times: Any) -> tuple[float, float]:
+    if isinstance(times, list):
+        return min(times), max(times)
+    return times.seconds.min(), times.seconds.max()  # the times of columns
 
 
 @lru_cache(maxsize=256)

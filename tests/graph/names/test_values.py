@@ -200,6 +200,13 @@ def test_a_whole_number_that_fills_a_column_of_floats_becomes_a_float():
     assert repr(rows) == "[{'tax': 0.0}, {'tax': 2.5}]"
 
 
+@pytest.mark.parametrize("given", [list, pd.DataFrame])
+def test_a_local_time_of_the_repeated_hour_is_found_between_earlier_ones(given):
+    rows = given([{"at": datetime(2024, 10, 27, hour, 30)} for hour in (0, 0, 0, 2, 1)])
+    _, [said] = results(rows, sw.Filter("all", ~c("at").is_null()), time="at", zone="Europe/Berlin")
+    assert "02:30 came twice" in said
+
+
 def test_times_with_an_offset_get_no_warning_of_the_repeated_hour():
     assert results([{"at": at.isoformat()} for at in NIGHT], time="at", zone="Europe/Berlin")[1] == []
 

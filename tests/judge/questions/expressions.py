@@ -114,6 +114,8 @@ def _calculated(question: Question, depth: int) -> Term | None:
         return Term(python, f"({one.sql}::HUGEINT {symbol} {other.sql})", "int")
     if kinds <= {"int", "decimal"}:
         return Term(python, f"({_as_decimal(one)} {symbol} {_as_decimal(other)})", "decimal")
+    if kinds == {"decimal", "float or int"}:  # the result is a decimal or a float, by the type of each value
+        return None
     kind = "float or int" if "float or int" in kinds else "float"
     return Term(python, f"({_as_double(one)} {symbol} {_as_double(other)})", kind)
 
