@@ -24,10 +24,12 @@ from streamweave_lab.connectors.files.read.records.batches import identify
 _PARQUET_ROWS = 1024
 _PARQUET_BYTES = 512 * 1024
 """A batch of Parquet has fewer rows if these would have more bytes."""
-_GROWTH, _LARGE_BYTES = 32, 4 * 2**20
+_GROWTH, _LARGE_BYTES = 128, 8 * 2**20
 """How many times as many rows a batch may have if they stay columns, and how many bytes at most."""
 _DICTIONARY_ROWS = 4096
 """From so many rows on, dictionaries save more than a second reader costs."""
+_LARGE_READ = 512 * 1024
+"""The bytes of one read for such batches. Each read of a Python file must wait for the GIL, and switches threads."""
 _COLUMN_BYTES = 2 * 2**20
 """What the decoder of a large column holds: a page and a dictionary, which writers keep to 1 MiB each."""
 _DECODER_BUDGET = 24 * 2**20
@@ -97,9 +99,11 @@ class _ParquetFile:
                 if first + group.num_rows > start:
                     size = max(8, min(_PARQUET_ROWS, _PARQUET_BYTES * group.num_rows // max(1, group.total_byte_size)))
                     width = len(columns) if columns else group.num_columns
-                    held = min(group.total_byte_size + PIECE * width, _COLUMN_BYTES * width)
+                    is_large = may_grow and group.num_rows >= _DICTIONARY_ROWS
+                    buffers = min(group.total_byte_size, _LARGE_READ * width) if is_large else 0
+                    held = min(group.total_byte_size + PIECE * width, _COLUMN_BYTES * width) + buffers
                     part = max(4, group.num_rows // size // _MOST_PARTS)
-                    reader = self._with_dictionaries(group) if may_grow else self._reader
+                    reader = self._for_large_batches(group) if is_large else self._reader
                     decode = partial(self._decode, reader, columns, number, first, size)
                     yield from _within_budget(decode, start, held, part, may_grow=may_grow)
                 first += group.num_rows
@@ -130,17 +134,15 @@ class _ParquetFile:
         names = (one.name for one, other in pairs if one != other)
         return list(dict.fromkeys(name for name in names if columns is None or name in columns))
 
-    def _with_dictionaries(self, group: Any) -> Any:
+    def _for_large_batches(self, group: Any) -> Any:
         """Return a reader that leaves the texts of a row group as numbers where it has few different ones."""
-        if group.num_rows < _DICTIONARY_ROWS:
-            return self._reader
         texts = {each.name for each in self.schema if each.type in (pa.string(), pa.large_string())}
         stored = (index for index, leaf in enumerate(self._leaves) if leaf.name == leaf.path and leaf.name in texts)
         chunks = ((index, group.column(index)) for index in stored)
         few = [
             i for i, each in chunks if each.has_dictionary_page and each.total_uncompressed_size < 3 * group.num_rows
         ]
-        return self._again(coerce_int96_timestamp_unit="us", read_dictionary=few) if few else self._reader
+        return self._again(coerce_int96_timestamp_unit="us", read_dictionary=few or None, buffer_size=_LARGE_READ)
 
 
 def _within_budget(
