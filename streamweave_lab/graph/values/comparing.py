@@ -37,6 +37,11 @@ def compared(owner: object, compare: Compare, one: Any, other: Any) -> Any:
     Raises: TypeError for a number and the text of a number, or for times of which only one has a zone. These are never
     equal, so a Filter would drop every item without a word. Other values that are never equal get a warning.
     """
+    if type(one) is type(other):  # the usual case, which needs none of the checks below
+        if type(one) is date or type(one) is Decimal:
+            return compare(one, other)
+        if type(one) is datetime and (one.tzinfo is None) == (other.tzinfo is None):
+            return compare(settled(one), settled(other))
     one, other = _comparable(one, other)
     answer = compare(one, other)
     if why := never_equal(one, other):
@@ -94,8 +99,10 @@ def may_be_misordered(value: object) -> bool:
     return number_in(value) is not None or _instant_in(value) is not None
 
 
-def doubt_order_of_texts(owner: object, one: Any, other: Any) -> None:
+def doubt_order_of_texts(owner: object, one: str, other: Any) -> None:
     """Warn if two texts are in another order than the numbers or the instants that they show."""
+    if one[:1].isalpha() or one == other:  # most texts are words, and this is called for each
+        return
     if _is_misordered(number_in, one, other):
         remedy = GIVE_TYPES if is_numeral(one) else "make numbers of them in a function, without their signs and commas"
         said = f'{owner} orders numbers as text, in which "9" is greater than "10"; {remedy}'
