@@ -107,14 +107,13 @@ def of_one_value(expression: Expression) -> Function:
     if expression.symbol == "cast":
         return partial(_cast, owner, argument)
     if expression.symbol == "~":
-        return partial(_opposite, owner)
+        return operator.not_ if is_condition(expression.operands[0]) else partial(_opposite, owner)
     functions: dict[str, Function] = {
         "negative": operator.neg,
         "abs": abs,
         "round": lambda value: rounded(value, argument),
-        "is_in": lambda value: expression._is_member(value),
     }
-    apply = functions[expression.symbol]
+    apply = expression._is_member if expression.symbol == "is_in" else functions[expression.symbol]
 
     def checked(value: Any) -> Any:
         try:
