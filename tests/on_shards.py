@@ -33,6 +33,9 @@ NOT_COMPARED = {
     "test_the_results_of_count_windows_depend_only_on_the_items",  # late items behind a node that holds items back
     "test_a_graph_on_shards_reads_what_it_reads_on_one_loop",  # a Latest behind a node with another key
     "test_names_give_the_results_of_functions_for_dicts_and_objects[CombineLatest by input]",  # without in_order=
+    # Where streams meet, timing decides which items are late, and which row has arrived first. See docs/runs.md.
+    "test_a_result_is_right_unless_the_run_warns_and_the_advised_lags_make_it_right",
+    "test_by_arrival_one_warning_says_that_items_came_before_their_row",
     # Shards divide the files, whose rows are further out of order than the lag. See docs/runs.md.
     "test_a_row_is_late_exactly_if_it_is_late_in_its_own_file",
     "test_a_job_has_the_same_results_and_late_and_refused_items_on_columns",
