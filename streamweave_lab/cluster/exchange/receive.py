@@ -160,7 +160,7 @@ class Receive(Source[Any]):
         return True
 
     def _show_to_join(self, item: Any) -> None:
-        """Pass an example on beside the edge, on which it would count as an item."""
+        """Give an example straight to the join, because on the edge it would count as an item."""
         if (port := self.join_input) is not None:
             runner: Any = self._outbox
             runner.core.by_name[port.node.name].node._learn_from_example(port.name, item)

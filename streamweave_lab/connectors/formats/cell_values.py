@@ -7,6 +7,8 @@ from contextlib import suppress
 from datetime import datetime, time, timedelta
 from typing import TYPE_CHECKING
 
+from streamweave_lab.graph.values.casting import TRUTH_WORDS
+
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
@@ -15,7 +17,6 @@ MISSING = frozenset({"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "\\
 EXCEL = "excel"
 """The `date_format` of serial dates such as 45352.5, which count the days since 1900."""
 
-TRUTH = dict.fromkeys(("true", "t", "yes", "y", "1"), True) | dict.fromkeys(("false", "f", "no", "n", "0"), False)
 _NUMBER = {
     decimal: re.compile(
         rf"[-+]?(?=[{decimal}]?\d)(?:\d*|[1-9]\d{{0,2}}([{group} '’\xa0\u202f])(?:\d{{3}}\1{lakh})*\d{{3}})"
@@ -36,7 +37,8 @@ _DOTTED_DATE = re.compile(r"\d\d?\.\d\d?\.\d{4}\b")
 _LAST_ROWS = 20
 """How many rows of a sample are searched for signs of a country."""
 _DATE = re.compile(r"(\d{4}|\d\d?)([-./])(\d\d?)\2(\d{4}|\d\d?)(?:,?[ T](\d\d?:\d\d.*))?", re.ASCII)
-_MONTHS = "january february march april may june july august september october november december".split()  # noqa: SIM905
+TRUTH = TRUTH_WORDS
+_MONTHS = "january february march april may june july august september october november december".split()  # noqa: SIM905 - one line
 _MONTH_NUMBERS = {name[:length]: number for number, name in enumerate(_MONTHS, 1) for length in (3, 9)} | {"sept": 9}
 _MONTH, _DAY = rf"(?P<month>{'|'.join(_MONTH_NUMBERS)})\.?", r"(?P<day>\d\d?)(?:st|nd|rd|th|\.)?"
 _DATES_IN_WORDS = [

@@ -147,7 +147,7 @@ def _in_order(times: Any) -> Sequence[float]:
         return sorted(times)
     ordered = times.seconds.copy()
     ordered.sort()
-    return ordered  # type: ignore[no-any-return]
+    return ordered  # type: ignore[no-any-return]  # an array, but this module does not import NumPy
 
 
 def _offset(zone: tzinfo, time: float) -> float:

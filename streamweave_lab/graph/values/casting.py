@@ -13,7 +13,8 @@ from streamweave_lab.graph.values.equality import settled
 from streamweave_lab.graph.values.kinds import NUMBER, TRUTH, as_written, is_numeral, kind_of_value
 from streamweave_lab.graph.values.missing import is_missing
 
-_TRUTHS = dict.fromkeys(("true", "t", "yes", "y", "1"), True) | dict.fromkeys(("false", "f", "no", "n", "0"), False)
+TRUTH_WORDS = dict.fromkeys(("true", "t", "yes", "y", "1"), True) | dict.fromkeys(("false", "f", "no", "n", "0"), False)
+"""The words for true and false, in lower case. Cells of files are read by the same words."""
 _COMPACT_TIMES = {8: "%Y%m%d", 12: "%Y%m%d%H%M", 14: "%Y%m%d%H%M%S"}
 
 
@@ -57,8 +58,8 @@ def _to_text(value: Any) -> str:
 
 
 def _to_truth(value: Any) -> bool:
-    if isinstance(value, str) and value.lower() in _TRUTHS:
-        return _TRUTHS[value.lower()]
+    if isinstance(value, str) and value.lower() in TRUTH_WORDS:
+        return TRUTH_WORDS[value.lower()]
     return bool(_number(value))
 
 
