@@ -86,7 +86,7 @@ def test_every_alert_is_in_the_table_at_its_top():
 def test_every_procedure_says_what_is_seen_what_to_do_and_how_it_ends():
     _, codes, *parts = re.split(r"^## ", text_of("failures.md"), flags=re.MULTILINE)
     assert codes.startswith("Exit codes\n")
-    assert len(parts) == 28
+    assert len(parts) == 31
     for part in parts:
         said = re.findall(r"^\*\*(.*?)\.?\*\*", part, re.MULTILINE)
         assert [each for each in said if each in PARTS] == PARTS, part.splitlines()[0]

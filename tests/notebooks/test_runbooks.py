@@ -11,6 +11,8 @@ import nbformat
 import pytest
 from nbclient import NotebookClient
 
+from streamweave_lab.runbooks.catalog import NOTEBOOK_OF
+
 ROOT = Path(__file__).parents[2]
 RUNBOOKS = sorted((ROOT / "notebooks" / "runbooks").glob("[a-z]*.ipynb"))
 DAILY = ("the_process_was_killed",)
@@ -27,7 +29,7 @@ def printed(cells):
 def test_each_procedure_has_a_runbook():
     parts = re.split(r"(?m)^###? ", (ROOT / "docs" / "failures.md").read_text(encoding="utf-8"))
     titles = [part.partition("\n")[0] for part in parts if "**It is over when**" in part]
-    assert {re.sub(r"\W+", "_", title.lower()) for title in titles} < {path.stem for path in RUNBOOKS}
+    assert {re.sub(r"\W+", "_", title.lower()) for title in titles} < set(NOTEBOOK_OF)
 
 
 @pytest.mark.parametrize("path", RUNBOOKS, ids=lambda path: path.stem)
