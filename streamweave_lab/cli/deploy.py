@@ -15,7 +15,7 @@ import click
 
 from streamweave_lab.cli.cluster_options import cluster_options, take_cluster
 from streamweave_lab.cli.loading import load
-from streamweave_lab.cli.options import Seconds, WholeSeconds, on_term_option
+from streamweave_lab.cli.options import Seconds, WholeSeconds, chosen_on_term, on_term_option
 from streamweave_lab.cli.output import say
 from streamweave_lab.config.model import Config
 from streamweave_lab.ops.deploy.config_file import placeholder_secrets, read_config_file
@@ -49,7 +49,7 @@ def _service_options(command: Command) -> Command:
                      help="The configuration file to deploy. It must not contain secrets."),
         click.option("--drain-timeout", type=Seconds(), default=_TIMES.drain, show_default=True, metavar="SECONDS",
                      help="How long a drain may take before the remaining items are dropped."),
-        on_term_option,
+        on_term_option("suspend, or drain if all sources are known to end"),
         click.option("--secret", "logins", multiple=True, metavar="NAME",
                      help="Also pass this secret of a server, such as kafka.password. Can be repeated."),
         click.option("--checkpoint-timeout", type=Seconds(), default=_TIMES.checkpoint, show_default=True,
@@ -137,6 +137,11 @@ def kubernetes(target: str, folder: Path, image: str, pre_stop: int, **asked: An
 @click.option("--host", default="127.0.0.1", show_default=True, help="The address to serve on.")
 @click.option("--watchdog", type=WholeSeconds(0), default=60, show_default=True, metavar="SECONDS",
               help="Restart if the event loop does not answer for this long; 0: never.")  # fmt: skip
+@click.option("--workers", type=click.IntRange(1), metavar="N",
+              help="Run the graph on N worker processes. This implies --sqlite.")  # fmt: skip
+@click.option("--shards", type=click.IntRange(1), metavar="N",
+              help="With --workers: among how many shards to divide the graph; default: 16, or as before.")  # fmt: skip
+@click.option("--sqlite", is_flag=True, help="Keep the state in a SQLite file instead of a folder, as workers do.")
 @click.option("--systemd-version", type=int, help="The version on the target machine; default: this machine's, or 253.")
 def systemd(target: str, folder: Path, executable: Path | None, systemd_version: int | None, **asked: Any) -> None:
     """Write a systemd unit.
@@ -201,6 +206,7 @@ def _deployment(target: str, pre_stop: int, asked: Mapping[str, Any]) -> tuple[D
     """Return what to deploy, and the remaining options."""
     more = dict(asked)
     take = more.pop
+    del more["on_term"]
     shutdown = ShutdownTimes(take("drain_timeout"), take("checkpoint_timeout"), pre_stop, take("margin"))
     path, named = take("settings"), take("config_class")
     found = load(target, named)
@@ -216,7 +222,7 @@ def _deployment(target: str, pre_stop: int, asked: Mapping[str, Any]) -> tuple[D
         config_class=kind,
         class_name=named,
         port=take("port"),
-        on_term=take("on_term"),
+        on_term=chosen_on_term(),
         logins=take("logins"),
     )
     return own, more

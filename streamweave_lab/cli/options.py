@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
+from click.core import ParameterSource
 
 from streamweave_lab.durations import parse_duration
 from streamweave_lab.errors import StateError
@@ -86,12 +87,19 @@ def address_option(help_text: str) -> Callable[[F], F]:
     return click.option("--serve", callback=_parsed_address, metavar="[HOST:]PORT", help=help_text)
 
 
-def on_term_option(command: F) -> F:
-    """Add --on-term."""
+def on_term_option(shown: str | bool = True) -> Callable[[F], F]:
+    """Add --on-term. The help has `shown` in the place of the default, if that is a text."""
+    meaning = "What SIGTERM does: finish all items and close windows, or save them in a checkpoint and resume later."
     return click.option(
-        "--on-term", type=click.Choice(["drain", "suspend"]), default="drain", show_default=True,
-        help="What SIGTERM does: finish all items and close windows, or save them in a checkpoint and resume later.",
-    )(command)  # fmt: skip
+        "--on-term", type=click.Choice(["drain", "suspend"]), default="drain", show_default=shown, help=meaning
+    )
+
+
+def chosen_on_term() -> str | None:
+    """Return the value of --on-term if it was given, and None if it was left out."""
+    context = click.get_current_context()
+    is_left_out = context.get_parameter_source("on_term") is ParameterSource.DEFAULT
+    return None if is_left_out else str(context.params["on_term"])
 
 
 def json_option(command: F) -> F:
@@ -190,6 +198,7 @@ __all__ = [
     "SPEC",
     "F",
     "address_option",
+    "chosen_on_term",
     "config_options",
     "get_json",
     "graph_argument",

@@ -20,6 +20,7 @@ from streamweave_lab.cli.options import (
     IdOrName,
     Seconds,
     address_option,
+    chosen_on_term,
     config_options,
     graph_argument,
     on_term_option,
@@ -104,7 +105,7 @@ _OPTIONS = (
         "--drain-timeout", type=Seconds(min=0), default=30.0, show_default=True, metavar="SECONDS",
         help="How long a drain or suspend may take after a signal.",
     ),
-    on_term_option,
+    on_term_option(),
     click.option(
         "--at-end", type=click.Choice(["close", "suspend"]), default="close", show_default=True,
         help="What to do with open windows when all sources have ended: close them, or save them in the last "
@@ -276,6 +277,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     from streamweave_lab.ops.log_settings import VARIABLE
     from streamweave_lab.ops.logs import service_log
     from streamweave_lab.ops.preflight import BusyStoreProblem
+    from streamweave_lab.ops.service_store import continue_in
     from streamweave_lab.ops.systemd import starting
 
     with ExitStack() as undo, ExitStack() as loading:
@@ -283,6 +285,8 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
         target = load(spec, config_class)
         store = None
         if options["checkpoint"] is not None:
+            if resume_from(options):
+                continue_in(options["checkpoint"])
             store = store_at(options["checkpoint"], options["keep"] or KEEP)
             undo.callback(store.close)
         graph, found = load_and_validate(target, file, config_class, store, resume_from(options))
@@ -318,6 +322,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
             cluster=options["cluster"],
             shards=options["shards"],
             record=_record(options),
+            drain_warning=_drain_warning(graph, options),
         )
         console = _console(log)
         loading.close()
@@ -327,6 +332,19 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     if not console.quiet:
         say(sentence(ended.status()), err=True)
     sys.exit(exit_code(ended.status(), to_end=options["to_end"]))
+
+
+def _drain_warning(graph: Graph, options: dict[str, Any]) -> str:
+    """Return a sentence if a restart would change results, and nobody has chosen that; otherwise ""."""
+    from streamweave_lab.graph.cut_short import cut_short_by_drain, is_known_to_end
+
+    nodes = cut_short_by_drain(graph)
+    if chosen_on_term() or not nodes or options["checkpoint"] is None or is_known_to_end(graph):
+        return ""
+    return (
+        f"warning: SIGTERM drains this run, so at each restart {', '.join(nodes)} will send unfinished results; "
+        f"add --on-term suspend to keep windows and timers open, or --on-term drain if you want that"
+    )
 
 
 def _serving(options: dict[str, Any]) -> Serving | None:

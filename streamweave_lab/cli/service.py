@@ -52,6 +52,7 @@ _PRINTED_EVENTS = ("config.", "server.", "tls.", "token.", "scheduler.", "shard.
 """Events whose names begin like this are printed."""
 _ALWAYS_PRINTED = (
     "checkpoint.failed", "record.failed", "run.drain_late", "store.continued", "sink.continued", "sink.rows_removed",
+    "run.drains_on_term",
 )  # fmt: skip
 """These are printed even if a signal has caused them."""
 _PREFIXES = {"config.rejected": "configuration refused: ", "config.differs": "warning: "}
@@ -92,6 +93,8 @@ class Headless:
     """Among how many shards to divide the graph on workers."""
     record: bool | int | str = True
     """The size of the record in the store; see `Graph.start`."""
+    drain_warning: str = ""
+    """A sentence to report at the start, if SIGTERM would cut results short."""
 
     async def run(self, console: Console) -> Run:
         """Run until the sources end or a signal ends the run. Prints progress to `console`, and returns the ended run.
@@ -164,6 +167,8 @@ class Headless:
     @asynccontextmanager
     async def _extras(self, run: LocalRun | ClusterRun) -> AsyncIterator[None]:
         try:
+            if self.drain_warning:
+                _teller(run)("run.drains_on_term", self.drain_warning, level="warning")
             if self.history is not None:
                 run.keep_history(self.history)
             if self.watch_config:
@@ -201,6 +206,11 @@ def run_headless(
 
 def _say(console: Console, sentence: str) -> None:
     console.print(printable(as_cli_options(sentence)), highlight=False, markup=False, soft_wrap=True)
+
+
+def _teller(run: LocalRun | ClusterRun) -> Callable[..., object]:
+    """Return the function that adds an event to a run."""
+    return run.execution.events.add if isinstance(run, LocalRun) else run.tell
 
 
 @contextmanager
@@ -286,7 +296,7 @@ class Serving:
 
     def tell(self, run: LocalRun | ClusterRun, server: Server) -> None:
         """Add events to `run` that say where it is served and whether its token is weak, but never the token."""
-        tell = run.execution.events.add if isinstance(run, LocalRun) else run.tell
+        tell = _teller(run)
         tell("server.started", self._served(server))
         for weakness in self._weaknesses(server):
             tell("server.weak_token", f"warning: {weakness}", level="warning")

@@ -17,14 +17,13 @@ from streamweave_lab.engine.going_back import check_not_given_up, restored_name,
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.recorded import record_bytes
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.cut_short import cut_short_by_drain
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.graph.node import Node
 from streamweave_lab.showing import show
 from streamweave_lab.state.savepoints import check_name, read_savepoint, shards_of
 from streamweave_lab.state.store import Checkpoint, EncodedState, Store
 from streamweave_lab.state.transactional_store import TransactionalStore
-
-_OURS = __name__.partition(".")[0] + "."
 
 
 @dataclass(frozen=True)
@@ -171,7 +170,7 @@ def resume_from(checkpoint: Checkpoint, graph: Graph, *, allow_changed: bool) ->
 
 def closed_early(reason: str, graph: Graph) -> str:
     """Return a sentence if a run that ended for this reason has closed windows; otherwise ""."""
-    names = [node.name for node in graph if _is_cut_short(node)]
+    names = cut_short_by_drain(graph)
     if reason not in ("end", "drain") or not names:
         return ""
     remedy = 'start runs with at_end="suspend"' if reason == "end" else "suspend runs instead of draining them"
@@ -179,14 +178,6 @@ def closed_early(reason: str, graph: Graph) -> str:
         f"at the end of the earlier run, {', '.join(names)} sent unfinished results, such as those of open windows; "
         f"later items for these make further results; to get a single result, {remedy}"
     )
-
-
-def _is_cut_short(node: Node) -> bool:
-    """Return whether the end of its inputs makes the node send results early. A user's own class may do that."""
-    if isinstance(node, Sink):
-        return False
-    own = {name for kind in type(node).__mro__ if not kind.__module__.startswith(_OURS) for name in vars(kind)}
-    return node.cut_short_at_end or not own.isdisjoint(("finished", "on_timer", "on_timeout"))
 
 
 def _other_kind(node: Node, kept: NodeSnapshot) -> str:

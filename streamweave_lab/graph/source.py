@@ -138,6 +138,10 @@ class Source(Node, Outlet[O_co]):
         """Return whether a resumed run gets the items again that came after its checkpoint."""
         return type(self).seek is not Source.seek or type(self).snapshot is not Node.snapshot
 
+    def _is_known_to_end(self) -> bool:
+        """Return whether this source, as it is drawn, is sure to end by itself."""
+        return self.total is not None
+
     def _why_no_hand_over(self) -> str:
         """Return why a run without a store cannot continue this source where another stops, and the remedy; or ""."""
         if self._goes_back() or type(self).snapshot is not Node.snapshot:

@@ -129,6 +129,9 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
     def _is_endless(self) -> bool:
         return self.follow or not self._can_be_bounded
 
+    def _is_known_to_end(self) -> bool:
+        return not self._is_endless
+
     def _report(self) -> None:
         super()._report()
         if SYSTEM_CLOCK.now() >= self._warn_at and not self._is_away:

@@ -65,6 +65,9 @@ class Recorded(Source[O_co]):
             self.total = limit if self.total is None else min(limit, self.total)
         self._path = self._find()
 
+    def _is_known_to_end(self) -> bool:
+        return True
+
     # --- For subclasses ---
 
     def _find(self) -> Path:

@@ -14,13 +14,14 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.config.sources import variable_of
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.messages.server import Server
-from streamweave_lab.connectors.messages.source import MessageSource
 from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
 from streamweave_lab.errors import ConfigError
+from streamweave_lab.graph.cut_short import cut_short_by_drain, is_known_to_end
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.ops.deploy.config_file import ConfigFile
 from streamweave_lab.ops.deploy.shutdown import ShutdownTimes
 from streamweave_lab.ops.log_settings import VARIABLE, LogSettings
+from streamweave_lab.ops.service_store import FOLDER_STORE
 
 PORT = 9464
 """OpenTelemetry's default port for Prometheus metrics."""
@@ -45,7 +46,7 @@ class Deployment:
     left_out: tuple[str, ...] = ()
     """The secrets of servers that were not asked for."""
     cut_by_drain: tuple[str, ...] = ()
-    """The nodes that send unfinished results at a drain, if the graph reads a live stream."""
+    """The nodes that send unfinished results at a drain."""
     workers: int = 0
     """The number of worker processes that the graph's nodes start."""
     port: int = PORT
@@ -57,13 +58,13 @@ class Deployment:
     """The files that sinks write, by the sink's name."""
 
     def notes(self, *, to_end: bool = False) -> Iterator[str]:
-        """Yield a sentence for each default that may be wrong for a graph that uses a live system."""
+        """Yield a sentence for each default that may be wrong for this graph."""
         if self.left_out:
             yield f"if a server needs a login, add --secret with one of these names: {', '.join(self.left_out)}"
         if self.cut_by_drain and self.on_term == "drain" and not to_end:
             yield (
-                f"each restart drains the run, so {', '.join(self.cut_by_drain)} will send unfinished results; "
-                f"add --on-term suspend to keep windows open"
+                f"a restart before the end of the input drains the run, so {', '.join(self.cut_by_drain)} will send "
+                f"unfinished results; add --on-term suspend to keep windows and timers open"
             )
 
     def files_outside(self, folder: str) -> list[str]:
@@ -80,21 +81,22 @@ class Deployment:
         return {} if self.has_log_section else {VARIABLE: "info"}
 
     def arguments(
-        self, *, host: str, state: str | None, config: str | None = None, watch: bool = False, to_end: bool = False
-    ) -> list[str]:
+        self, *, host: str, state: str | None, config: str | None = None, watch: bool = False, to_end: bool = False,
+        store: str = FOLDER_STORE,
+    ) -> list[str]:  # fmt: skip
         """Return the arguments of `streamweave-lab`.
 
-        `state` is the folder that outlives the process; None if the run keeps its state elsewhere. With `watch`, a
-        change of the configuration file reloads it. With `to_end`, it is a failure if the process ends before the graph
-        has finished, and SIGTERM suspends the run.
+        `state` is the folder that outlives the process, and `store` a name in it; None if the run keeps its state
+        elsewhere. With `watch`, a change of the configuration file reloads it. With `to_end`, it is a failure if the
+        process ends before the graph has finished, and SIGTERM suspends the run.
         """
         address = f"[{host}]:{self.port}" if ":" in host else f"{host}:{self.port}"
         arguments = ["run", self.target, "--serve", address]
-        arguments += ["--checkpoint", f"{state}/checkpoints"] if state else []
+        arguments += ["--checkpoint", f"{state}/{store}"] if state else []
         arguments += ["--drain-timeout", f"{self.shutdown.drain:g}"]
         if to_end:
             arguments += ["--to-end", "--on-term", "suspend"]
-        elif self.on_term != "drain":
+        elif self.on_term != "drain" or self.cut_by_drain:  # `run` warns of a drain that nobody has chosen
             arguments += ["--on-term", self.on_term]
         if self.class_name is not None:
             arguments += ["--config-class", self.class_name]
@@ -115,10 +117,12 @@ def deployment_of(
     config_class: type[Config] | None = None,
     class_name: str | None = None,
     port: int = PORT,
-    on_term: str = "drain",
+    on_term: str | None = None,
     logins: Collection[str] = (),
 ) -> Deployment:
     """Return the deployment of `graph`. The other arguments are explained at `Deployment`.
+
+    By default SIGTERM suspends the run, unless all its sources are known to end.
 
     Most servers need only one of their secrets, or none. So those are passed only if `logins` names them.
 
@@ -128,7 +132,8 @@ def deployment_of(
     offered = [] if config_class is None else [*_secrets_of_servers(config_class)]
     secrets = tuple(name for name, leaf in known.items() if leaf.secret and (name in logins or name not in offered))
     served = {name.rpartition(".")[0] for name in secrets}
-    is_live = any(isinstance(node, MessageSource) and node._is_endless for node in graph)
+    if on_term is None:
+        on_term = "drain" if is_known_to_end(graph) else "suspend"
     raise_problems(graph.name, [
         *(_no_secret(name, known) for name in logins if name not in secrets),
         *(_ambiguous_file(secret) for secret in secrets if f"{secret}_file" in known),
@@ -143,7 +148,7 @@ def deployment_of(
         class_name,
         secrets,
         left_out=tuple(name for name in offered if name.rpartition(".")[0] not in served),
-        cut_by_drain=tuple(node.name for node in graph if is_live and node.cut_short_at_end),
+        cut_by_drain=cut_short_by_drain(graph),
         workers=sum(getattr(node, "workers", None) or 0 for node in graph),
         port=port,
         on_term=on_term,

@@ -90,6 +90,7 @@ def manifests(options: Kubernetes) -> dict[str, str]:
         comment = ["Mounted as a folder: after a change, the kubelet swaps a symlink, and the run reloads it."]
         if options.cluster:
             comment = ["Mounted as a folder. After a change, `streamweave-lab reload` sends it to all workers."]
+        comment.append("Each image has a ConfigMap of its own name. Keep the earlier ones for `kubectl rollout undo`.")
         files["configmap.yaml"] = to_yaml(
             _config_map(options), comment + (_SERVER_SIDE if _needs_server_side(options) else [])
         )
@@ -143,7 +144,7 @@ def _config_map(options: Kubernetes) -> Manifest:
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": options.metadata(f"{options.deployment.name}-config"),
+        "metadata": options.metadata(options.config_map),
         "data": {config.name: config.text} if config else {},
     }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from hashlib import sha256
 from typing import Any
 
 from streamweave_lab.config.sources import variable_of
@@ -47,6 +48,11 @@ class PodOptions:
     def claim(self) -> str:
         """The name of a Job's volume claim."""
         return f"{self.deployment.name}-checkpoints"
+
+    @property
+    def config_map(self) -> str:
+        """The name of the ConfigMap. Each image has its own, so that `kubectl rollout undo` brings back both."""
+        return f"{self.deployment.name}-config-{sha256(self.image.encode()).hexdigest()[:8]}"
 
     def labels(self, component: str = "streamweave") -> dict[str, str]:
         """Return the labels by which Services and others select the pods of a component."""
@@ -193,7 +199,7 @@ def _folders(options: PodOptions) -> list[Folder]:
     name = deployment.name
     folders = [secret_folder("token", _TOKEN_FOLDER, options.token_secret or f"{name}-token", ["token"])]
     if deployment.config:
-        folders.append(Folder("config", _CONFIG_FOLDER, {"configMap": {"name": f"{name}-config"}}))
+        folders.append(Folder("config", _CONFIG_FOLDER, {"configMap": {"name": options.config_map}}))
     if deployment.secrets:
         folders.append(secret_folder("secrets", _SECRETS_FOLDER, f"{name}-secrets", deployment.secrets))
     return folders

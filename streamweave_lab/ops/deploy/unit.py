@@ -18,6 +18,7 @@ from streamweave_lab.ops.deploy.unit_syntax import (
     path_problem,
     variable,
 )
+from streamweave_lab.ops.service_store import FOLDER_STORE, SQLITE_STORE
 
 NOTIFY_RELOAD = 253
 """The first systemd that knows Type=notify-reload. Older ones treat it as Type=simple."""
@@ -81,6 +82,12 @@ class Systemd:
     working_directory: str | None = None
     """The folder with the module or file of the graph."""
     host: str = "127.0.0.1"
+    workers: int | None = None
+    """On how many worker processes the graph runs; None for one loop."""
+    shards: int | None = None
+    """Among how many shards the graph is divided on workers; None for the default."""
+    sqlite: bool = False
+    """Keep the state in a SQLite file even without workers."""
 
     def __post_init__(self) -> None:
         deployment, config, folder = self.deployment, self.deployment.config, self.working_directory
@@ -96,6 +103,7 @@ class Systemd:
             None if self.version >= _CREDENTIALS
             else f"systemd {self.version}: must be {_CREDENTIALS} or newer, for credentials",
             None if self.watchdog >= 0 else f"watchdog {self.watchdog}: must be 0 seconds or more",
+            "--shards: needs --workers; add it, or leave this option out" if self.shards and not self.workers else None,
         ])  # fmt: skip
         deployment.shutdown.grace_period(self.grace)
 
@@ -137,7 +145,10 @@ def _command(options: Systemd) -> list[str]:
     deployment = options.deployment
     config = f"{_CONFIG_FOLDER}/{deployment.name}/{deployment.config.name}" if deployment.config else None
     state = f"{STATE_FOLDER}/streamweave/{deployment.name}"  # StateDirectory= creates it
-    arguments = deployment.arguments(host=options.host, state=state, config=config)
+    store = SQLITE_STORE if options.sqlite or options.workers else FOLDER_STORE
+    arguments = deployment.arguments(host=options.host, state=state, config=config, store=store)
+    arguments += ["--workers", str(options.workers)] if options.workers else []
+    arguments += ["--shards", str(options.shards)] if options.shards else []
     if options.version >= NOTIFY_RELOAD:
         why = f"Systemd before {NOTIFY_RELOAD} treats it as Type=simple; --systemd-version writes a unit for that one."
         kind, reload = "notify-reload", []
@@ -205,7 +216,8 @@ def _hardening(options: Systemd) -> list[str]:
     in_home = any(path.parts[:2] in (("/", "home"), ("/", "root")) for path in options.needed_files)
     lines = _HARDENING.format(home="read-only" if in_home else "yes").splitlines()
     # Worker processes use semaphores, which RemoveIPC= could remove.
-    return [line for line in lines if line != "RemoveIPC=yes"] if options.deployment.workers else lines
+    has_workers = options.workers or options.deployment.workers
+    return [line for line in lines if line != "RemoveIPC=yes"] if has_workers else lines
 
 
 def _temporary_problem(what: str, path: str) -> str | None:

@@ -96,7 +96,8 @@ def test_the_configuration_is_mounted_as_a_folder_and_passed_to_the_run(written)
     (mount,) = [each for each in container_of(written)["volumeMounts"] if each["name"] == "config"]
     assert mount == {"name": "config", "mountPath": "/etc/streamweave/config", "readOnly": True}
     (volume,) = [each for each in pod_of(written)["volumes"] if each["name"] == "config"]
-    assert volume["configMap"]["name"] == written["ConfigMap"]["metadata"]["name"] == "plant-config"
+    assert volume["configMap"]["name"] == written["ConfigMap"]["metadata"]["name"]
+    assert volume["configMap"]["name"].startswith("plant-config-")
     arguments = container_of(written)["args"]
     assert arguments[arguments.index("--config") + 1] == "/etc/streamweave/config/plant.toml"
     assert written["ConfigMap"]["data"] == {"plant.toml": "schema_version = 1\nspeed = 60\n"}

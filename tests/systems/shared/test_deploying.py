@@ -62,14 +62,14 @@ def deploy(*options):
     )
 
 
-def test_a_unit_needs_no_password_file_by_default_and_the_notes_name_both_options(shop, tmp_path):
+def test_a_unit_needs_no_password_file_by_default_and_a_note_names_the_option(shop, tmp_path):
     done = deploy()
     assert done.exit_code == 0, done.output
     assert "redis.password" not in (tmp_path / "units/shop.service").read_text()
     assert "add --secret with one of these names: redis.password" in done.output
-    assert "minutes will send unfinished results; add --on-term suspend" in done.output
+    assert "--on-term suspend" in (tmp_path / "units/shop.service").read_text()
 
-    done = deploy("--secret", "redis.password", "--on-term", "suspend")
+    done = deploy("--secret", "redis.password")
     assert "STREAMWEAVE_REDIS__PASSWORD_FILE" in (tmp_path / "units/shop.service").read_text()
     assert "add --" not in done.output
 

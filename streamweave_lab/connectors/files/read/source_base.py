@@ -169,6 +169,9 @@ class FileSourceBase(InSplits[T], Divisible):
     def _quiet_seconds(self) -> float:
         return _QUIET_FILE if self.idle_after is None else self.idle_after
 
+    def _is_known_to_end(self) -> bool:
+        return not self.follow and not any(map(is_pipe, self._places))
+
     def _goes_back(self) -> bool:
         return not self._files.is_pipe
 
