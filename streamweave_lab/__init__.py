@@ -28,6 +28,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.names.expressions import col
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.port import In, Out
+from streamweave_lab.graph.quiet import Quiet
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.graph.supervision import Supervision
 from streamweave_lab.installation import VERSION as _VERSION
@@ -166,6 +167,7 @@ __all__ = [
     "PostgresStore",
     "ProcessingTime",
     "Queue",
+    "Quiet",
     "Reduce",
     "Replay",
     "Retry",

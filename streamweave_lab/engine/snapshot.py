@@ -32,6 +32,7 @@ from streamweave_lab.engine.parts import Draining, Pausing, Reloads
 from streamweave_lab.engine.splits import newest_of, read_splits
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.node import Sink
+from streamweave_lab.graph.quiet import quiet_limit
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import guarantee_under
 from streamweave_lab.operators.map import Map
@@ -435,6 +436,7 @@ def _node_status(
         quiet_seconds=max(0.0, now - state.quiet_since)
         if isinstance(state, SourceRunner) and timed and not state.ended
         else None,
+        quiet_limit=_quiet_limit(state, run),
         resting_seconds=None if due is None else max(0.0, due - now),
         oldest_seconds=state.oldest(now) if isinstance(state, AsyncRunner) and timed else None,
         workers_lost=node.workers_lost if isinstance(node, Map) and node.workers else None,
@@ -466,6 +468,12 @@ def _partly_late(state: NodeRunner) -> int | None:
     if state.gauge is not None:
         return state.gauge.partly_late_items
     return 0 if isinstance(state.node, Window) else None
+
+
+def _quiet_limit(state: NodeRunner, run: Execution) -> float | None:
+    if not isinstance(state.node, Source) or state.ended:
+        return None
+    return quiet_limit(state.node, run.graph._quiet, run.core.clock.wall())
 
 
 def _guarantee(state: NodeRunner, run: Execution) -> str | None:

@@ -16,6 +16,7 @@ from streamweave_lab.graph.names.tracing import field_uses
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import OwnNames
 from streamweave_lab.graph.port import ClosedPath
+from streamweave_lab.graph.quiet import Quiet, as_quiet
 from streamweave_lab.graph.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.shape import plain_text, shape_of, size_text
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
@@ -56,6 +57,8 @@ class Graph(OwnNames):
       gets both unchanged from a RunFailedError: `failed.item` and `failed.error`.
     - `supervise` says by the name of a node what happens when it fails: a `Supervision` or the name of its policy, as
       in `supervise={"parse": "restart"}`. If a node fails that is not named here, the run fails.
+    - `quiet` says by the name of a source how long it may bring no item before that counts as trouble: a duration,
+      "always", or a `Quiet` with its hours, as in `quiet={"orders": "2h"}`. The default is 30 minutes.
     - `drills=True` allows `streamweave_lab.testing.drills` to inject faults into runs of this graph.
 
     Raises: GraphError that names everything that is wrong: ports that lead nowhere, nodes with the same name, edges
@@ -83,6 +86,7 @@ class Graph(OwnNames):
         *paths: ClosedPath | Node,
         redact: Redact = show_item,
         supervise: Mapping[str, Supervision | Policy] | None = None,
+        quiet: Mapping[str, Quiet | Duration] | None = None,
         drills: bool = False,
     ) -> None:
         if isinstance(name, ClosedPath | Node):
@@ -96,6 +100,7 @@ class Graph(OwnNames):
         self.nodes, self.edges = check_drawing(name, paths)
         self._field_uses = field_uses(self.nodes.values(), self.edges)
         self.supervise = as_supervisions(name, self.nodes, supervise or {})
+        self._quiet = as_quiet(name, self.nodes, quiet or {})
 
     def __iter__(self) -> Iterator[Node]:
         return iter(self.nodes.values())

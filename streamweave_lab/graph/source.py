@@ -142,6 +142,10 @@ class Source(Node, Outlet[O_co]):
         """Return whether this source, as it is drawn, is sure to end by itself."""
         return self.total is not None
 
+    def _seconds_between_turns(self) -> float:
+        """Return how long this source waits by itself before it looks for the next items; 0 if it does not."""
+        return 0.0
+
     def _why_no_hand_over(self) -> str:
         """Return why a run without a store cannot continue this source where another stops, and the remedy; or ""."""
         if self._goes_back() or type(self).snapshot is not Node.snapshot:

@@ -104,6 +104,10 @@ class Replay(Source[O_co], GivesColumns):
         if self._paced_by is not None:
             self.pauses = True
 
+    def _seconds_between_turns(self) -> float:
+        items_a_second, by_time = self._paced_by or (inf, None)
+        return 0.0 if by_time else 1 / items_a_second
+
     def _checked_pace(self, speed: Any, every: Any) -> tuple[float, Any] | None:
         """Return the arguments for a NextItem; None if the replay is not paced."""
         if speed is not None and every is not None:

@@ -205,6 +205,7 @@ def _node(
         guarantee=next((each.guarantee for each in found), None),
         dropped_by=sum_counts(each.dropped_by for each in found),
         quiet_seconds=_least(each.quiet_seconds for each in found),
+        quiet_limit=_most(each.quiet_limit for each in found),
         unfinished=sum(each.unfinished for each in found),
         expected=_sum_of_all([each.expected for each in found], shards),
         total=_sum_of_all([each.total for each in found], shards),

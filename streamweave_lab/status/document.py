@@ -153,6 +153,8 @@ class NodeStatus(_Document):
     It is "at most once" or "best effort" if the sink's supervision may drop items."""
     quiet_seconds: float | None = None
     """Of a running source: seconds since its last item, or since the start of the run."""
+    quiet_limit: float | None = None
+    """Of a running source: how many `quiet_seconds` are in order at this moment; None if it may always be quiet."""
     resting_seconds: float | None = None
     """Of a node that has failed and will be restarted: seconds until then."""
     oldest_seconds: float | None = None

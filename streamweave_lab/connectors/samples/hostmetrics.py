@@ -56,6 +56,9 @@ class HostMetrics(Source[HostReading]):
         self.every, self.limit, self.total = every, limit, limit
         self.time = _time
 
+    def _seconds_between_turns(self) -> float:
+        return self.every
+
     def opened(self) -> None:
         """Read the counters, so that the first reading can be the difference to them."""
         self.position = 0

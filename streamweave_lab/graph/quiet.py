@@ -1,0 +1,149 @@
+"""Quiet: when, and for how long, a source may bring no item although all is well."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass
+from datetime import date, datetime, time, timedelta, tzinfo
+
+from streamweave_lab.durations import Duration, seconds_above_zero
+from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.zones import find_zone
+from streamweave_lab.showing import show
+
+LONGEST_SECONDS = 30 * 60.0
+"""How long a source may bring nothing, unless its graph says otherwise."""
+
+_MISSED_TURNS = 3
+"""A source that has a pace of its own may also miss so many of its turns."""
+_DAYS_BACK = 400
+_DAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_HOURS = re.compile(r"\s*(\d\d?):(\d\d)\s*(?:-|\N{EN DASH}|to)\s*(\d\d?):(\d\d)\s*")
+
+
+@dataclass(frozen=True)
+class Quiet:
+    """The times at which a source may bring no item, without an alert.
+
+    ```python
+    at_night = sw.Quiet("22:00-06:00", days=["Sun"], zone="Europe/Berlin")
+    graph = sw.Graph("shop", sw.Queue("sales") >> sw.Count("all"), quiet={"sales": at_night})
+    ```
+
+    `hours` are of every day, and `days` are whole days; both are local to `zone`. Silence counts only at other times,
+    and may add up to `longest` there. So a source that fell silent in the afternoon is reported all through the night.
+
+    Raises: GraphError if an argument cannot be read, or if `zone` is missing.
+    """
+
+    hours: str | None = None
+    _: KW_ONLY
+    days: str | Sequence[str] = ()
+    zone: str | tzinfo | None = None
+    longest: Duration = LONGEST_SECONDS
+
+    def __post_init__(self) -> None:
+        seconds_above_zero("Quiet", "longest", self.longest)
+        self._offsets()
+        if len(self._weekdays()) == len(_DAYS):
+            raise GraphError('Quiet: days= has all days; for a source that may always be quiet, write "always"')
+        if self.hours is not None or self.days:
+            self._zone()
+
+    def seconds_at(self, now: float) -> float:
+        """Return how long a silence that lasts until `now` (seconds since 1970) may be, with its quiet times."""
+        left, reached = seconds_above_zero("Quiet", "longest", self.longest), now
+        for start, end in self._spans_before(now):
+            counted = max(0.0, reached - end)
+            if counted >= left:
+                break
+            left, reached = left - counted, min(reached, start)
+        return now - reached + left
+
+    def _spans_before(self, now: float) -> Iterator[tuple[float, float]]:
+        """Yield the quiet times that begin before the end of today, the one that ends last first."""
+        if self.hours is None and not self.days:
+            return
+        zone, weekdays, offsets = self._zone(), self._weekdays(), self._offsets()
+        today = datetime.fromtimestamp(now, zone).date()
+        for back in range(_DAYS_BACK):
+            day = today - timedelta(days=back)
+            for start, end in [(timedelta(), timedelta(days=1))] if day.weekday() in weekdays else offsets:
+                yield _instant(day, start, zone), _instant(day, end, zone)
+
+    def _offsets(self) -> list[tuple[timedelta, timedelta]]:
+        """Return the quiet hours of one day as readings of the clock, the latest first."""
+        if self.hours is None:
+            return []
+        found = _HOURS.fullmatch(self.hours) if isinstance(self.hours, str) else None
+        numbers = [int(each) for each in found.groups()] if found else [0, 0, 0, 0]
+        start, end = timedelta(hours=numbers[0], minutes=numbers[1]), timedelta(hours=numbers[2], minutes=numbers[3])
+        whole_day = timedelta(days=1)
+        if max(start, end) > whole_day or max(numbers[1::2]) >= 60 or start % whole_day == end % whole_day:
+            raise GraphError(
+                f'Quiet: hours must be two different times of day, such as "22:00-06:00", not {show(self.hours, 80)}'
+            )
+        return [(start, end)] if start < end else [(start, whole_day), (timedelta(), end)]
+
+    def _weekdays(self) -> set[int]:
+        days = self.days if isinstance(self.days, list | tuple | set | frozenset) else [self.days]
+        return {_weekday(day) for day in days}
+
+    def _zone(self) -> tzinfo:
+        if self.zone is None:
+            raise GraphError('Quiet: hours and days need a time zone; add one, such as zone="Europe/Berlin" or "UTC"')
+        try:
+            return find_zone(self.zone)
+        except ValueError as error:
+            raise GraphError(f"Quiet: {error}") from None
+
+
+def as_quiet(graph: str, nodes: Mapping[str, Node], given: Mapping[str, Quiet | Duration]) -> dict[str, Quiet | None]:
+    """Return a Quiet for each source that is named; None if it may always be quiet. Raises: GraphError."""
+    if not isinstance(given, Mapping):
+        raise GraphError(f'graph {graph!r}: quiet= needs the names of sources, as in {{"orders": "2h"}}')
+    sources = [name for name, node in nodes.items() if isinstance(node, Source)]
+    if unknown := [str(name) for name in given if name not in sources]:
+        raise GraphError(
+            f"graph {graph!r}: quiet= names {', '.join(unknown)}, but its sources are {', '.join(sources)}"
+        )
+    return {name: _read(graph, name, each) for name, each in given.items()}
+
+
+def quiet_limit(source: Source[object], said: Mapping[str, Quiet | None], now: float) -> float | None:
+    """Return how long a silence of a source that lasts until `now` may be; None if there is no limit."""
+    if source.name not in said:
+        return max(LONGEST_SECONDS, _MISSED_TURNS * source._seconds_between_turns())
+    quiet = said[source.name]
+    return None if quiet is None else quiet.seconds_at(now)
+
+
+def _read(graph: str, name: str, given: Quiet | Duration) -> Quiet | None:
+    if isinstance(given, Quiet):
+        return given
+    if given == "always":
+        return None
+    try:
+        return Quiet(longest=given)
+    except GraphError:
+        raise GraphError(
+            f'graph {graph!r}: quiet= has {show(given, 80)} for {name}; give a duration such as "2h", "always", or '
+            f'sw.Quiet("22:00-06:00", zone="Europe/Berlin")'
+        ) from None
+
+
+def _weekday(name: object) -> int:
+    for number, day in enumerate(_DAYS):
+        if isinstance(name, str) and name.lower() in (day, day[:3]):
+            return number
+    raise GraphError(f'Quiet: days= needs names such as ["Sat", "Sun"], not {show(name, 80)}')
+
+
+def _instant(day: date, reading: timedelta, zone: tzinfo) -> float:
+    return (datetime.combine(day, time(), zone) + reading).timestamp()  # a sum with a zone goes by the clock's reading
+
+
+__all__ = ["Quiet", "as_quiet", "quiet_limit"]
