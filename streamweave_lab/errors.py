@@ -196,6 +196,10 @@ class WorkerLostError(StreamweaveError):
         super().__init__(f"{node!r}: the worker process with this item {how}, and so did the one that tried it again")
 
 
+class CallTimeoutError(StreamweaveError, TimeoutError):
+    """A call has not returned within the `timeout=` of its node. It may have had its effect all the same."""
+
+
 class DrillRefusedError(StreamweaveError):
     """A drill cannot begin, because the graph does not allow drills or the node is not suited to this one."""
 

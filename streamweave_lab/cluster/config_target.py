@@ -11,10 +11,12 @@ from streamweave_lab.engine.config_target import Applied, Proposal, Refused, why
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.verifying import Health, Work
 from streamweave_lab.errors import StateError
+from streamweave_lab.status.causes import HANGS_SECONDS
 from streamweave_lab.status.ending import failure_of
+from streamweave_lab.status.health import hanging_calls, without_item
 
-_ACKNOWLEDGE_SECONDS = 30.0
-"""After this time a change is reported without the shards that have not met its barrier yet."""
+_ACKNOWLEDGE_SECONDS = HANGS_SECONDS + 2
+"""After this time a change is reported without the shards that have not met its barrier. A hang is known by then."""
 
 
 class ShardsTarget:
@@ -31,6 +33,8 @@ class ShardsTarget:
         cluster, number, notes = self._cluster, proposal.version, []
         if reasons := tuple(why_not_now(cluster.config, cluster.lifecycle.state)):
             return Refused(reasons)
+        if not proposal.is_way_back and (hangs := hanging_calls(cluster.status)):
+            return Refused(hangs)
         try:  # the store comes first, because a shard that starts without a coordinator reads it there
             await cluster.in_store(cluster.log.publish_config, cluster.run_number, number, proposal.config.public())
         except StateError as error:
@@ -44,6 +48,7 @@ class ShardsTarget:
         behind = [str(shard.number) for shard in cluster.roster.working() if shard.answer.acknowledged != number]
         if behind and not self.refusals():
             notes.append(f"these shards take it as soon as they can: {', '.join(behind)}")
+            notes += hanging_calls(cluster.status)
         if not proposal.is_way_back:
             cluster.begin_chore(f"version {number}", partial(self._await_refusal, number))
         return Applied(notes=tuple(notes))
@@ -64,7 +69,7 @@ class ShardsTarget:
             )
             for node in status.nodes
         }
-        return Health(nodes, status.reasons)
+        return Health(nodes, tuple(map(without_item, status.reasons)))
 
     def refusals(self) -> tuple[str, ...]:
         """Return why the first shard that has refused the version in the orders did so."""
@@ -87,7 +92,8 @@ class ShardsTarget:
         cluster = self._cluster
         number = cluster.orders.config_version
         answered = all(shard.answer.acknowledged == number for shard in cluster.roster.answering())
-        return answered or bool(self.refusals()) or cluster.lifecycle.state is not State.RUNNING
+        is_in_vain = bool(self.refusals() or hanging_calls(cluster.status))
+        return answered or is_in_vain or cluster.lifecycle.state is not State.RUNNING
 
     async def _await_refusal(self, number: int) -> None:
         """Wait for a shard that was away or paused, or that fails with the version, until there is a newer one."""

@@ -20,6 +20,7 @@ MISSING_SECONDS = 3.0
 """A shard that no worker has answered for in this time counts as missing."""
 RESTART_SECONDS = 10.0
 """After this time a missing shard is started on another worker, although its own worker is still connected."""
+_BY_NODE = ("outage", "hanging_item")
 SKEW_SECONDS = 30.0
 """A run whose shards have had different configurations for this long is not ready."""
 
@@ -172,12 +173,12 @@ class Roster:
         if len(self._commit_problems()) > len(self.working()) // 2:
             yield "most shards cannot commit to the store, so no items pass between them", "lost_store"
         troubles = {
-            # One reason for each cause; of outages, one for each node that waits.
-            (cause, reason.partition(":")[0] if cause == "outage" else ""): f"shard {shard.number}: {reason}"
+            # One reason for each cause; of outages and hangs, one for each node.
+            (cause, reason.partition(":")[0] if cause in _BY_NODE else ""): f"shard {shard.number}: {reason}"
             for shard in self.answering()
             if shard.status is not None
             for reason, cause in zip(shard.status.reasons, shard.status.causes, strict=True)
-            if cause in ("stuck", "stalled_loop", "outage")
+            if cause in ("stuck", "stalled_loop", *_BY_NODE)
         }
         for shard in self.working():
             if shard.answer.store_problem and SYSTEM_CLOCK.now() <= (shard.heard_at or 0.0) + MISSING_SECONDS:

@@ -15,6 +15,8 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.abandoned import progress, say, told_where
 from streamweave_lab.engine.changed import OLD_RESULTS, say_under_the_cell, what_changed, what_is_new
+from streamweave_lab.engine.core.async_node import AsyncRunner
+from streamweave_lab.engine.core.calls import Hang
 from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.error_kinds import kind_of_error
 from streamweave_lab.engine.core.interfaces import (
@@ -85,6 +87,9 @@ class Execution:
         for state in self.core.states:
             if state.gauge is not None:
                 state.gauge.write = self.events.texts.item
+        self.call_watches = [state.calls for state in self.core.states if isinstance(state, AsyncRunner)]
+        for calls in self.call_watches:
+            calls.report, calls.write = self.events.add, self.events.texts.item
         self.core.clean_ups.report = self.events.add
         self.peeks = Peeks(self.core, self.events)
         self.progress = ProgressReader(self.core)
@@ -156,13 +161,15 @@ class Execution:
                 case LoopClosing():
                     self.abandon()
 
-    async def send_barrier(self, *, config: Config | None = None, snapshot: bool = False) -> BarrierMet | None:
-        """Send a barrier through the graph, and wait until every node has met it. None if the run ended before."""
+    def send_barrier(
+        self, *, config: Config | None = None, snapshot: bool = False
+    ) -> asyncio.Future[BarrierMet | None]:
+        """Send a barrier. The result is there when every node has met it; it is None if the run ended before."""
         met: asyncio.Future[BarrierMet | None] = asyncio.get_running_loop().create_future()
         self._barrier_met = met
         if self.lifecycle.over or self.core.send_barrier(config=config, snapshot=snapshot) is None:
-            return None
-        return await met
+            met.set_result(None)
+        return met
 
     @asynccontextmanager
     async def ending_for(self, purpose: Purpose) -> AsyncIterator[None]:
@@ -191,6 +198,10 @@ class Execution:
         else:
             missing = [states[index] for index in sorted(self.core.missing.copy())]
         return PendingBarrier(purpose, since, busy_nodes(missing))
+
+    def hangs(self) -> list[Hang]:
+        """Return a call that hangs for each node that has one. From any thread."""
+        return [hang for calls in self.call_watches if (hang := calls.hang) is not None]
 
     # --- The beginning ---
 

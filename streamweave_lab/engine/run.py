@@ -9,6 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine.behind_hangs import checkpoint_unless_hanging
 from streamweave_lab.engine.checkpoint_writer import CheckpointWriter
 from streamweave_lab.engine.checkpointing import CheckpointScheduler
 from streamweave_lab.engine.config_changes import Changes
@@ -162,8 +163,8 @@ class LocalRun(OwnRun):
     async def checkpoint(self, *, reason: Reason = "demand") -> Checkpointed:
         """Save the state of the whole graph at one barrier, with the positions of its sources.
 
-        The state is copied on the event loop and written in a thread. If that fails, the report says why and the run
-        continues.
+        The state is copied on the event loop and written in a thread. If that fails, or a call hangs, the report says
+        why and the run continues.
 
         Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
         """
@@ -171,7 +172,7 @@ class LocalRun(OwnRun):
         await self._until_started()
         if self.lifecycle.state is not State.RUNNING:
             raise IllegalMoveError(self.name, "checkpoint", self.lifecycle.state.value)
-        return await asyncio.shield(asyncio.ensure_future(checkpointer.take(reason)))
+        return await checkpoint_unless_hanging(self.execution, checkpointer.take(reason))
 
     @on_own_loop
     async def savepoint(self, name: str) -> Savepoint:

@@ -8,6 +8,7 @@ from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
+from streamweave_lab.engine.behind_hangs import checkpoint_unless_hanging
 from streamweave_lab.engine.checkpoint_writer import StoreWriter
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.errors import IllegalMoveError, StateError
@@ -31,7 +32,7 @@ async def save(run: LocalRun, checkpointer: CheckpointScheduler, name: str) -> S
     _check_state(run)
     is_paused = run.lifecycle.state is State.PAUSED
     async with run.stepper.without_new_items(run.execution) if is_paused else nullcontext():
-        report = await checkpointer.take("demand")
+        report = await checkpoint_unless_hanging(run.execution, checkpointer.take("demand"))
     if not report.committed or report.id is None:
         raise StateError(f"savepoint {name!r} of {run.name} was not saved: {report.problem}")
     saved = await off_loop(partial(_copy_newest, writer.store, run.name, name, report.id))

@@ -186,6 +186,7 @@ def why_not_ready(run: Execution, loop: LoopStatus, state: State) -> Iterable[Re
     if state is State.RUNNING and (stuck := stuck_edges(run.core)):
         remedy = "give them more capacity, as (a >> b).capacity(n) does"
         yield Reason("stuck", f"nothing can move: {', '.join(stuck)} wait for each other; {remedy}")
+    yield from (Reason("hanging_item", str(hang)) for hang in run.hangs())
     if run.checkpointer is not None and state is not State.STARTING and not run.lifecycle.over:
         yield from (Reason("outage", why) for why in run.checkpointer.waits())
     if run.checkpoints is not None and run.checkpoints.lost and not run.lifecycle.over:
@@ -426,6 +427,8 @@ def _node_status(
     due = run.core.restarts.due.get(state.index)
     use, recent = diagnosis.nodes[state.index] if diagnosis.nodes else None, None if source else diagnosis.recent
     splits = seen.splits.get(node.name)
+    calls = state.calls if isinstance(state, AsyncRunner) and timed else None
+    oldest = None if calls is None else calls.oldest(now)
     return document(
         NodeStatus,
         name=node.name,
@@ -438,7 +441,7 @@ def _node_status(
         else None,
         quiet_limit=_quiet_limit(state, run),
         resting_seconds=None if due is None else max(0.0, due - now),
-        oldest_seconds=state.oldest(now) if isinstance(state, AsyncRunner) and timed else None,
+        oldest_seconds=oldest,
         workers_lost=node.workers_lost if isinstance(node, Map) and node.workers else None,
         advice=None,
         refusals=run.events.examples.status(node.name, state.error_kinds) if state.error_kinds else (),
@@ -461,6 +464,7 @@ def _node_status(
         delivery=seen.deliveries.get(node.name),
         lateness=state.gauge and state.gauge.figures(),
         edited=edited_nodes(run.lifecycle).get(node.name, ""),
+        hangs_after=None if calls is None or oldest is None else calls.patience(now),
     )
 
 

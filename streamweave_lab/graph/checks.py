@@ -211,6 +211,11 @@ def _uncallable_hooks(node: Node) -> Iterator[str]:
 def _missing_logic(node: Node) -> Iterator[str]:
     """Yield a sentence for each method that a node must have for its items, and that is missing or cannot be called."""
     kind: Any = type(node)
+    if node._call_timeout is not None and not node._can_time_out:
+        yield (
+            f"{node!r}: timeout= cannot end a call that runs on the event loop; use a coroutine function, "
+            f'or Map(…, workers=1, on="threads", timeout=…)'
+        )
     if isinstance(node, AsyncSource):
         if kind.stream is AsyncSource.stream:
             yield f"{node!r} must define stream(), which yields lists of items{_misspelt(node, 'stream')}"

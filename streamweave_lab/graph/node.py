@@ -10,7 +10,8 @@ from sys import getrefcount
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock
-from streamweave_lab.errors import GraphError, NotRunningError, StateError, user_failure
+from streamweave_lab.durations import Duration, seconds_above_zero
+from streamweave_lab.errors import CallTimeoutError, GraphError, NotRunningError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.copying import (
     CONTAINER_TYPES,
@@ -86,7 +87,7 @@ class Node(DeclaredPorts):
     detected_format: dict[str, str] | None = None
     """How a source reads its input, for the Status: `{"delimiter": ";"}`. Replace the dict; do not change it."""
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, *, timeout: Duration | None = None) -> None:
         if not isinstance(name, str) or not _NAME.fullmatch(name):
             raise GraphError(f"{name!r} is not a valid node name: use only A to Z, a to z, digits, '_', '.' and '-'")
         self.name = name
@@ -97,6 +98,8 @@ class Node(DeclaredPorts):
         self._outbox: Outbox | None = None
         self._item_time: float | None = None
         self._emitted: dict[str, tuple[list[Any], list[Any]]] = {}
+        if timeout is not None:
+            self._call_timeout = seconds_above_zero(self, "timeout", timeout)
 
     @property
     def kind(self) -> str:
@@ -320,9 +323,20 @@ class Node(DeclaredPorts):
     async def work(self, item: Any) -> Any:
         """Return the result for one item; the run sends it on `out`, if there is such a port.
 
-        If this raises an exception, the item leaves by the port `error`.
+        If this raises an exception, the item leaves by the port `error`. After `super().__init__(name, timeout=5)` it
+        also does if this takes more than 5 seconds; then the call is cancelled.
         """
         raise NotImplementedError(f"{type(self).__name__} must define work")
+
+    _call_timeout: float | None = None
+
+    @property
+    def _can_time_out(self) -> bool:
+        """Whether the run goes on while this node's calls are under way."""
+        return self.awaits
+
+    def _timeout_error(self) -> CallTimeoutError:
+        return CallTimeoutError(f"the call has not returned within timeout={self._call_timeout:g} s")
 
     # --- Inputs that wait for each other, as those of a Zip do. ---
 

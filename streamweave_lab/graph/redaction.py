@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from streamweave_lab.errors import (
+    CallTimeoutError,
     ConfigError,
     DrilledError,
     HoldFullError,
@@ -24,8 +25,8 @@ Redact = Callable[[str, Any], Any]
 """A function `redact(port, item)`, such as `redact("parse.out", row)`, that returns what may be shown of the item."""
 
 QUOTE_NO_ITEM = (
-    ConfigError, DrilledError, HoldFullError, MissingExtraError, NoEventTimeError, NotAwaitedError, StateError,
-    WorkerLostError,
+    CallTimeoutError, ConfigError, DrilledError, HoldFullError, MissingExtraError, NoEventTimeError, NotAwaitedError,
+    StateError, WorkerLostError,
 )  # fmt: skip
 """Errors of this package whose text never quotes an item."""
 

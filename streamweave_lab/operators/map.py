@@ -7,9 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Iterable
 from importlib import import_module
+from threading import Thread
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Literal, overload
 
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, MissingExtraError, user_failure
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Batch
@@ -19,7 +21,7 @@ from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra, O_co, T
 from streamweave_lab.operators.function import C, Failed, FunctionNode
-from streamweave_lab.operators.worker import call_each
+from streamweave_lab.operators.worker import Outcome, call_each
 from streamweave_lab.showing import show, show_text
 
 if TYPE_CHECKING:
@@ -47,6 +49,9 @@ class Map(Step[I_contra, O_co], FunctionNode):
     `error` with a WorkerLostError. `on="threads"` uses threads instead, for functions that release the GIL.
     `run_to_end()` is deterministic: it uses no workers and calls `f` in this process.
 
+    With `timeout`, a worker gets one item at a time. If that takes more than so many seconds, the item leaves by
+    `error` with a CallTimeoutError, and a new worker takes over. A process is killed; a thread is left to itself.
+
     Raises: GraphError if `workers` is less than 1, or `f` cannot be sent to a process; MissingExtraError if processes
     need cloudpickle and it is not installed.
     """
@@ -69,7 +74,13 @@ class Map(Step[I_contra, O_co], FunctionNode):
 
     @overload
     def __init__(
-        self, name: str, f: Callable[[I_contra], O_co] | Names, *, workers: int | None = None, on: Where = "processes"
+        self,
+        name: str,
+        f: Callable[[I_contra], O_co] | Names,
+        *,
+        workers: int | None = None,
+        on: Where = "processes",
+        timeout: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -80,6 +91,7 @@ class Map(Step[I_contra, O_co], FunctionNode):
         config: type[C],
         workers: int | None = None,
         on: Where = "processes",
+        timeout: Duration | None = None,
     ) -> None: ...
     def __init__(
         self,
@@ -89,8 +101,9 @@ class Map(Step[I_contra, O_co], FunctionNode):
         config: type[Config] | None = None,
         workers: int | None = None,
         on: Where = "processes",
+        timeout: Duration | None = None,
     ) -> None:
-        super().__init__(name)
+        super().__init__(name, timeout=timeout)
         self._set_picker(f, config)
         _check_workers(self, self._f, workers, on)
         self.workers, self.on = workers, on
@@ -102,10 +115,27 @@ class Map(Step[I_contra, O_co], FunctionNode):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Call the function for each item, and send the results."""
-        out, failed = call_each(self._logic, batch.items)
+        out, failed = call_each(self._logic if self._call_timeout is None else self._call_in_time, batch.items)
         if out and type(out[0]) is CoroutineType:
             out, failed = self._without_coroutines(out, dict(failed))
         self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
+
+    @property
+    def _can_time_out(self) -> bool:
+        return bool(self.workers)
+
+    def _call_in_time(self, item: Any) -> Any:
+        """Call the function in virtual time, which has no workers. The timeout is in real seconds."""
+        outcomes: list[Outcome] = []
+        thread = Thread(target=lambda: outcomes.append(call_each(self._logic, [item])), daemon=True)
+        thread.start()
+        thread.join(self._call_timeout)
+        if not outcomes:
+            raise self._timeout_error()
+        out, failed = outcomes[0]
+        if failed:
+            raise failed[0][1]
+        return out[0]
 
     def _without_coroutines(self, out: list[Any], failed: dict[int, Exception]) -> tuple[list[Any], Failed]:
         results, kept = iter(out), []
@@ -301,8 +331,9 @@ class MapAsync(Step[I_contra, O_co], FunctionNode):
         sw.MapAsync("pages", fetch, concurrency=20)
 
     Results leave in the order of their items, or with `ordered=False` as soon as they are ready. An item whose
-    coroutine raises leaves by `error`. With `config=FlightsConfig` the node calls `f(item, config)` with the current
-    configuration.
+    coroutine raises leaves by `error`. A call that takes more than `timeout` seconds is cancelled, and its item leaves
+    there with a CallTimeoutError. Without `timeout`, a call that hangs makes the run not ready. With
+    `config=FlightsConfig` the node calls `f(item, config)` with the current configuration.
 
     Raises: GraphError if `concurrency` is less than 1.
     """
@@ -313,7 +344,13 @@ class MapAsync(Step[I_contra, O_co], FunctionNode):
 
     @overload
     def __init__(
-        self, name: str, f: Callable[[I_contra], Coroutine[Any, Any, O_co]], *, concurrency: int, ordered: bool = True
+        self,
+        name: str,
+        f: Callable[[I_contra], Coroutine[Any, Any, O_co]],
+        *,
+        concurrency: int,
+        ordered: bool = True,
+        timeout: Duration | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -324,6 +361,7 @@ class MapAsync(Step[I_contra, O_co], FunctionNode):
         concurrency: int,
         ordered: bool = True,
         config: type[C],
+        timeout: Duration | None = None,
     ) -> None: ...
     def __init__(
         self,
@@ -333,8 +371,9 @@ class MapAsync(Step[I_contra, O_co], FunctionNode):
         concurrency: int,
         ordered: bool = True,
         config: type[Config] | None = None,
+        timeout: Duration | None = None,
     ) -> None:
-        super().__init__(name)
+        super().__init__(name, timeout=timeout)
         check_concurrency(self, concurrency)
         self._set_function(f, config)
         self.concurrency = concurrency

@@ -31,8 +31,9 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
     `f` is called at most `attempts` times for an item. The first wait is `delay` seconds of the run's clock, and each
     further one is `backoff` times as long, up to `max_delay` (by default 60 seconds, or `delay` if that is longer).
     The item leaves by `error` with its last failure, or at once with one that is not among `errors`. A coroutine
-    function is awaited, for at most `concurrency` items at a time. With `config=FlightsConfig` the node calls
-    `f(item, config)` with the current configuration.
+    function is awaited, for at most `concurrency` items at a time, and an attempt that takes more than `timeout`
+    seconds fails with a CallTimeoutError. With `config=FlightsConfig` the node calls `f(item, config)` with the
+    current configuration.
 
     Other items pass those that wait, so the order may change. Waiting items hold the frontier back, and checkpoints
     save them. The end of the input and a drain wait for their attempts. Once `hold` items wait, the sender waits, as
@@ -58,8 +59,9 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
         concurrency: int = 1,
         hold: int = 10_000,
         config: type[Config] | None = None,
+        timeout: Duration | None = None,
     ) -> None:
-        super().__init__(name, hold)
+        super().__init__(name, hold, timeout=timeout)
         self.awaits = is_async(f)
         self._set_function(f, config)
         check_at_least_one(self, "attempts", attempts)

@@ -223,8 +223,9 @@ class ForEach(Sink[I_contra], FunctionNode):
 
         sw.ForEach("log", print)
 
-    At most `concurrency` items are awaited at a time. An item on which `f` raises leaves by `error`. With
-    `config=FlightsConfig` the node calls `f(item, config)` with the current configuration.
+    At most `concurrency` items are awaited at a time. An item on which `f` raises leaves by `error`, and so does
+    one that is awaited for more than `timeout` seconds. With `config=FlightsConfig` the node calls `f(item, config)`
+    with the current configuration.
 
     A resumed run calls `f` again for the items that arrived after its checkpoint, so each item is handled at least
     once.
@@ -238,15 +239,29 @@ class ForEach(Sink[I_contra], FunctionNode):
     spread = "anywhere"
 
     @overload
-    def __init__(self, name: str, f: Callable[[I_contra], object], *, concurrency: int = 1) -> None: ...
+    def __init__(
+        self, name: str, f: Callable[[I_contra], object], *, concurrency: int = 1, timeout: Duration | None = None
+    ) -> None: ...
     @overload
     def __init__(
-        self, name: str, f: Callable[[I_contra, C], object], *, concurrency: int = 1, config: type[C]
+        self,
+        name: str,
+        f: Callable[[I_contra, C], object],
+        *,
+        concurrency: int = 1,
+        config: type[C],
+        timeout: Duration | None = None,
     ) -> None: ...
     def __init__(
-        self, name: str, f: Callable[..., Any], *, concurrency: int = 1, config: type[Config] | None = None
+        self,
+        name: str,
+        f: Callable[..., Any],
+        *,
+        concurrency: int = 1,
+        config: type[Config] | None = None,
+        timeout: Duration | None = None,
     ) -> None:
-        super().__init__(name)
+        super().__init__(name, timeout=timeout)
         check_concurrency(self, concurrency)
         self.awaits = is_async(f)
         self._set_function(f, config)

@@ -28,8 +28,8 @@ class WaitingStep(Step[I_contra, O_co]):
 
     choosy = True
 
-    def __init__(self, name: str, hold: int) -> None:
-        super().__init__(name)
+    def __init__(self, name: str, hold: int, *, timeout: Duration | None = None) -> None:
+        super().__init__(name, timeout=timeout)
         check_at_least_one(self, "hold", hold)
         self._hold = hold
 

@@ -13,7 +13,7 @@ import struct
 import sys
 import threading
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from importlib import import_module
 from queue import SimpleQueue
 from timeit import default_timer
@@ -33,7 +33,7 @@ _TRACEBACK = 4000
 """Characters of a traceback that are sent, counted from its end."""
 
 
-def call_each(f: Callable[[Any], Any], items: list[Any]) -> Outcome:
+def call_each(f: Callable[[Any], Any], items: Iterable[Any]) -> Outcome:
     """Call `f` once for every item. Any exception makes the item fail, even SystemExit; only Ctrl-C is raised."""
     out: list[Any] = []
     failed: list[tuple[int, BaseException]] = []

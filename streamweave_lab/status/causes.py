@@ -24,7 +24,7 @@ class Explanation:
 # --- Nodes and edges ---
 
 HANGS_SECONDS = 30.0
-"""An awaited item that takes longer than this is reported."""
+"""A call that takes longer than this hangs, unless such calls are usual for its node."""
 
 Found = tuple[str, str, dict[str, Any]]
 """A cause, the words for it, and facts."""
@@ -39,9 +39,10 @@ def trouble_of(node: NodeStatus) -> Found | None:
     if node.resting_seconds is not None:
         facts = {"seconds": node.resting_seconds, "restarts": node.restarts}
         return "resting node", "has failed and will be restarted", facts
-    if node.oldest_seconds is not None and node.oldest_seconds >= HANGS_SECONDS:
+    patience = node.hangs_after or HANGS_SECONDS
+    if node.oldest_seconds is not None and node.oldest_seconds >= patience:
         more = f" (1 of {node.held:,} in flight)" if node.held > 1 else ""
-        said = f"has waited more than {HANGS_SECONDS:g} s for the result of an item{more}"
+        said = f"has waited more than {patience:.0f} s for the result of an item{more}"
         return "hanging item", said, {"seconds": node.oldest_seconds, "held": node.held}
     return None
 

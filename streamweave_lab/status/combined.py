@@ -188,7 +188,10 @@ def _node(
     counts: dict[str, Any] = {field: sum(getattr(each, field) for each in found) for field in _COUNTS}
     counts |= {field: sum(getattr(each, field) for each in found) / shards for field in _TIMES}
     counts |= {field: _sum_of(getattr(each, field) for each in found) for field in _OPTIONAL_SUMS}
-    counts |= {field: _most(getattr(each, field) for each in found) for field in ("resting_seconds", "oldest_seconds")}
+    counts["resting_seconds"] = _most(each.resting_seconds for each in found)
+    if calling := [each for each in found if each.oldest_seconds is not None]:
+        nearest = max(calling, key=lambda each: (each.oldest_seconds or 0.0) - (each.hangs_after or 0.0))
+        counts |= {"oldest_seconds": nearest.oldest_seconds, "hangs_after": nearest.hangs_after}
     # A call that has just begun looks quick, so shards count only once they have finished an item.
     measured = [each for each in found if sum(each.items_in.values()) > each.unfinished] or found
     speeds = [each.seconds_each for each in measured if each.seconds_each is not None]

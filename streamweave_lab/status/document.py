@@ -31,7 +31,7 @@ EndCause = Literal["finished", "suspended", "stopped", "not_suspended", "not_beg
 before it had begun."""
 ReasonCause = Literal[
     "state", "starting", "draining", "failed", "replaced", "pause", "stalled_loop", "stuck", "lost_store", "no_news",
-    "quorum", "config_skew", "outage",
+    "quorum", "config_skew", "outage", "hanging_item",
 ]  # fmt: skip
 """Why a run is not ready. "state" means that the reason only names the state of the run."""
 
@@ -158,7 +158,7 @@ class NodeStatus(_Document):
     resting_seconds: float | None = None
     """Of a node that has failed and will be restarted: seconds until then."""
     oldest_seconds: float | None = None
-    """Of a node that awaits its function: the age of the oldest item in flight."""
+    """Of a node that awaits its function or has workers: the age of the oldest call that has not returned."""
     workers_lost: int | None = None
     """Of a Map with worker processes: how many of them died and were replaced."""
     advice: str | None = None
@@ -204,6 +204,8 @@ class NodeStatus(_Document):
     """Of a node that can find items late: how late they came. None in the nodes of `Status.shards`."""
     edited: str = ""
     """A sentence if a function or class that it uses was defined again with other code, as in a notebook's cell."""
+    hangs_after: float | None = None
+    """At which `oldest_seconds` a call counts as hanging: 30, or more if slow calls are usual or it has a timeout."""
 
     @property
     def is_away(self) -> bool:

@@ -219,6 +219,8 @@ def _reason(status: Status, cause: ReasonCause | None, reason: str) -> Explanati
             return Explanation("ready", said, {"cause": "no connection", "seconds": status.stale_seconds})
         case "outage":
             return Explanation("ready", reason, {"cause": "outage"})
+        case "hanging_item":
+            return Explanation("ready", reason, {"cause": "hanging item"})
         case "quorum":
             return Explanation("ready", reason, {"cause": "lost quorum"})
     return Explanation("ready", reason, {"cause": "replaced" if cause == "replaced" else "other"})

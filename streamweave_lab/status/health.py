@@ -11,9 +11,14 @@ from streamweave_lab.status.ending import ENDED
 SILENT = 60.0
 """After this many seconds without a heartbeat of the event loop only a restart helps."""
 
+ITS_ITEM = "; its item is "
+"""In the reason for a call that hangs, the item follows this."""
+
 _WAITERS = ("source", "sink", "store")
 
-GAINED = frozenset({"run.started", "run.resumed", "loop.stalled", *(f"{each}.continued" for each in _WAITERS)})
+GAINED = frozenset(
+    {"run.started", "run.resumed", "loop.stalled", "node.continued", *(f"{each}.continued" for each in _WAITERS)}
+)
 """Events at which a run became ready. "loop.stalled" is reported when the stall is over."""
 
 LOST = frozenset(
@@ -23,6 +28,7 @@ LOST = frozenset(
         "run.failed",
         "run.stopped",
         "run.drained",
+        "node.hanging",
         *(f"{each}.waiting" for each in _WAITERS),
     }
 )
@@ -86,12 +92,23 @@ def public_reasons(status: Status) -> tuple[str, ...]:
     """Return the reasons for not being ready that may be read without a token.
 
     The error of a node may quote an item, so this names only the node that failed. The path of a server's URL may be
-    a secret, as that of a webhook is, so it is left out.
+    a secret, as that of a webhook is, so it is left out. So is the item of a call that hangs.
     """
     if status.state != "failed":
-        return tuple(_without_paths(reason, status) for reason in status.reasons)
+        return tuple(_without_paths(without_item(reason), status) for reason in status.reasons)
     where = next((f" in node {node.name}" for node in status.nodes if node.state == "failed"), "")
     return (f"failed{where}; GET /status says why, and needs the token",)
+
+
+def without_item(reason: str) -> str:
+    """Return a reason for not being ready without the item that it names, for places that must not keep items."""
+    return reason.partition(ITS_ITEM)[0]
+
+
+def hanging_calls(status: Status) -> tuple[str, ...]:
+    """Return a sentence for each node with a call that hangs, without its item."""
+    pairs = zip(status.reasons, status.causes, strict=False)
+    return tuple(without_item(reason) for reason, cause in pairs if cause == "hanging_item")
 
 
 def _without_paths(reason: str, status: Status) -> str:

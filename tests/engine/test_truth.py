@@ -169,6 +169,7 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "quiet_limit": None,
         "resting_seconds": None,
         "oldest_seconds": None,
+        "hangs_after": None,
         "workers_lost": None,
         "partly_late": None,
         "unmatched": None,

@@ -169,6 +169,7 @@ NOT_READY: dict[ReasonCause, Situation] = {
     "quorum": without_quorum,
     "config_skew": with_lasting_skew,
     "outage": in_an_outage,
+    "hanging_item": lambda _: after(held(), lambda _: asyncio.sleep(31)),
 }
 
 

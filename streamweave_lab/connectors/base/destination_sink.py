@@ -28,11 +28,13 @@ class DestinationSink(Sink[Any], Committing):
     rows have waited for about a second, or when many wait. In a run without a store they are written at once.
 
     The destination is used in a thread of its own. While it is locked or away, the run waits and shows why. Rows that
-    it refuses leave by the port `error`.
+    it refuses leave by the port `error`. With `timeout=`, a write that takes more seconds fails the run: nobody knows
+    whether its rows are stored, and a resume writes those that are not.
     """
 
     guarantee = "effectively once"
     choosy = True
+    _can_time_out = True
 
     _can_undo: ClassVar[bool] = False
     """Whether `_undoable` returns one."""

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from functools import cached_property
+from collections.abc import Iterable
+from functools import cached_property, partial
 from itertools import groupby, takewhile
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.engine.core.calls import MOST_ABANDONED, SLOW_SECONDS, Call, CallWatch
 from streamweave_lab.engine.core.contained_exits import is_loop_ending, start_task
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Turns
 from streamweave_lab.engine.core.node import NodeRunner
@@ -19,11 +21,16 @@ from streamweave_lab.operators.sinks import ForEach
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.channel import Channel
 
+_GRACE_SECONDS = 1.0
+"""How long a call that has timed out may clean up before its item leaves."""
+
 
 class _Slot:
     """An item in flight, or a watermark or barrier that waits until everything before it has left."""
 
-    __slots__ = ("came", "done", "error", "item", "mark", "result", "time")
+    __slots__ = ("began", "came", "done", "error", "is_timed_out", "item", "mark", "result", "time", "worker")
+
+    began: float
 
     def __init__(
         self, item: Any, time: float | None, mark: tuple[Channel, Watermark | Barrier] | None = None, came: float = 0.0
@@ -31,7 +38,12 @@ class _Slot:
         self.item, self.time, self.mark, self.came = item, time, mark, came
         self.result: Any = None
         self.error: BaseException | None = None
-        self.done = mark is not None
+        self.done, self.is_timed_out = mark is not None, False
+        self.worker: asyncio.Task[Any] | None = None
+        """The task that awaits its call now."""
+
+    def suspects(self) -> list[Any]:
+        return [self.item]
 
 
 class AsyncRunner(NodeRunner):
@@ -63,6 +75,7 @@ class AsyncRunner(NodeRunner):
         self._finished_slots: list[_Slot] = []
         self._sleeping: deque[asyncio.Future[None]] = deque()
         self.workers: list[asyncio.Task[None]] = []
+        self.calls = CallWatch(core, self, self._calls_under_way, self._time_out)
 
     def assess(self) -> Activity:
         """Return BUSY while something is in flight, BLOCKED while results wait for room."""
@@ -139,14 +152,6 @@ class AsyncRunner(NodeRunner):
         sink = "out" not in self.outs
         return sum(slot.mark is None and not (sink and slot.done and slot.error is None) for slot in tuple(self.slots))
 
-    def oldest(self, now: float) -> float | None:
-        """Return for how many seconds the oldest item has been in flight. From any thread."""
-        try:
-            first = self.slots[0]
-        except IndexError:
-            return None
-        return None if first.done else max(0.0, now - first.came)
-
     def step(self) -> int:
         """Send the results that are there, or else take in as many items as may be in flight."""
         if self._in_use:  # the time of this turn is counted separately
@@ -167,10 +172,8 @@ class AsyncRunner(NodeRunner):
     def hand_out(self, port: str, batch: Batch) -> None:
         """Give the items to the workers."""
         if not self.workers:
-            name = self.node.name
-            self.workers = [start_task(self.core, name, self._work(), name) for _ in range(self.node.concurrency)]
-            for worker in self.workers:
-                worker.add_done_callback(self._worker_ended)
+            for _ in range(self.node.concurrency):
+                self._start_worker()
         times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]
         now = self.core.clock.now()
         slots = [_Slot(item, time, None, now) for item, time in zip(batch.items, times, strict=True)]
@@ -233,12 +236,19 @@ class AsyncRunner(NodeRunner):
         """End the workers. What they had in flight still counts in `holds`."""
         super().cancel()
         self._cancelled = True
+        self.calls.stop()
         workers, self.workers = self.workers, []  # the traceback of an ended task's error keeps the run alive
         self.core.clean_ups.end(self.node.name, workers)
 
+    def _start_worker(self) -> None:
+        worker = start_task(self.core, self.node.name, self._work(), self.node.name)
+        worker.add_done_callback(self._worker_ended)
+        self.workers.append(worker)
+
     async def _work(self) -> None:
-        work, todo = self.node.work, self.todo
+        work, todo, calls, now = self.node.work, self.todo, self.calls, self.core.clock.now
         loop = asyncio.get_running_loop()
+        worker: Any = asyncio.current_task()
         self.core.clean_ups.begin_task(self.node.name)
         while not self._cancelled:
             while not todo or self.core.paused or self.reopening is not None:
@@ -247,15 +257,20 @@ class AsyncRunner(NodeRunner):
                 await sleeper
             slot = todo.popleft()
             self.in_flight += 1
+            slot.began, slot.worker = now(), worker
+            result: Any = None
+            failure: BaseException | None = None
+            if calls.timer is None:
+                calls.look_later()
             try:
-                slot.result = await work(slot.item)
+                result = await work(slot.item)
             except asyncio.CancelledError as error:
                 if self._cancelled:
                     raise
-                if is_loop_ending():
+                if worker.cancelling() > slot.is_timed_out and is_loop_ending():
                     self.core.fail_cancelled(self.node.name, error, loop_is_closing=True)
                     raise
-                slot.error = RuntimeError("the work on this item cancelled itself")
+                failure = error if slot.is_timed_out else RuntimeError("the work on this item cancelled itself")
             except KeyboardInterrupt as error:
                 self.core.fail(self.node.name, error, slot.item)
                 raise
@@ -263,12 +278,49 @@ class AsyncRunner(NodeRunner):
                 if issubclass(type(error), GeneratorExit) and not _is_running(loop):
                     raise  # the loop has ended, and this coroutine is being closed
                 self._report_if_ended(error)
-                slot.error = error
-            self.in_flight -= 1
-            self._calls_done += 1
-            slot.done = True
-            self._finished_slots.append(slot)
-            self.core.mark_changed(self.bit)
+                failure = error
+            if slot.is_timed_out:
+                self._leave_after_timeout(slot, worker, failure)
+                return
+            slot.result, slot.error = result, failure
+            result = failure = None  # a sleeping worker must not keep them
+            self._end_call(slot)
+
+    def _end_call(self, slot: _Slot) -> None:
+        self.in_flight -= 1
+        self._calls_done += 1
+        slot.done, slot.worker = True, None
+        self._finished_slots.append(slot)
+        self.core.mark_changed(self.bit)
+        if self.core.clock.now() - slot.began > SLOW_SECONDS:
+            self.calls.slow_call_ended(slot.began)
+
+    def _calls_under_way(self) -> Iterable[Call]:
+        return (slot for slot in tuple(self.slots) if slot.worker is not None)
+
+    def _time_out(self, slot: Any) -> None:
+        """Cancel a call. It has a moment to clean up before the next one takes its place."""
+        slot.worker.cancel()
+        self.core.host.call_at(self.core.clock.now() + _GRACE_SECONDS, partial(self._abandon, slot))
+
+    def _abandon(self, slot: _Slot) -> None:
+        """Go on without a call that ignores its cancellation."""
+        if not slot.done and len(self.workers) < self.slot_count + MOST_ABANDONED:
+            self._give_up(slot, None)
+
+    def _leave_after_timeout(self, slot: _Slot, worker: asyncio.Task[None], failure: BaseException | None) -> None:
+        if worker in self.workers:
+            self.workers.remove(worker)
+        if not slot.done:
+            self._give_up(slot, failure)
+
+    def _give_up(self, slot: _Slot, failure: BaseException | None) -> None:
+        """Fail an item that has timed out, and replace its worker. The traceback of `failure` shows where it waited."""
+        if not self._cancelled:
+            slot.error = self.node._timeout_error()
+            slot.error.__cause__ = failure
+            self._end_call(slot)
+            self._start_worker()
 
     def _report_if_ended(self, error: BaseException) -> None:
         """Report the error of a cancelled call, whose item cannot leave by the port `error` any more."""

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
+from dataclasses import dataclass
+from math import inf
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connectors.base.driver.after_commit import AfterCommit
 from streamweave_lab.engine.core.async_node import SelectiveRunner
+from streamweave_lab.engine.core.calls import CallWatch
 from streamweave_lab.engine.core.interfaces import BUSY, IDLE, Activity
 
 if TYPE_CHECKING:
@@ -13,6 +17,17 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.base.driver.common import Driver
     from streamweave_lab.engine.core.channel import Channel
     from streamweave_lab.graph.batch import Barrier
+
+
+@dataclass
+class _Write:
+    """A call of the destination's `write`."""
+
+    began: float
+    is_timed_out: bool = False
+
+    def suspects(self) -> list[Any]:
+        return []
 
 
 class DestinationRunner(SelectiveRunner):
@@ -25,12 +40,32 @@ class DestinationRunner(SelectiveRunner):
     """Set when the sink is open."""
     _held: Barrier | None = None
     """The barrier that waits until the rows before it are written."""
+    _calls: CallWatch | None = None
+    """Only with a timeout: the driver itself reports a destination that does not answer."""
+    in_flight = 1
+    """A write may begin at any time, in another thread."""
 
     def attach(self) -> Driver:
         """Note that the sink is open, and return its driver."""
         self.driver = driver = self.node._driver
         self.slot_count = int(driver.is_apart)
+        if self.node._call_timeout is not None and driver.is_apart and self._calls is None:
+            self._calls = CallWatch(self.core, self, self._writes, self._time_out)
+            self._calls.look_later()
         return driver
+
+    def _writes(self) -> Iterator[_Write]:
+        if self.driver is not None and (began := self.driver.writing_since) < inf:
+            yield _Write(began)
+
+    def _time_out(self, write: _Write) -> None:
+        self.core.fail(self.node.name, self.node._timeout_error())
+
+    def cancel(self) -> None:
+        """Cancel the timers. Writes are watched until the run ends, because the last follows the sink's end."""
+        super().cancel()
+        if self._calls is not None and self.core.halted:
+            self._calls.stop()
 
     def assess(self) -> Activity:
         """Return BUSY also while rows are being written."""

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any
 
 from streamweave_lab.engine.core.async_node import AsyncRunner
+from streamweave_lab.engine.core.calls import MOST_ABANDONED, SLOW_SECONDS, Call
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.engine.core.worker_pool import BATCHES_PER_WORKER, ProcessQueue, WorkBatch, WorkerQueue
 from streamweave_lab.engine.core.worker_process import Program
@@ -53,6 +54,10 @@ class WorkersRunner(AsyncRunner):
         """Items in a batch: as many as take BATCH_SECONDS."""
         self.inside = 0
         """Items taken in and not sent on."""
+        self._depth = BATCHES_PER_WORKER if self.calls.timeout is None else 1
+        """How many batches a worker gets at once. One that times out must have no other item."""
+        self._abandoned: set[WorkerQueue] = set()
+        """Workers that have timed out, and have not ended."""
         self._handed_out = 0
         self._program: Program | None = None
         self._told_at: float | None = None
@@ -86,7 +91,8 @@ class WorkersRunner(AsyncRunner):
     def hand_out(self, port: str, batch: Batch) -> None:
         """Give the items to the workers."""
         if not self.queues:
-            self._open_queues(asyncio.get_running_loop())
+            for _ in range(self.count):
+                self._start_worker()
         if self._program is None or self._program.logic is not self.map.logic:
             self._program = Program(self.map.logic, self.map.on == "processes")
         slot: Any = _Slot(batch, self.core.clock.now())
@@ -113,15 +119,13 @@ class WorkersRunner(AsyncRunner):
 
     def came_back(self, queue: WorkerQueue, work: WorkBatch) -> None:
         """Take the results of a batch."""
+        if queue in self._abandoned:
+            return
         queue.given -= 1
-        self.in_flight -= 1
-        self._calls_done += len(work.items)
-        if work.seconds is not None:
+        if work.seconds is not None and self.calls.timeout is None:
             fits = int(BATCH_SECONDS * len(work.items) / work.seconds) if work.seconds > 0 else LARGEST_WORK_BATCH
             self.size = max(1, min(LARGEST_WORK_BATCH, fits, self.size * 2))
-        _unpack(work)
-        self._dispatch()
-        self.core.mark_changed(self.bit)
+        self._end_batch(work)
 
     def lost(self, message: str) -> None:
         """Count a worker process that died and was replaced, and report at most one each second."""
@@ -138,26 +142,55 @@ class WorkersRunner(AsyncRunner):
 
     def gone(self, queue: WorkerQueue) -> None:
         """Note that a worker has ended."""
+        self._abandoned.discard(queue)
         if queue in self.queues:
             self.queues.remove(queue)
             self.core.mark_changed(self.bit)
 
     # Inside
 
-    def _open_queues(self, loop: asyncio.AbstractEventLoop) -> None:
+    def _start_worker(self) -> None:
         kind = ProcessQueue if self.map.on == "processes" else WorkerQueue
-        self.queues = [kind(self.node.name, _OnLoop(self, loop)) for _ in range(self.count)]
-        for queue in self.queues:
-            queue.start()
+        queue = kind(self.node.name, _OnLoop(self, asyncio.get_running_loop()))
+        self.queues.append(queue)
+        queue.start()
+
+    def _end_batch(self, work: WorkBatch) -> None:
+        self.in_flight -= 1
+        self._calls_done += len(work.items)
+        _unpack(work)
+        self._dispatch()
+        self.core.mark_changed(self.bit)
+        if self.core.clock.now() - work.began > SLOW_SECONDS:
+            self.calls.slow_call_ended(work.began, len(work.items))
+
+    def _calls_under_way(self) -> Iterable[Call]:
+        current = (queue.current for queue in tuple(self.queues))
+        return sorted((work for work in current if work is not None), key=lambda work: work.began)
+
+    def _time_out(self, work: WorkBatch) -> None:
+        """Fail the item of a batch, and replace its worker."""
+        queue = next((queue for queue in self.queues if queue.current is work), None)
+        if queue is None or len(self._abandoned) >= MOST_ABANDONED:
+            return
+        queue.kill()
+        self.queues.remove(queue)
+        self._abandoned.add(queue)
+        self._start_worker()
+        failed = WorkBatch(work.program, work.slots, work.items)  # the thread may still write to the other
+        failed.began, failed.failed = work.began, [(0, self.node._timeout_error())]
+        self._end_batch(failed)
 
     def _dispatch(self) -> None:
         while self.todo and not self.core.paused and not self._cancelled:
             queue = min(self.queues, key=lambda queue: queue.given)
-            if queue.given >= BATCHES_PER_WORKER:
+            if queue.given >= self._depth:
                 return
             queue.given += 1
             self.in_flight += 1
             queue.give(self._packed())
+            if self.calls.timer is None:
+                self.calls.look_later()
 
     def _packed(self) -> WorkBatch:
         assert self._program is not None  # noqa: S101 - made before there was anything to do

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import threading
 from collections import deque
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from itertools import islice
+from math import inf
+from operator import length_hint
 from queue import Empty, SimpleQueue
 from typing import Any, Protocol
 
@@ -25,7 +27,7 @@ _STOP_SECONDS = 1.0
 class WorkBatch:
     """Items on their way through a worker, and their results."""
 
-    __slots__ = ("failed", "items", "out", "program", "seconds", "slots", "suspect")
+    __slots__ = ("began", "failed", "is_timed_out", "items", "left", "out", "program", "seconds", "slots", "suspect")
 
     def __init__(self, program: Program, slots: list[Any], items: list[Any]) -> None:
         self.program, self.slots, self.items = program, slots, items
@@ -35,6 +37,13 @@ class WorkBatch:
         """How long the work took; None if that says nothing about other batches."""
         self.suspect = False
         """Whether a worker died on this batch. From then on its items are sent one at a time."""
+        self.began, self.is_timed_out = inf, False
+        self.left: Iterator[Any] | None = None
+        """The items that have not begun, if the worker knows them."""
+
+    def suspects(self) -> list[Any]:
+        """Return the item that the worker has now; all items if only its process knows which."""
+        return self.items if self.left is None else [self.items[max(0, len(self.items) - length_hint(self.left) - 1)]]
 
 
 _NO_MORE = WorkBatch(Program(repr, travels=False), [], [])
@@ -68,6 +77,8 @@ class WorkerQueue(threading.Thread):
         self.node, self.owner = name, owner
         self.given = 0
         """How many batches the worker has now. The owner counts them."""
+        self.current: WorkBatch | None = None
+        """The batch on which the function is being called."""
         self.before_call: Callable[[], None] | None = None
         """Is called in the thread before each batch, for a profile."""
         self._todo: SimpleQueue[WorkBatch] = SimpleQueue()
@@ -106,10 +117,19 @@ class WorkerQueue(threading.Thread):
                 continue
             if (prepare := self.before_call) is not None:
                 prepare()
-            began = SYSTEM_CLOCK.now()
-            work.out, work.failed = call_each(work.program.watched, work.items)
-            work.seconds = SYSTEM_CLOCK.now() - began
+            work.left = iter(work.items)
+            with self._calling(work):
+                work.out, work.failed = call_each(work.program.watched, work.left)
+            work.seconds = SYSTEM_CLOCK.now() - work.began
             self.owner.came_back(self, work)
+
+    @contextmanager
+    def _calling(self, work: WorkBatch) -> Iterator[None]:
+        work.began, self.current = SYSTEM_CLOCK.now(), work
+        try:
+            yield
+        finally:
+            self.current = None
 
     def _next(self, *, wait: bool) -> WorkBatch | None:
         """Return the next batch; None if none has come for a while, or if there is none now and `wait` is False."""
@@ -192,7 +212,8 @@ class ProcessQueue(WorkerQueue):
             if not self._dispatch(each):
                 break
             self._sent += 1
-        work.out, work.failed, work.seconds = self._process.outcome()
+        with self._calling(work):
+            work.out, work.failed, work.seconds = self._process.outcome()
         self._sent -= 1
 
     def _dispatch(self, work: WorkBatch) -> bool:
@@ -208,10 +229,12 @@ class ProcessQueue(WorkerQueue):
 
     def _one_by_one(self, work: WorkBatch) -> None:
         work.out, work.failed, work.seconds = [], [], None
-        for place, item in enumerate(work.items):
+        work.left = iter(work.items)
+        for place, item in enumerate(work.left):
             try:
                 self._process.send(work.program, [item])
-                out, failed, _ = self._process.outcome()
+                with self._calling(work):
+                    out, failed, _ = self._process.outcome()
                 work.out += out
                 work.failed += [(place, error) for _, error in failed]
             except UnreadableError as unreadable:

@@ -219,6 +219,11 @@ class Driver(ABC):
         """Whether the sink takes more items."""
         return len(self._waiting.rows) < MOST_KEPT
 
+    @property
+    def writing_since(self) -> float:
+        """When the write began that is under way in the sink's thread; infinity if there is none."""
+        return self._working_since
+
     def seconds_apart(self) -> float:
         """Return for how long the sink's thread has written."""
         return self._seconds + max(0.0, SYSTEM_CLOCK.now() - self._working_since)

@@ -62,7 +62,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
     """Whether a read may wait for its server in a run in virtual time too."""
     _most_read = 1024
     """The most items to ask of a split in one read."""
-    _longest_silence = inf
+    _longest_silence = 30.0
     """After how many seconds a call of the reader that has not returned counts as an outage."""
     _longest_acknowledging: float | None = None
     """For how many seconds a commit waits for the reader to acknowledge; None: until it has."""
