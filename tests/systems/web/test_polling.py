@@ -72,6 +72,7 @@ def test_one_line_follows_the_links_and_then_waits(serve):
         await until(run, lambda: len(ids(run)) == 8)
         await run.drain()
         assert (run["rows"].items, len(site.requests), graph["api"].guarantee) == (table.rows, 3, "at most once")
+        assert graph["api"]._seconds_between_turns() == 60
 
     asyncio.run(main())
 
@@ -186,7 +187,7 @@ def polled(polls, cursor=None, key=None):
     position, found = (None, {}), []
     for values in polls:
         rows = NewRows(cursor, key, *position)
-        found.append([row.value for row in rows.among(values)])
+        found.append([row.value for row in (*rows.among(values), *rows.recent.rest())])
         position = json.loads(json.dumps(rows.result()))
     return found
 

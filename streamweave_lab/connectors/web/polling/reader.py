@@ -17,9 +17,10 @@ from streamweave_lab.connectors.web.client import Answer, TooLargeError, WebClie
 from streamweave_lab.connectors.web.polling.cursor import NewRows, Row
 from streamweave_lab.connectors.web.polling.pages import Pages, checked_address, next_link
 from streamweave_lab.errors import ServerError, user_failure
-from streamweave_lab.showing import show, show_error
+from streamweave_lab.showing import how_many, show, show_error
 
 if TYPE_CHECKING:
+    from streamweave_lab.connectors.web.polling.recent import Recent
     from streamweave_lab.connectors.web.polling.source import HTTP, Progress
 
 _ABANDONED = "the rest of this poll was not read"
@@ -64,7 +65,9 @@ class PollReader(SplitReader):
         if is_last:
             progress.poll, progress.due = None, poll.began + source.every
             if is_whole:
-                position["cursor"], position["seen"] = poll.rows.result()
+                items += self._items(poll.rows.recent.rest())
+                position["cursor"], position["seen"], position["recent"] = poll.rows.result()
+                self._report_skipped(poll.rows.recent)
         progress.position = position
         ended, backlog = is_last and not source.follow, 0 if is_last else None
         return [Chunk(splits[0], items, position, ended, backlog, position_after=lambda _: before)]
@@ -78,8 +81,24 @@ class PollReader(SplitReader):
         params = source.params(cursor) if callable(source.params) else source.params
         if not isinstance(params, Mapping | None):
             raise TypeError(f'{source!r}: params= must return a dict such as {{"since": cursor}}, not {show(params)}')
-        rows = NewRows(source.cursor, source.key, cursor, position["seen"])
+        rows = NewRows(source.cursor, source.key, cursor, position["seen"], position.get("recent"), start=source.start)
         return Poll(Pages(self._client, params or {}), rows, SYSTEM_CLOCK.now())
+
+    def _report_skipped(self, recent: Recent[Row]) -> None:
+        if recent.unknown:
+            said = f"{how_many(recent.unknown, 'row')} came too far below the highest cursor to be told from old ones"
+            self._warn_once("unknown", f"{said}; such rows are not sent, so give a cursor= that grows as rows appear")
+        if recent.changed:
+            self._warn_once(
+                "changed",
+                f"{how_many(recent.changed, 'row')} changed without a higher cursor, and such changes may not be sent; "
+                f"to get each, name the fields that change in key= too; to ignore them, leave them out with items=",
+            )
+
+    def _warn_once(self, cause: str, sentence: str) -> None:
+        if cause not in self._progress.reported:
+            self._progress.reported.add(cause)
+            self._source.tell("source.gap", f"{self._source.name}: {sentence}", "warning")
 
     def _page(self, poll: Poll) -> tuple[list[Any], bool]:
         """Return the entries for the next page, and whether the poll can go on."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, datetime
 from importlib import import_module
 from math import inf
@@ -37,6 +37,7 @@ class Progress:
     poll: Poll | None = None
     due: float = -inf
     has_looked_for_next: bool = False
+    reported: set[str] = field(default_factory=set)
 
 
 class HTTP(MessageSource[T, WebServer]):
@@ -47,8 +48,8 @@ class HTTP(MessageSource[T, WebServer]):
     - `items`: the field or function that gives the rows of a page. By default a page is a list of rows, or one.
     - `next_page`: the field or function that gives the next address; a function may return parameters instead. By
       default the Link header is followed.
-    - `cursor`: the field or function of a row that grows, such as its time of change. Rows below the highest of the
-      last poll, or below `start`, are skipped, and so are those at it that were sent. Checkpoints keep it.
+    - `cursor`: the field or function of a row that grows, such as its time of change. Rows that were sent are skipped,
+      and so are those below `start`. Checkpoints keep it, and remember the newest 10,000 rows.
     - `key`: what identifies a row, instead of its whole content. Without a cursor, keys of the last poll are skipped.
     - `params`: the parameters for the first page, or a function of the cursor that returns them. None is left out.
     - `follow=False` polls once, and ends.
@@ -109,6 +110,9 @@ class HTTP(MessageSource[T, WebServer]):
         """Begin with a poll."""
         self._progress = Progress()
         super().opened()
+
+    def _seconds_between_turns(self) -> float:
+        return self.every
 
     def splits(self) -> list[str]:
         """Return the one split. Its name is not the address, so that the cursor outlasts a move of the API."""
