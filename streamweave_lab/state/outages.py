@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 from math import inf
+from socket import gaierror
 from threading import Event
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -24,6 +26,9 @@ _FIRST_PAUSE, _LONGEST_PAUSE = 0.005, 0.25
 _FIRST_BACKOFF, _LONGEST_BACKOFF = 0.25, 30.0
 _VIRTUAL_PAUSE = 0.01
 _DEEPEST = 10
+_NO_ROUTE = (errno.ENETDOWN, errno.ENETUNREACH, errno.EHOSTDOWN, errno.EHOSTUNREACH)
+_CUT_OFF = ("RemoteProtocolError", "IncompleteRead", "ServerDisconnectedError")
+"""What httpx, http.client and aiohttp raise if a server hangs up. No error of the system is behind these."""
 
 BRIEFLY_MS = 20
 """Milliseconds for which a store that must not wait does wait for a lock: enough for another's ordinary write."""
@@ -69,17 +74,40 @@ def lock_wait_ms(usual: int) -> int:
 
 
 def may_pass(error: BaseException) -> bool:
-    """Return whether trying again may help: a database is away or locked, a connection broke, or a disk is full."""
-    return not isinstance(error, ServerError) and (is_outage(error) or _is_of_connection(error, _DEEPEST))
+    """Return whether trying again may help: a server is away, locked or busy, a connection broke, or a disk is full."""
+    if isinstance(error, ServerError):
+        return False
+    return is_outage(error) or _is_of_connection(error, _DEEPEST)
+
+
+def status_may_pass(status: int) -> bool:
+    """Return whether the same request may succeed later, after this status of HTTP."""
+    return status in (408, 425, 429) or (status >= 500 and status not in (501, 505))
+
+
+def http_status_of(error: BaseException) -> int | None:
+    """Return the status in an error of a schema registry's client, httpx, requests, aiohttp or urllib."""
+    if isinstance(status := getattr(error, "http_status_code", None), int):
+        return status
+    if isinstance(status := getattr(getattr(error, "response", None), "status_code", None), int):
+        return status
+    status = getattr(error, "status", None) if hasattr(error, "headers") else None
+    return status if isinstance(status, int) else None
 
 
 def _is_of_connection(error: BaseException | None, depth: int) -> bool:
     """Look at the errors behind this one too: clients of HTTP wrap the system's error in classes of their own."""
     if error is None or not depth:
         return False
+    if isinstance(error, ConnectionError | TimeoutError | gaierror) or type(error).__name__ in _CUT_OFF:
+        return True
+    if isinstance(error, OSError) and error.errno in _NO_ROUTE:
+        return True
+    if (status := http_status_of(error)) is not None:  # the last answer decides, whatever went wrong before it
+        return status_may_pass(status)
     behind = error.__cause__ or (None if error.__suppress_context__ else error.__context__)
     wrapped = next((each for each in error.args if isinstance(each, BaseException)), None)
-    return isinstance(error, ConnectionError | TimeoutError) or _is_of_connection(behind or wrapped, depth - 1)
+    return _is_of_connection(behind or wrapped, depth - 1)
 
 
 def never_answered(error: BaseException) -> bool:

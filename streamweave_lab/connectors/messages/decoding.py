@@ -11,10 +11,9 @@ from typing import Any
 from streamweave_lab.connectors.base.splits.split import Refused
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
-from streamweave_lab.connectors.messages.formats import Format, takes_context
+from streamweave_lab.connectors.messages.formats import Format, takes_context, trouble_of_server
 from streamweave_lab.connectors.messages.message import Message, Origin
 from streamweave_lab.errors import user_failure
-from streamweave_lab.state.outages import may_pass
 
 Payload = bytes | str | None
 OriginOf = Callable[[int], Origin]
@@ -32,11 +31,13 @@ class Decoder:
         self._context = context if callable(how) and takes_context(how) else None
         self._json = JSONRows(types, {})
         self.has_refused = False
+        self.is_held_up = False
+        """Whether the last message could not be decoded, because the server of a user's function is away."""
         self.usual_bytes = _FIRST_GUESS
         """About how large the recent messages were."""
 
     def items(self, payloads: Sequence[Any], origin: OriginOf) -> list[Any]:
-        """Return the items for payloads. Raises: the error of a user's function whose own server is away."""
+        """Return the items for payloads. Raises: AwayError or ServerError, for the server of a user's function."""
         sizes = list(map(len, filter(None, payloads)))
         if sizes:
             self.usual_bytes = max(1, sum(sizes) // len(sizes), self.usual_bytes // 8)
@@ -88,13 +89,15 @@ class Decoder:
             try:
                 value = value_at(place)
             except user_failure() as error:
-                if may_pass(error):
-                    raise
+                if (trouble := trouble_of_server(error)) is not None:
+                    self.is_held_up = True
+                    raise trouble from error
                 said = ValueError(f"the message of {(where := origin(place))}: {error or type(error).__name__}")
                 said.__cause__ = error
                 items.append(self.refused(raw, said, where))
             else:
                 items.append(Message(value, *origin(place)) if self._envelope else value)
+        self.is_held_up = self.is_held_up and not items
         return items
 
     def _value(self, payload: Payload, place: int, origin: OriginOf) -> Any:

@@ -140,6 +140,10 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
             with suppress(RuntimeWarning):  # not an event, because such a run has no console
                 warn(f"{said}; {bounded}put a Take behind it, or use start()", RuntimeWarning, stacklevel=1)
 
+    def _note_back(self) -> None:
+        if not self._decoder.is_held_up:  # an answer of the broker does not end the outage of a schema registry
+            super()._note_back()
+
     def _may_refuse(self) -> bool:
         return self._decoder.has_refused
 

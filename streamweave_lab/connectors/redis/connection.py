@@ -16,7 +16,11 @@ if TYPE_CHECKING:
 
 _TIMEOUT = 5.0
 """Seconds after which a silent server counts as away."""
-_WILL_PASS = ("READONLY", "OOM", "MISCONF", "BUSY", "NOREPLICAS", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "UNBLOCKED")
+_WILL_PASS = (
+    *("LOADING", "READONLY", "OOM", "MISCONF", "BUSY", "NOREPLICAS"),
+    *("MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "UNBLOCKED"),
+)
+_DISCARDED = "Transaction discarded because of: "
 _REMEDIES = {
     "NOPERM": "give the user this right",
     "MOVED": "Redis Cluster is not supported, so give the address of the node that has the stream",
@@ -24,6 +28,10 @@ _REMEDIES = {
 _BAD_CERTIFICATES = ("CERTIFICATE_REQUIRED", "UNKNOWN_CA", "BAD_CERTIFICATE", "CERTIFICATE_EXPIRED")
 
 Command = Sequence[str | bytes | int]
+
+
+class FullError(AwayError):
+    """The server has reached its `maxmemory`. It still answers commands that only read, but not in a transaction."""
 
 
 class Connection:
@@ -52,20 +60,30 @@ class Connection:
         return self.ask_all([command])[0]
 
     def ask_all(self, commands: Sequence[Command]) -> list[Any]:
-        """Send commands together, and return their answers. Those of EXEC may contain exceptions."""
+        """Send commands together, and return their answers. These may be exceptions: that of XINFO, and in EXEC's."""
         connection = self._connection
         try:
             connection.send_packed_command(connection.pack_commands(commands))
-            return [connection.read_response() for _ in commands]
+            return list(map(self._answer_to, commands))
         except redis.RedisError as error:
             self.close()  # after a failover, the address leads to another server
             raise self.explained(error) from None
+
+    def _answer_to(self, command: Command) -> Any:
+        try:
+            return self._connection.read_response()
+        except redis.ResponseError as error:
+            if command[0] == "XINFO" and getattr(error, "status_code", None) in ("ERR", "WRONGTYPE"):  # not a stream
+                return error
+            raise
 
     def explained(self, error: Exception) -> Exception:
         """Return the exception to raise for an error of the client."""
         code = getattr(error, "status_code", None) or ""
         behind = error.__cause__ or error.__context__
         said = str(error).partition(" script: ")[0].rstrip(".")
+        if said.startswith(_DISCARDED):  # the state of the server has changed between MULTI and EXEC
+            code = said.removeprefix(_DISCARDED).lstrip("-").partition(" ")[0]
         if isinstance(error, redis.AuthenticationError):
             return ServerError(f"{self.server} refuses the user or the password ({said}); correct user and password")
         if isinstance(behind, SSLCertVerificationError):
@@ -74,7 +92,8 @@ class Connection:
         if isinstance(behind, SSLError) and any(each in str(behind.reason) for each in _BAD_CERTIFICATES):
             return ServerError(f"{self.server} wants a certificate that it trusts; give cert_file and key_file")
         if isinstance(error, redis.ConnectionError | redis.TimeoutError) or code in _WILL_PASS:
-            return AwayError(f"{self.server} cannot serve now: {said}")
+            kind = FullError if code == "OOM" else AwayError
+            return kind(f"{self.server} cannot serve now: {said}")
         if isinstance(error, redis.InvalidResponse):
             return ServerError(f"{self.server} does not answer as Redis does; correct the address")
         return ServerError(f"{self.server} answers: {said}" + (f"; {_REMEDIES[code]}" if code in _REMEDIES else ""))

@@ -6,12 +6,13 @@ from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
-from streamweave_lab.connectors.redis.connection import Command, Connection
+from streamweave_lab.connectors.redis.connection import Command, Connection, FullError
 from streamweave_lab.connectors.redis.position import BEGINNING, Facts, Id, Position, id_of, seconds_of, text_of
 from streamweave_lab.errors import ServerError
 
@@ -36,12 +37,12 @@ class _Stream:
 
 
 class StreamReader(SplitReader):
-    """Each look at a stream is one transaction, so that its entries and its counts are of the same moment."""
+    """In each look at a stream, its entries and its counts are of the same moment."""
 
     def __init__(self, source: Redis[Any], values: EntryValues) -> None:
         self._source, self._values, self._connection = source, values, Connection(source.server)
         self._streams: dict[str, _Stream] = {}
-        self._is_quiet = False
+        self._is_quiet = self._is_full = False
 
     def add(self, split: str, position: Any) -> None:
         """See `SplitReader`. Raises: ServerError if there is no such stream, unless it is waited for."""
@@ -142,18 +143,33 @@ class StreamReader(SplitReader):
 
     def _look(self, commands: Mapping[str, Sequence[Command]]) -> list[list[Any]]:
         """Return for each stream its Facts, or None if it does not exist, and the answers to its commands."""
-        sent: list[Command] = []
-        ends = []
-        for name, own in commands.items():
-            sent += [("MULTI",), ("TYPE", name), ("XINFO", "STREAM", name), *own, ("EXEC",)]
-            ends.append(len(sent) - 1)
-        answers, looks = self._connection.ask_all(sent), []
-        for name, end in zip(commands, ends, strict=True):
-            kind, info, *others = answers[end]
+        groups = [[("TYPE", name), ("XINFO", "STREAM", name), *own] for name, own in commands.items()]
+        looks = []
+        for name, (kind, info, *others) in zip(commands, self._at_one_moment(groups), strict=True):
             if kind not in (b"stream", b"none"):
                 raise self._connection.no_stream(name, kind)
             looks.append([None if kind == b"none" else self._facts(info), *others])
         return looks
+
+    def _at_one_moment(self, groups: list[list[Command]]) -> list[list[Any]]:
+        """Return the answers to each group of commands, which begins with TYPE and XINFO.
+
+        A full server refuses transactions. But its streams hardly change, and asking twice shows that they did not.
+        """
+        while True:
+            if self._is_full:
+                answers = self._ask([[*group, *group[:2]] for group in groups])
+                if all(repr(each[:2]) == repr(each[-2:]) for each in answers):  # exceptions are never equal
+                    return [each[:-2] for each in answers]
+            try:
+                self._is_full = False
+                return [each[-1] for each in self._ask([[("MULTI",), *group, ("EXEC",)] for group in groups])]
+            except FullError:
+                self._is_full = True
+
+    def _ask(self, groups: list[list[Command]]) -> list[list[Any]]:
+        answers = iter(self._connection.ask_all(list(chain.from_iterable(groups))))
+        return [list(islice(answers, len(group))) for group in groups]
 
     def _facts(self, answer: list[Any]) -> Facts:
         info = dict(zip(answer[::2], answer[1::2], strict=True))

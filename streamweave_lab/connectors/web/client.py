@@ -15,6 +15,7 @@ import httpx
 
 from streamweave_lab.connectors.base.http_dates import retry_after
 from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.state.outages import status_may_pass
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.web.server import WebServer
@@ -31,14 +32,21 @@ _CREDENTIALS = "check the token, headers, user and password of the WebServer"
 _REMEDIES = {
     401: _CREDENTIALS,
     403: _CREDENTIALS,
+    409: "the request conflicts with what the server has; leave such items out, or let it accept them again",
     407: "check the user and password in HTTP_PROXY",
     **dict.fromkeys((404, 405, 410, 501), "check the address"),
 }
+_OF_GATEWAYS = (502, 504, 524)
+"""With these a proxy says that it has given up on the server behind it. The last is Cloudflare's."""
 _BROKEN_TLS = (ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError)
 
 
 class TooLargeError(ValueError):
     """An answer has more bytes than were allowed."""
+
+
+class UnansweredError(AwayError):
+    """A request may have reached its server, which may still work on it."""
 
 
 class Answer:
@@ -218,16 +226,18 @@ def error_for(status: int, headers: Mapping[str, str], sentence: str) -> Excepti
     """Return AwayError for a status that may pass, and ServerError for any other. `sentence` says who answered what."""
     asked = retry_after(headers)
     is_limited = status == HTTPStatus.FORBIDDEN and (asked or headers.get("X-RateLimit-Remaining") == "0")
-    is_down = status >= HTTPStatus.INTERNAL_SERVER_ERROR and status != HTTPStatus.NOT_IMPLEMENTED
-    if not (is_down or is_limited or status in (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)):
+    if not (status_may_pass(status) or is_limited):
         return ServerError(f"{sentence}; {_REMEDIES.get(status, 'check the address and its parameters')}")
+    return waiting_for(sentence, asked, UnansweredError if status in _OF_GATEWAYS else AwayError)
+
+
+def waiting_for(sentence: str, asked: float, kind: type[AwayError] = AwayError) -> AwayError:
+    """Return the error for an answer that may pass. The server has `asked` to wait so many seconds, or 0."""
     if asked > LONGEST_RETRY_AFTER:
-        return AwayError(
-            f"{sentence} and asks for a very long wait; it is asked hourly", retry_after=LONGEST_RETRY_AFTER
-        )
+        return kind(f"{sentence} and asks for a very long wait; it is asked hourly", retry_after=LONGEST_RETRY_AFTER)
     if asked:
-        return AwayError(f"{sentence} and asks to wait {asked:,.0f} s", retry_after=asked, backoff=True)
-    return AwayError(sentence, backoff=True)
+        return kind(f"{sentence} and asks to wait {asked:,.0f} s", retry_after=asked, backoff=True)
+    return kind(sentence, backoff=True)
 
 
 @contextmanager
@@ -262,10 +272,11 @@ def _failure(error: httpx.TransportError, who: str) -> Exception:
         said = f"the proxy does not connect to {who} ({error}); check HTTPS_PROXY and NO_PROXY"
         return ServerError(said) if str(error).startswith(("403", "407")) else AwayError(said, backoff=True)
     if isinstance(error, httpx.TimeoutException):
-        return AwayError(f"{who} did not answer in time", backoff=True)
+        kind = AwayError if isinstance(error, httpx.ConnectTimeout) else UnansweredError
+        return kind(f"{who} did not answer in time", backoff=True)
     if isinstance(error, httpx.ConnectError):
         return AwayError(f"there is no connection to {who} ({cause or error})", backoff=True)
-    return AwayError(f"the connection to {who} was lost", backoff=True)
+    return UnansweredError(f"the connection to {who} was lost", backoff=True)
 
 
 def _origin(url: httpx.URL) -> tuple[str, str, int | None]:
@@ -283,4 +294,4 @@ def _named(status: int) -> str:
     return f"{status} {httpx.codes.get_reason_phrase(status)}".strip()
 
 
-__all__ = ["Answer", "TooLargeError", "WebClient", "error_for", "tls_error"]
+__all__ = ["Answer", "TooLargeError", "UnansweredError", "WebClient", "error_for", "tls_error", "waiting_for"]

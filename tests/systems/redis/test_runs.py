@@ -7,10 +7,12 @@ from datetime import UTC, datetime
 
 import pytest
 from pydantic import SecretStr
+from redis.exceptions import ExecAbortError
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
-from streamweave_lab.errors import RunFailedError, StreamweaveError
+from streamweave_lab.connectors.redis.connection import Connection
+from streamweave_lab.errors import AwayError, RunFailedError, ServerError, StreamweaveError
 from tests.systems.redis.runs import numbers, read, texts, write
 from tests.systems.servers.redis import RedisProcess
 from tests.systems.shared.board import until
@@ -290,3 +292,33 @@ def test_hand_overs_without_a_store_copy_each_entry_once(server, stream):
         80,
     )
     assert server.read(f"{stream}-copy") == numbers(80)
+
+
+def test_a_full_server_is_read_and_its_gaps_are_still_found():
+    async def main(full):
+        source = c.Redis("in", full.address, ["clicks", "later"], wait_for_streams=True, on_gap="continue")
+        run = sw.Graph("g", source >> sw.Collect("all")).start()
+        await until(run, lambda: len(run["all"].items) == 3000)
+        assert texts(run, "source.waiting") == []
+        full.client.delete("clicks")
+        await until(run, lambda: texts(run, "source.gap"))
+        full.client.config_set("maxmemory", 0)
+        full.add("later", numbers(3000, 3001))
+        await until(run, lambda: run["all"].items == numbers(3001))
+        await run.stop()
+
+    with RedisProcess(durable=False) as full:
+        full.add("clicks", numbers(3000))
+        full.client.set("text", 1)
+        full.client.config_set("maxmemory", 1)
+        with pytest.raises(RunFailedError, match="is a string, not a stream"):
+            read(full, "text")
+        asyncio.run(main(full))
+
+
+@pytest.mark.parametrize(
+    ("reason", "kind"), [("LOADING Redis is loading", AwayError), ("NOPERM no right", ServerError)]
+)
+def test_a_discarded_transaction_is_judged_by_its_reason(server, reason, kind):
+    error = ExecAbortError(f"Transaction discarded because of: {reason}", status_code="EXECABORT")
+    assert type(Connection(c.RedisServer(address=server.address)).explained(error)) is kind

@@ -64,8 +64,8 @@ def test_credentials_are_sent_and_not_logged(serve, caplog):
 @pytest.mark.parametrize(
     ("reply", "kind"),
     [
-        *((Reply(status=status), AwayError) for status in (408, 429, 500, 503, 522)),
-        *((Reply(status=status), ServerError) for status in (304, 400, 401, 403, 404, 501)),
+        *((Reply(status=status), AwayError) for status in (408, 425, 429, 500, 503, 522)),
+        *((Reply(status=status), ServerError) for status in (304, 400, 401, 403, 404, 501, 505)),
         (Reply(status=403, headers={"X-RateLimit-Remaining": "0"}), AwayError),
         (HANG_UP, AwayError),
         (Reply(b"half", headers={"Content-Length": 8, "Connection": "close"}), AwayError),

@@ -4,12 +4,15 @@ import asyncio
 import json
 import os
 import signal
+from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.connectors.base.destination import Pending
+from streamweave_lab.connectors.web.posting import destination
 from streamweave_lab.errors import AwayError, GraphError, RunFailedError, ServerError
 from tests.connectors.test_on_real_workers import until
 from tests.systems.servers.web import HANG_UP, Reply, in_turn
@@ -103,6 +106,32 @@ def test_an_outage_during_the_search_for_refused_rows_forgets_nothing(serve):
     with pytest.raises(ServerError, match="409"):
         posts.write(pending(6, 7))
     posts.close()
+
+
+@pytest.mark.parametrize("before", [429, 500, 503])
+def test_a_conflict_after_an_answer_that_has_passed_fails_at_once(serve, before):
+    site = serve(in_turn(Reply(status=before), Reply(status=409)))
+    with closing(c.HTTPEndpoint("out", site.address).destination()) as posts:
+        with pytest.raises(AwayError):
+            posts.write(pending(0, 2))
+        with pytest.raises(ServerError, match=r"409 Conflict.*conflicts with what the server has"):
+            posts.write(pending(0, 2))
+
+
+@pytest.mark.parametrize("lost", [HANG_UP, Reply(status=504)])
+def test_a_conflict_after_a_lost_answer_is_waited_out_only_for_a_while(serve, lost, monkeypatch):
+    site = serve(in_turn(lost, Reply(status=429), conflict := Reply(status=409)))
+    with closing(c.HTTPEndpoint("out", site.address).destination()) as posts:
+        for _ in range(4):
+            with pytest.raises(AwayError):
+                posts.write(pending(0, 2))
+        later = destination.SYSTEM_CLOCK.now() + 60
+        monkeypatch.setattr(destination, "SYSTEM_CLOCK", SimpleNamespace(now=lambda: later))
+        site.answer = in_turn(Reply(status=409, headers={"Retry-After": 2}), conflict)
+        with pytest.raises(AwayError, match="asks to wait 2 s"):
+            posts.write(pending(0, 2))
+        with pytest.raises(ServerError, match="409"):
+            posts.write(pending(0, 2))
 
 
 @pytest.mark.parametrize("status", [401, 403, 404])

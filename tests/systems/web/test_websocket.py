@@ -9,16 +9,18 @@ import ssl
 import threading
 from contextlib import ExitStack, suppress
 from itertools import count
+from math import inf
 
 import pytest
 from pydantic import SecretStr
 from websockets.exceptions import ConnectionClosed
+from websockets.frames import Close
 from websockets.sync.server import serve as serve_sockets
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.connectors.web.push import listener, socket_client
-from streamweave_lab.errors import GraphError, RunFailedError
+from streamweave_lab.errors import AwayError, GraphError, RunFailedError, ServerError
 from streamweave_lab.state import outages
 from tests.http.test_access import certificate  # noqa: F401 - a fixture
 from tests.systems.servers.web import Reply, in_turn
@@ -164,6 +166,36 @@ def test_a_refused_login_message_fails_at_once_without_showing_it(sockets):
     with pytest.raises(RunFailedError, match=r"code 4001 \(who is .*check the credentials") as failure:
         graph_of(c.WebSocket("in", server.address, send=[SecretStr(KEY)])).run_to_end()
     assert KEY not in f"{failure.value} {failure.value.__cause__}"
+
+
+@pytest.mark.usefixtures("short_pauses")
+@pytest.mark.filterwarnings("ignore:.*(waits|continues):RuntimeWarning")
+def test_a_refused_login_also_fails_after_a_connection_that_the_server_could_not_serve(sockets):
+    codes = [1013, 4001]
+    server = sockets(lambda connection: connection.close(codes.pop(0)))
+    with pytest.raises(RunFailedError, match="code 4001; check the credentials"):
+        graph_of(c.WebSocket("in", server.address)).run_to_end()
+
+
+def test_a_login_that_has_worked_counts_as_refused_only_after_many_refusals():
+    source, refusal = c.WebSocket("in", "ws://127.0.0.1:1"), ConnectionClosed(Close(4001, ""), None)
+    times = [-inf, *[inf] * 11]
+    kinds = [type(socket_client.why_closed(source, refusal, since=since)) for since in times]
+    assert kinds == [*[AwayError] * 11, ServerError]
+
+
+@pytest.mark.usefixtures("short_pauses")
+@pytest.mark.filterwarnings("ignore:.*(waits|continues):RuntimeWarning")
+def test_messages_are_kept_while_the_server_of_their_format_is_away(sockets):
+    server, failures = sockets(sending("1", "2", "3")), [ConnectionRefusedError()] * 3
+
+    def decode(data):
+        if data == b"2" and failures:
+            raise failures.pop()
+        return int(data)
+
+    run = read(c.WebSocket("in", server.address, format=decode), 3)
+    assert (run["all"].items, said(run), len(server.connections)) == ([1, 2, 3], [], 1)
 
 
 @pytest.mark.parametrize(

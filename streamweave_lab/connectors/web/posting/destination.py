@@ -6,11 +6,21 @@ from collections import deque
 from contextlib import suppress
 from hashlib import blake2b
 from http import HTTPStatus
+from math import inf
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.destination import Pending, Written
-from streamweave_lab.connectors.web.client import TooLargeError, WebClient
+from streamweave_lab.connectors.base.http_dates import retry_after
+from streamweave_lab.connectors.web.client import (
+    Answer,
+    TooLargeError,
+    UnansweredError,
+    WebClient,
+    error_for,
+    waiting_for,
+)
 from streamweave_lab.errors import AwayError, ServerError
 
 if TYPE_CHECKING:
@@ -23,6 +33,8 @@ MOST_BYTES = 4 * 2**20
 _TOO_LARGE = HTTPStatus.REQUEST_ENTITY_TOO_LARGE
 _REFUSALS = (HTTPStatus.BAD_REQUEST, HTTPStatus.UNPROCESSABLE_ENTITY, _TOO_LARGE)
 _LONGEST_RECEIPT = 2**20
+_LEAST_PATIENCE = 10.0
+"""Seconds for which a server may go on with a request whose answer was lost; or as long again as it has had."""
 
 
 class Posts:
@@ -32,7 +44,9 @@ class Posts:
         self._sink = sink
         self._client: WebClient | None = None
         self._most_bytes = MOST_BYTES
-        self._writer, self._is_repeat = "", False
+        self._writer = ""
+        self._at_work_until = -inf
+        """Until when the server may work on an earlier attempt of the first open request."""
         self._answered = 0
         """The rows before this number are stored or refused."""
         self._open: deque[Rows] = deque()
@@ -68,7 +82,7 @@ class Posts:
             self._client.close()
 
     def _begin(self, writer: str) -> None:
-        self._writer, self._answered, self._is_repeat = writer, 0, False
+        self._writer, self._answered, self._at_work_until = writer, 0, -inf
         self._open, self._refused = deque(), {}
 
     def _next_request(self, waiting: deque[tuple[int, bytes]]) -> Rows:
@@ -106,17 +120,33 @@ class Posts:
         """Return the status, and what the server says if it refuses the rows. Raises: AwayError; ServerError."""
         kind = "application/x-ndjson" if self._sink.as_lines else "application/json"
         headers = {"Content-Type": kind, "Idempotency-Key": key}
-        expected = (*_REFUSALS, HTTPStatus.CONFLICT) if self._is_repeat else _REFUSALS
-        self._is_repeat = True
-        with self._connected().send("POST", headers=headers, body=body, expected=expected) as answer:
-            if answer.status == HTTPStatus.CONFLICT:  # it still works on the first request with this key
-                raise AwayError(answer.sentence(), backoff=True)
-            self._is_repeat = False
+        with self._send(headers, body) as answer:
+            if answer.status == HTTPStatus.CONFLICT:
+                raise self._conflict(answer)
+            self._at_work_until = -inf
             if answer.status in _REFUSALS:
                 return answer.status, answer.sentence()
             with suppress(TooLargeError, AwayError, ServerError):  # it is only read to keep the connection
                 answer.read(_LONGEST_RECEIPT)
             return answer.status, None
+
+    def _send(self, headers: dict[str, str], body: bytes) -> Answer:
+        began = SYSTEM_CLOCK.now()
+        try:
+            return self._connected().send(
+                "POST", headers=headers, body=body, expected=(*_REFUSALS, HTTPStatus.CONFLICT)
+            )
+        except UnansweredError:
+            now = SYSTEM_CLOCK.now()
+            self._at_work_until = max(self._at_work_until, now + max(_LEAST_PATIENCE, now - began))
+            raise
+
+    def _conflict(self, answer: Answer) -> Exception:
+        """Return the error for a 409. It passes only if it means that the first request with this key is not done."""
+        asked = retry_after(answer.headers)
+        if asked or SYSTEM_CLOCK.now() < self._at_work_until:
+            return waiting_for(answer.sentence(), asked)
+        return error_for(answer.status, answer.headers, answer.sentence())
 
     def _connected(self) -> WebClient:
         if self._client is None or self._client.server != self._sink.server:

@@ -26,6 +26,8 @@ class Greeting(Served[WebServer]):
     _greetings: Sequence[str | bytes] = ()
     _send: Callable[[Any], Sequence[Any]] | None = None
     _config: Config | None = None
+    _refusals_left = 0
+    """How often the server may still turn a new connection down before that counts as a wrong login."""
 
     def _set_greetings(self, send: Send) -> None:
         """Check and keep the argument. Raises: GraphError; MissingExtraError."""

@@ -14,6 +14,7 @@ from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.messages.source import MessageSource
 from streamweave_lab.connectors.web.server import WebServer
+from streamweave_lab.errors import AwayError
 
 T = TypeVar("T")
 
@@ -87,6 +88,13 @@ class Inbox:
             self._changed.notify_all()
             return taken
 
+    def put_back(self, arrivals: Sequence[Arrival]) -> None:
+        """Undo the last `take`."""
+        sizes = [len(each.payload) for each in arrivals if each.payload is not None]
+        with self._changed:
+            self._arrivals.extendleft(reversed(arrivals))
+            self.messages, self._bytes = self.messages + len(sizes), self._bytes + sum(sizes)
+
     def __len__(self) -> int:
         return len(self._arrivals)
 
@@ -124,7 +132,8 @@ class ListeningSource(MessageSource[T, WebServer]):
 
     def reader(self) -> SplitReader:
         """Return a reader that connects in a thread of its own."""
-        self._inbox = Inbox(0 if self._inbox is None else self._inbox.received)
+        if self._inbox is None or self._inbox.is_closed:
+            self._inbox = Inbox(0 if self._inbox is None else self._inbox.received)
         return _Listener(self, self._inbox)
 
     def closed(self) -> None:
@@ -134,6 +143,8 @@ class ListeningSource(MessageSource[T, WebServer]):
             for place in self._places.values():  # the last count may be a second old
                 place.note_backlog(inbox.received - place.taken)
         super().closed()
+        if inbox is not None and not inbox.is_closed:  # a reader has left it open; closing may take a second
+            Thread(target=inbox.close, name=f"closing {self.name}", daemon=True).start()
 
     def _listen(self, inbox: Inbox, position: Any) -> None:
         """Connect, put a first arrival, and then all that comes. This has a thread of its own.
@@ -154,10 +165,13 @@ class ListeningSource(MessageSource[T, WebServer]):
 class _Listener(SplitReader):
     def __init__(self, source: ListeningSource[Any], inbox: Inbox) -> None:
         self._source, self._inbox = source, inbox
+        self._is_held_up = False
 
     def add(self, split: str, position: Any) -> None:
         """Connect. Raises: AwayError; ServerError."""
         inbox = self._inbox
+        if inbox.messages:  # the last reader has left its connection open
+            return
         Thread(target=self._work, args=(position,), name=f"connection of {self._source.name}", daemon=True).start()
         inbox.wait_for(lambda: len(inbox) or inbox.has_ended)
         inbox.wait_for(lambda: inbox.messages or inbox.has_ended, _PROBATION)
@@ -167,7 +181,13 @@ class _Listener(SplitReader):
         """Return what has arrived."""
         inbox = self._inbox
         self._raise_failure()
-        chunks = list(self._chunks(inbox.take(limit, timeout)))
+        taken = inbox.take(limit, timeout)
+        try:
+            chunks = list(self._chunks(taken))
+        except AwayError:  # the server of a function in format= is away, and ours may not send the messages again
+            inbox.put_back(taken)
+            self._is_held_up = True
+            raise
         if inbox.has_ended and inbox.error is None and not len(inbox):
             chunks.append(Chunk(_SPLIT, [], None, ended=True))
         return chunks
@@ -178,8 +198,9 @@ class _Listener(SplitReader):
         return {_SPLIT: self._inbox.messages}
 
     def close(self) -> None:
-        """End the connection."""
-        self._inbox.close()
+        """End the connection, unless the next reader must go on with its messages."""
+        if not self._is_held_up:
+            self._inbox.close()
 
     def _work(self, position: Any) -> None:
         try:

@@ -29,6 +29,8 @@ _LEAST_CEILING = 32 * 2**20
 _REFUSALS = (CloseCode.POLICY_VIOLATION, 3000, 3003, *range(4000, 5000))
 """The codes with which servers turn a client down: "unauthorized", "forbidden", and those of applications."""
 _LOGIN_SECONDS = 5.0
+_MOST_REFUSALS = 10
+"""So many refusals in a row are waited out. With growing pauses, that takes about two minutes."""
 _NO_LOG = logging.Logger("websocket", logging.CRITICAL + 1)
 """The library would log headers and messages, which have secrets."""
 
@@ -80,18 +82,23 @@ def _failure(server: WebServer, error: Exception) -> Exception:
     return ServerError(f"{server} does not answer as a WebSocket ({type(error).__name__}); check the address")
 
 
-def why_closed(node: Greeting, closed: ConnectionClosed, *, first_since: float | None) -> Exception:
-    """Return the error for the end of a connection. `first_since` is when it was made, if it was a run's first.
+def why_closed(node: Greeting, closed: ConnectionClosed, *, since: float) -> Exception:
+    """Return the error for the end of a connection that was made at `since`.
 
-    Servers use the same codes for a wrong password and for a slow or eager client, so only an early one is final.
+    Servers use the same codes for a wrong password and for a slow or eager client. So only an early one is final: at
+    once if no connection has lasted yet, and else if it comes again and again, as for a token that has expired.
     """
-    server = node.server
+    server, is_early = node.server, SYSTEM_CLOCK.now() - since < _LOGIN_SECONDS
+    if not is_early:
+        node._refusals_left = _MOST_REFUSALS
     if (frame := closed.rcvd) is None or closed.rcvd_then_sent is False:
         return AwayError(f"the connection to {server} was lost", backoff=True)
     reason = "".join(filter(str.isprintable, node._hide(frame.reason)))
     said = f"{server} has closed the connection with the code {frame.code}" + (f" ({reason})" if reason else "")
-    if frame.code in _REFUSALS and first_since is not None and SYSTEM_CLOCK.now() - first_since < _LOGIN_SECONDS:
-        return ServerError(f"{said}; check the credentials, and the messages in send=")
+    if frame.code in _REFUSALS and is_early:
+        if not node._refusals_left:
+            return ServerError(f"{said}; check the credentials, and the messages in send=")
+        node._refusals_left -= 1
     return AwayError(said, backoff=True)
 
 
@@ -100,7 +107,7 @@ def listen(source: WebSocket[Any], inbox: Inbox, position: int | None) -> None:
     server, ceiling = source.server, max(2 * source.max_bytes, _LEAST_CEILING)
     # The library's own pings would end a sound connection whose answers wait behind a full inbox.
     with connected(server, source._greetings, max_size=ceiling, max_queue=4, ping_interval=None) as connection:
-        first_since, source._has_connected = None if source._has_connected else SYSTEM_CLOCK.now(), True
+        since = SYSTEM_CLOCK.now()
         inbox.on_close(connection.close)  # which is quick only because this thread goes on receiving
         gap = None if position is None else f"what {server} has sent between two connections is missing, if anything"
         inbox.put([Arrival(position or 0, gap=gap)])
@@ -110,7 +117,7 @@ def listen(source: WebSocket[Any], inbox: Inbox, position: int | None) -> None:
             except ConnectionClosed as closed:
                 if closed.sent and closed.sent.code == CloseCode.MESSAGE_TOO_BIG and not closed.rcvd_then_sent:
                     inbox.put([Arrival(number, b"", SYSTEM_CLOCK.wall(), str(server), number, is_cut=True)])
-                raise why_closed(source, closed, first_since=first_since) from None
+                raise why_closed(source, closed, since=since) from None
             inbox.put([Arrival(number, payload, SYSTEM_CLOCK.wall(), server.address, number)])
 
 

@@ -26,8 +26,7 @@ class SocketDestination:
     def __init__(self, sink: WebSocketOut) -> None:
         self._sink, self._stack = sink, ExitStack()
         self._connection: ClientConnection | None = None
-        self._first_since: float | None = None
-        self._has_connected = self._has_sent = False
+        self._since, self._has_sent = 0.0, False
         self._next: dict[str, int] = {}
         """For each writer, the number of the first row that was not sent."""
         self._doubtful = 0
@@ -77,12 +76,12 @@ class SocketDestination:
             pings = {"ping_interval": server.timeout / 3, "ping_timeout": server.timeout}
             self._connection = self._stack.enter_context(connected(server, self._sink._greetings, **pings))
             self._connection.socket.settimeout(server.timeout)  # or a server that stops reading holds `send` for ever
-            self._first_since, self._has_connected = None if self._has_connected else SYSTEM_CLOCK.now(), True
+            self._since = SYSTEM_CLOCK.now()
             Thread(target=_ignore, args=(self._connection,), name=f"answers to {self._sink.name}", daemon=True).start()
         return self._connection
 
     def _lost(self, closed: ConnectionClosed) -> Exception:
-        sink, error = self._sink, why_closed(self._sink, closed, first_since=self._first_since)
+        sink, error = self._sink, why_closed(self._sink, closed, since=self._since)
         if self._has_sent:
             sink.tell("sink.gap", f"{sink.name}: {error}, so the last messages may not have arrived", "warning")
         self.close()

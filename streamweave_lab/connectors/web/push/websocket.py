@@ -31,8 +31,6 @@ class WebSocket(Greeting, ListeningSource[T]):
     source makes a new one and reports a gap. It never ends by itself.
     """
 
-    _has_connected = False
-
     def __init__(
         self,
         name: str,

@@ -1,0 +1,94 @@
+"""A function in `format=` may need a server, such as a schema registry. Its troubles are not those of a message."""
+
+import asyncio
+import errno
+import socket
+import urllib.error
+
+import httpx
+import pytest
+from confluent_kafka.schema_registry.error import SchemaRegistryError
+
+import streamweave_lab as sw
+from streamweave_lab.errors import RunFailedError
+from streamweave_lab.state import outages
+from tests.systems.shared.board import Board, FromBoard, numbers, until
+from tests.systems.shared.test_formats import read
+
+pytestmark = pytest.mark.filterwarnings("ignore:.*(waits|continues):RuntimeWarning")
+
+
+@pytest.fixture(autouse=True)
+def _short_pauses(monkeypatch):
+    monkeypatch.setattr(outages, "_FIRST_BACKOFF", 0.005)
+    monkeypatch.setattr(outages, "_LONGEST_BACKOFF", 0.01)
+    monkeypatch.setattr(outages, "SAY_AFTER", 0.0)
+
+
+def of_registry(status):
+    return SchemaRegistryError(status, -1, "not now")
+
+
+def of_httpx(status):
+    return httpx.HTTPStatusError("no", request=None, response=httpx.Response(status))
+
+
+def of_urllib(status):
+    return urllib.error.HTTPError("http://registry", status, "no", None, None)
+
+
+class Registry:
+    """Fails for the message 1 with each of `errors` in turn."""
+
+    def __init__(self, *errors):
+        self.errors = list(errors)
+
+    def __deepcopy__(self, _):
+        return self
+
+    def __call__(self, value):
+        if int(value) == 1 and self.errors:
+            raise self.errors.pop(0)
+        return int(value) if isinstance(value, bytes) else str(value)
+
+
+@pytest.mark.parametrize("error_with", [of_registry, of_httpx, of_urllib])
+def test_the_status_in_the_error_of_a_client_decides_whether_it_may_pass(error_with):
+    passing = [each for each in (400, 401, 404, 408, 409, 429, 500, 501, 503) if outages.may_pass(error_with(each))]
+    assert passing == [408, 429, 500, 503]
+    (last := error_with(404)).__context__ = TimeoutError()
+    assert not outages.may_pass(last)
+
+
+@pytest.mark.parametrize(
+    "error", [socket.gaierror(), OSError(errno.EHOSTUNREACH, "no route"), httpx.RemoteProtocolError("it hung up")]
+)
+def test_a_server_without_a_name_or_a_route_may_come_back(error):
+    assert outages.may_pass(error)
+
+
+def test_a_source_waits_for_what_may_pass_and_then_refuses_only_the_message_that_is_to_blame():
+    assert read(numbers(3), format=Registry(of_registry(503), of_registry(429))) == ([0, 1, 2], [])
+    good, (bad,) = read(numbers(3), format=Registry(of_registry(503), of_registry(404)))
+    assert (good, bad.item) == ([0, 2], b"1")
+
+
+def test_a_refused_login_fails_the_source_and_blames_no_message():
+    with pytest.raises(RunFailedError, match=r"format= is refused by its server.*401.*check its login"):
+        read(numbers(3), format=Registry(of_registry(503), of_registry(401)))
+
+
+def test_a_source_stays_not_ready_although_its_own_server_answers():
+    registry, board = Registry(*[of_registry(503)] * 10_000), Board(numbers(3), ends=False)
+
+    async def main():
+        run = sw.Graph("g", (source := FromBoard(board, format=registry)) >> sw.Collect("all")).start()
+        await until(run, lambda: "format= cannot reach its server" in str(run.status().reasons))
+        run[source.name]._take_totals({})
+        assert not run.status().ready
+        registry.errors.clear()
+        await until(run, lambda: run["all"].items == [0, 1, 2] and run.status().ready)
+        await run.stop()
+        return sorted(each.event for each in run.events if each.event.startswith("source."))
+
+    assert asyncio.run(main()) == ["source.continued", "source.waiting"]
