@@ -15,7 +15,7 @@ from weakref import ref
 
 from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.lifecycle import Lifecycle
-from streamweave_lab.recording.book import last_pulse
+from streamweave_lab.recording.entries import last_pulse
 from streamweave_lab.recording.reading import Record, RecordedRun, read_shelf
 from streamweave_lab.recording.recorder import Recorder
 from streamweave_lab.recording.writer import FIRST_SECONDS, LAST_SECONDS, Keeping, Writer

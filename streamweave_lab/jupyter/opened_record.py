@@ -43,6 +43,8 @@ class OpenedRecord:
         self.name = record.graph
         self.runs: tuple[RecordedRun, ...] = record.runs
         """All runs of the record, oldest first. The `end` of each says how it ended."""
+        self.ends = record.ends
+        """How each run ended, and each later start whose run did not begin."""
         self._record, self._feed = record, Feed()
         past, end = past_in(record.runs[: index + 1], _MOMENTS), record.runs[index].end
         if not past.runs or past.runs[-1].end != end:

@@ -6,7 +6,8 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
-from streamweave_lab.recording.entries import EVENT, PULSE, VERSION, Entry, Page, packed, pages_in, unpacked
+from streamweave_lab.recording.entries import EVENT, VERSION, Entry, Page, last_pulse, packed, pages_in, unpacked
+from streamweave_lab.recording.starts import starts_in
 from streamweave_lab.state.lease import file_name_for
 from streamweave_lab.state.shelves import Shelf
 from streamweave_lab.status.run_end import RunEnd
@@ -25,7 +26,7 @@ class Book:
     """The record of a graph, opened for a new run. Opening changes nothing. All methods raise what the shelf raises."""
 
     def __init__(self, shelf: Shelf, graph: str, limit: int) -> None:
-        self._shelf, self._limit = shelf, limit
+        self._shelf, self._graph, self._limit = shelf, graph, limit
         self._page_bytes = min(limit // _PAGES, _LARGEST_PAGE)
         self._sizes = pages_in(shelf.sizes(), graph)
         last = max((page.run for page in self._sizes), default=0)
@@ -48,6 +49,11 @@ class Book:
         kept = sorted({page.run for page in self._sizes if page.run not in middle})[-MOST_RUNS:]
         for page in [page for page in self._sizes if page.run not in kept]:
             self._delete(page)
+
+    def forget_starts(self) -> None:
+        """Delete the notes about the starts before this run, and about its own."""
+        for page in starts_in(self._shelf, self._graph):
+            self._shelf.delete(page)
 
     def make_room(self) -> None:
         """Thin old pages until one more would fit.
@@ -90,11 +96,6 @@ class Book:
             if page.run == run and page.version == VERSION and (end := last_pulse(self._entries(page))):
                 return replace(end, how="killed") if end.how == "running" else end  # the new run has its lease
         return None
-
-
-def last_pulse(entries: Sequence[Entry]) -> RunEnd | None:
-    """Return the newest pulse that can be read."""
-    return next(filter(None, (entry.value(RunEnd) for entry in reversed(entries) if entry.kind == PULSE)), None)
 
 
 def halved(entries: Sequence[Entry], page_bytes: int) -> list[Entry]:

@@ -10,7 +10,7 @@ import json
 import re
 import struct
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import fields
 from functools import cache
 from numbers import Integral
@@ -20,6 +20,7 @@ import msgspec
 from pydantic import TypeAdapter
 
 from streamweave_lab.state.lease import file_name_for
+from streamweave_lab.status.run_end import RunEnd
 
 T = TypeVar("T")
 
@@ -97,6 +98,11 @@ def unpacked(page: bytes) -> tuple[list[Entry], int]:
             end = start + 1
         start = page.find(_MARK, end)
     return entries, len(page) - intact
+
+
+def last_pulse(entries: Sequence[Entry]) -> RunEnd | None:
+    """Return the newest pulse that can be read."""
+    return next(filter(None, (entry.value(RunEnd) for entry in reversed(entries) if entry.kind == PULSE)), None)
 
 
 class Page(NamedTuple):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import socket
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -12,13 +13,23 @@ from functools import cached_property
 from pathlib import Path
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.recording.book import last_pulse
-from streamweave_lab.recording.entries import EVENT, MOMENT, ROUTINE, VERSION, Entry, Page, pages_in, unpacked
+from streamweave_lab.recording.entries import (
+    EVENT,
+    MOMENT,
+    ROUTINE,
+    VERSION,
+    Entry,
+    Page,
+    last_pulse,
+    pages_in,
+    unpacked,
+)
 from streamweave_lab.recording.recorder import IDLE_SECONDS, ROUTINE_EVENTS
+from streamweave_lab.recording.starts import starts_in
 from streamweave_lab.recording.writer import wait_for_last_writes
 from streamweave_lab.showing import how_many, instant, show
 from streamweave_lab.state.file_errors import error_text
-from streamweave_lab.state.lease import is_recent
+from streamweave_lab.state.lease import is_recent, process_identity
 from streamweave_lab.state.places import as_store
 from streamweave_lab.state.shelves import Shelf, shelf_of
 from streamweave_lab.state.store import Store
@@ -27,6 +38,8 @@ from streamweave_lab.status.run_end import RunEnd
 
 _EVENTS_IN_STATUS = 200
 _TRIES = 3
+_IMPORT_SECONDS = 10.0
+"""For so long a process on another machine counts as alive after its start, although it has no lease."""
 _NO_RECORD = "a run keeps one in its store, unless it was started with record=False or was of an earlier release"
 
 
@@ -84,10 +97,18 @@ class Record:
     runs: tuple[RecordedRun, ...]
     problems: tuple[str, ...] = ()
     """A sentence for each kind of damage. All that could be read is in `runs`."""
+    starts: tuple[RunEnd, ...] = ()
+    """The processes of `streamweave-lab run` since the last run, whose own runs have not begun. Oldest first."""
 
     def __repr__(self) -> str:
         head = f"{self.graph}: {how_many(len(self.runs), 'recorded run')}"
-        return "\n  ".join([head, *map(repr, self.runs), *self.problems])
+        starts = (f"a later start {start.sentence}" for start in self.starts)
+        return "\n  ".join([head, *map(repr, self.runs), *starts, *self.problems])
+
+    @property
+    def ends(self) -> tuple[RunEnd, ...]:
+        """How each run and each later start ended, oldest first."""
+        return (*(run.end for run in self.runs), *self.starts)
 
     def moments(
         self, since: float | None = None, until: float | None = None, at_most: int | None = None
@@ -162,8 +183,14 @@ def read_record(store: Store | str | os.PathLike[str], graph: str | None = None)
     except OSError as error:
         raise StateError(error_text(shelf, "read", error)) from error
     last = record.runs[-1]
+    holder = _holder(store, record.graph) if record.starts else None
+    if record.starts and _still_starts(start := record.starts[-1], holder):
+        record = replace(record, starts=(*record.starts[:-1], replace(start, how="running")))
+        if _is_named(start, holder):
+            return record
     if last.end.how == "killed" and _is_alive(store, record.graph, last.end):
         last.end = replace(last.end, how="running")
+        return replace(record, starts=())  # those were second copies
     return record
 
 
@@ -183,7 +210,9 @@ def read_shelf(shelf: Shelf, graph: str | None) -> Record:
     if not runs:
         raise StateError(f"the record in {shelf} cannot be read: {'; '.join(problems) or 'it is empty'}")
     name = graph or next((run.end.graph for run in runs if run.end.graph), next(iter(pages)).key)
-    return Record(name, str(shelf), tuple(runs), tuple(problems))
+    since = runs[-1].end.heard_at or 0.0
+    starts = (_as_killed(start) for start in starts_in(shelf, name).values() if (start.started_at or 0.0) > since)
+    return Record(name, str(shelf), tuple(runs), tuple(problems), tuple(starts))
 
 
 def _read_pages(shelf: Shelf, graph: str | None) -> dict[Page, bytes]:
@@ -216,7 +245,36 @@ def _pages_of(shelf: Shelf, graph: str | None) -> list[Page]:
 
 def _run_of(number: int, entries: Sequence[Entry]) -> RecordedRun:
     end = last_pulse(entries) or RunEnd("unknown", number=number, heard_at=entries[-1].at)
-    return RecordedRun(entries, replace(end, how="killed") if end.how == "running" else end)
+    return RecordedRun(entries, _as_killed(end))
+
+
+def _as_killed(end: RunEnd) -> RunEnd:
+    return replace(end, how="killed") if end.how == "running" else end
+
+
+def _holder(store: Store, graph: str) -> str | None:
+    """Return the sentence that names who has the lease; None if nobody has it, or the store cannot say."""
+    with suppress(AttributeError, OSError, StateError):
+        held = store.held(graph)  # type: ignore[attr-defined]  # only our stores have it
+        return held and str(held)
+    return None
+
+
+def _is_named(end: RunEnd, holder: str | None) -> bool:
+    host, _, pid = end.process.rpartition(":")
+    return f"process {pid} on {host}," in (holder or "")
+
+
+def _still_starts(start: RunEnd, holder: str | None) -> bool:
+    """Return whether a process that has not said how its start ended is alive. At first it has no lease."""
+    host, _, pid = start.process.rpartition(":")
+    if start.how != "killed":
+        return False
+    if holder is not None:
+        return True
+    if host == socket.gethostname() and process_identity(os.getpid()):
+        return bool(process_identity(int(pid)))
+    return is_recent(start.heard_at or 0.0, _IMPORT_SECONDS)
 
 
 def _is_alive(store: Store, graph: str, end: RunEnd) -> bool:

@@ -169,6 +169,8 @@ class Writer:
             if not is_written:
                 with self._changed:
                     self._waiting[:0], self._pulse = entries, self._pulse or pulse
+        if is_first:
+            book.forget_starts()
         if is_first or not self._is_closed:  # after its end the run has no lease
             book.forget_runs(whole.bad_before)
             book.make_room()

@@ -1,36 +1,58 @@
-"""Read from the record and the log of a service how its last process ended."""
+"""Read from the record and the log of a service how its processes ended."""
 
 from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Iterator
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import printable
+from streamweave_lab.status.ending import how_told
+from streamweave_lab.status.run_end import RunEnd
 
 if TYPE_CHECKING:
     from streamweave_lab.jupyter.opened_record import OpenedRecord
+    from streamweave_lab.recording.reading import Record
 
-Kind = Literal["killed", "node_failed", "failed", "drain_timed_out", "planned", "unknown"]
+Kind = Literal["killed", "node_failed", "failed", "refused", "drain_timed_out", "planned", "running", "unknown"]
+"""How a process ended. "drain_timed_out" is also a suspend that was not completed. A "running" one has not ended."""
 
 _KINDS: dict[str, Kind] = {
-    "run.failed": "failed",
-    "run.drain_timed_out": "drain_timed_out",
-    "run.drained": "planned",
-    "run.stopped": "planned",
+    "killed": "killed",
+    "failed": "failed",
+    "refused": "refused",
+    "timed_out": "drain_timed_out",
+    "not_suspended": "drain_timed_out",
+    "finished": "planned",
+    "drained": "planned",
+    "suspended": "planned",
+    "stopped": "planned",
+    "running": "running",
 }
 _SENTENCES: dict[Kind, str] = {
     "killed": "The process ended without a last event, so it was probably killed.",
     "node_failed": "A node failed, and ended the run.",
     "failed": "The run failed, or could not start.",
-    "drain_timed_out": "A drain timed out.",
+    "refused": "The run could not start.",
+    "drain_timed_out": "A drain or a suspend timed out, or was cut short.",
     "planned": "The run finished, or somebody ended it.",
+    "running": "The last process has not ended.",
     "unknown": "No end of a run was found. Check `store`, `log_command`, and that the service logs at the level info.",
 }
+_STATES = {
+    "run.starting": "starting",
+    "run.started": "running",
+    "run.draining": "draining",
+    "run.suspending": "suspending",
+}
+_UNSAVED = ("its last checkpoint is not written", "its end is not in a checkpoint")
+"""The words in which the log and the record tell of an orderly end with exit code 70."""
 
 
 @dataclass(frozen=True)
@@ -55,44 +77,120 @@ async def record_in(store: str, graph: str = "") -> OpenedRecord | None:
     return None
 
 
-def last_ending(log: str, *, has_ended: bool = False, record: OpenedRecord | None = None) -> Ending:
-    """Return the newest end of a process in `log`, which may have any profile, and text before each record.
+def last_ending(log: str, *, has_ended: bool | None = None, record: OpenedRecord | Record | None = None) -> Ending:
+    """Return the newest end of a process in `log` and `record`. The log may have any profile, and text before a line.
 
-    Without `has_ended`, the last process of the log may still run, so its silence does not count as a kill. If the log
-    shows no end, `record` is asked. The log comes first, because only it knows of starts that were refused.
+    `has_ended` says whether the last process is gone; None if that is not known. If it is gone, its silence counts as a
+    kill. If it still runs, this returns the end of the one before. An end is "planned" only if no later process may
+    have died unseen.
     """
-    ending, is_running, failure = Ending("unknown"), False, None
-    for event, message in _events(log):
-        if event == "run.started":
-            ending, is_running, failure = Ending("killed") if is_running else ending, True, None
-        elif event == "node.failed":
-            failure = Ending("node_failed", message)
-        elif event == "run.failed":
-            ending, is_running, failure = failure or Ending("failed", message), False, None
-        elif event in _KINDS:
-            if is_running or ending.kind == "unknown":  # the first of several last events has the reason
-                ending, is_running = Ending(_KINDS[event], message), False
-        elif ending.kind == "unknown":  # the start of this process is before the first line
-            is_running = True
-    if is_running and has_ended:
-        return Ending("killed")
-    return _recorded_ending(record) if record is not None and ending.kind == "unknown" else ending
+    ends = process_ends(log, () if record is None else record.ends, has_ended=bool(has_ended))
+    if ends and ends[-1].how == "running" and not has_ended:
+        is_alive = has_ended is False or (record is not None and record.ends[-1].how == "running")
+        ends = ends[:-1]
+        if ends and kind_of(ends[-1]) == "planned" and not is_alive:
+            return Ending("unknown", "A later process has started, and it may still run.")
+    return Ending(kind_of(ends[-1]), f"the run {ends[-1]}") if ends else Ending("unknown")
 
 
-def _recorded_ending(record: OpenedRecord) -> Ending:
-    end = next((run.end for run in reversed(record.runs) if run.end.how != "running"), None)
-    if end is None or end.how == "unknown":
-        return Ending("unknown")
-    failed: Kind = "node_failed" if end.node else "failed"
-    kinds: dict[str, Kind] = {"killed": "killed", "failed": failed, "timed_out": "drain_timed_out"}
-    return Ending(kinds.get(end.how, "planned"), f"the run {end}")
+def kind_of(end: RunEnd) -> Kind:
+    """Return the verdict on one process."""
+    kind = _KINDS.get(end.how, "unknown")
+    if kind == "failed" and end.node:
+        return "node_failed"
+    if kind == "planned" and any(words in end.summary for words in _UNSAVED):
+        return "failed"
+    return kind
 
 
-def _events(log: str) -> Iterator[tuple[str, str]]:
+def process_ends(log: str, recorded: Sequence[RunEnd] = (), *, has_ended: bool = False) -> list[RunEnd]:
+    """Return the processes of a service, oldest first, from the log or the record: whichever knows the later one.
+
+    `has_ended` says that the last process of the log is gone.
+    """
+    logged = _logged_ends(log)
+    if logged and has_ended and logged[-1].how == "running":
+        logged[-1] = replace(logged[-1], how="killed")
+    if not logged or (recorded and _knows_more(recorded[-1], logged[-1])):
+        return list(recorded)
+    return logged
+
+
+def _knows_more(recorded: RunEnd, logged: RunEnd) -> bool:
+    """Return whether the last process of the record is that of the log, or a later one."""
+    if logged.heard_at is None or recorded.heard_at is None or recorded.how == "unknown":
+        return False
+    if logged.how in ("killed", "running"):  # the log may have too high a level to show an end
+        return recorded.how == "running" or recorded.heard_at + recorded.silent_seconds >= logged.heard_at
+    return (recorded.started_at or 0.0) > logged.heard_at
+
+
+# --- The log ---
+
+
+class _Line(NamedTuple):
+    event: str
+    message: str
+    at: float | None
+    cause: str | None
+    node: str | None
+
+
+def _logged_ends(log: str) -> list[RunEnd]:
+    ends: list[RunEnd] = []
+    for line in _lines(log):
+        if not ends or _is_next_process(ends[-1], line):
+            if ends and ends[-1].how == "running":
+                ends[-1] = replace(ends[-1], how="killed")
+            ends.append(RunEnd("running", started_at=line.at, state="running"))
+        if ends[-1].how == "running":  # the first of several last events has the reason
+            ends[-1] = _after(ends[-1], line)
+    return ends
+
+
+def _is_next_process(last: RunEnd, line: _Line) -> bool:
+    if line.event == "run.started":
+        return last.how != "running" or last.state != "starting"
+    if line.event in ("node.failed", "run.failed", "run.refused"):
+        return last.how != "running"
+    return line.event == "run.starting"
+
+
+def _after(end: RunEnd, line: _Line) -> RunEnd:
+    """Return what is known of a process after one more of its events."""
+    end = replace(end, heard_at=line.at, state=_STATES.get(line.event, end.state))
+    if line.event == "node.failed":
+        return replace(end, node=line.node or "a node", error=line.message)
+    how = "refused" if line.event == "run.refused" else how_told(line.event, line.cause)
+    if how is None:
+        return end
+    if how in ("failed", "refused"):
+        return replace(end, how="refused" if end.state == "starting" else how, summary=end.error or line.message)
+    if how == "stopped" and end.state == "suspending":  # as `how_ended` says of a stop before the checkpoint
+        how = "not_suspended"
+    return replace(end, how=how, summary=f"has ended: {line.message}")
+
+
+def _lines(log: str) -> Iterator[_Line]:
     for line in log.splitlines():
         try:
             record = json.loads(line[line.index("{") :])
-        except ValueError:  # a line of systemd, or one that the graph has printed
+        except (ValueError, RecursionError):  # a line of systemd, or one that the graph has printed
             continue
         if event := record.get("event") or record.get("event.action") or record.get("EventName"):
-            yield str(event), str(record.get("message") or record.get("Body") or "")
+            message = str(record.get("message") or record.get("Body") or "")
+            yield _Line(str(event), message, _time_of(record), _field(record, "cause"), _field(record, "node_id"))
+
+
+def _field(record: dict[str, Any], name: str) -> str | None:
+    fields = record["Attributes"] if isinstance(record.get("Attributes"), dict) else record
+    value = fields.get(name) or fields.get(f"streamweave.{name}")
+    return None if value is None else str(value)
+
+
+def _time_of(record: dict[str, Any]) -> float | None:
+    with suppress(KeyError, TypeError, ValueError, OverflowError):
+        if "Timestamp" in record:
+            return int(record["Timestamp"]) / 1e9
+        return datetime.fromisoformat(record.get("timestamp") or record["@timestamp"]).timestamp()
+    return None

@@ -25,7 +25,9 @@ End = Literal["finished", "drained", "timed_out", "suspended", "not_suspended", 
 KILLED = "run.killed"
 """The event that is added to the last Status of a killed run when that is shown."""
 
-_END_EVENTS = frozenset({"run.stopped", "run.failed", "run.drained", "run.drain_timed_out"})
+_BY_EVENT: dict[str, End] = {"run.failed": "failed", "run.drained": "drained", "run.drain_timed_out": "timed_out"}
+_BY_CAUSE: dict[str, End] = {"finished": "finished", "suspended": "suspended", "not_suspended": "not_suspended"}
+_END_EVENTS = frozenset({"run.stopped", *_BY_EVENT})
 _PLACE = re.compile(r'File "([^"]+)", line (\d+), in (.+)')
 
 
@@ -49,6 +51,13 @@ def how_ended(status: Status) -> End | None:
     if status.drain is not None and stopped is None:  # the report of the drain follows in a moment
         return "timed_out" if was_cut else "drained"
     return "stopped"
+
+
+def how_told(event: str, cause: str | None) -> End | None:
+    """Return the way of ending that one event tells of, given its name and its `cause`; None if it is no last event."""
+    if event == "run.stopped":
+        return _BY_CAUSE.get(cause or "", "stopped")
+    return _BY_EVENT.get(event)
 
 
 def dropped_at_end(status: Status) -> dict[str, int]:

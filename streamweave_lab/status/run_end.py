@@ -18,7 +18,8 @@ class RunEnd:
 
     how: str
     """One of "failed", "finished", "drained", "timed_out", "suspended", "not_suspended" and "stopped"; "killed" if
-    the process ended without a word, "running" if the run still works, and "unknown" if its record is damaged."""
+    the process ended without a word, "running" if the run still works, and "unknown" if its record is damaged.
+    A start whose run could not begin is "refused"."""
     graph: str = ""
     number: int = 0
     """The runs of a graph in one store are counted from 1."""
@@ -78,10 +79,13 @@ class RunEnd:
                 parts = [f"is still {self.state}", f"it was last heard of at {when}", self._blocked()]
             case "killed":
                 during = "" if self.state == "running" else f" while it was {self.state}"
-                soon = duration(self.silent_seconds)
-                heard = f"it was last heard of at {when} and ended or froze within {soon} of that"
+                heard = f"it was last heard of at {when}"
+                if self.silent_seconds:
+                    heard += f" and ended or froze within {duration(self.silent_seconds)} of that"
                 causes = [self._signal(), self._blocked(), self._memory()]
                 parts = [f"was killed or crashed{during}", heard, *causes, self._saved()]
+            case "refused":
+                parts = [f"could not start at {when}: {self.summary}"]
             case "failed":
                 item = "" if self.item is None else f"the item was {self.item}"
                 parts = [f"failed at {when}: {self.summary.removeprefix('has failed: ')}", item, self._signal()]
