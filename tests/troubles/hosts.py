@@ -1,0 +1,208 @@
+"""One life of a service's process, on one event loop or on shards."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any
+
+import streamweave_lab as sw
+from streamweave_lab.cluster.assured import assured_items
+from streamweave_lab.cluster.coordinator import Coordinator
+from streamweave_lab.cluster.heartbeats import Heartbeats, Member
+from streamweave_lab.cluster.memory_log import MemoryLog
+from streamweave_lab.cluster.messages import Job, ShardAnswer
+from streamweave_lab.cluster.resuming.beginning import Beginning
+from streamweave_lab.cluster.roster import KnownShard
+from streamweave_lab.cluster.shard_log import ShardLog
+from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.virtual import VirtualShards
+from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.loop import LoopMonitor
+from streamweave_lab.engine.recorded import Recording
+from streamweave_lab.engine.resuming import CheckpointOptions
+from streamweave_lab.engine.start import Asked, begin_on, made_for
+from streamweave_lab.state.store import Info
+from tests.troubles.services import Settings
+from tests.troubles.systems import Disk, Topic
+from tests.troubles.world import World
+
+CHECKPOINT_SECONDS = 60.0
+COMMIT_SECONDS = 40.0
+SHARDS = 3
+
+
+class Host:
+    """What both kinds have in common. The verbs go to each run."""
+
+    world: World
+    recording: Recording | None
+    runs: Iterable[sw.LocalRun]
+
+    def status(self) -> sw.Status:
+        raise NotImplementedError
+
+    @property
+    def has_ended(self) -> bool:
+        raise NotImplementedError
+
+    async def ask(self, verb: str, *arguments: Any, **options: Any) -> None:
+        await asyncio.gather(*(getattr(run, verb)(*arguments, **options) for run in self.runs), return_exceptions=True)
+
+    def record(self) -> None:
+        """Do what the recorder's thread does every second."""
+        if self.recording is not None and (recorder := self.recording._recorder) is not None:
+            recorder.look(is_urgent=True)
+
+    def kill(self) -> None:
+        """End without a last checkpoint, and without a word in the record."""
+        self.record()
+        if self.recording is not None and (recorder := self.recording._recorder) is not None:
+            recorder.is_over = True
+            if recorder.writer is not None:
+                recorder.writer.close()
+                recorder.writer.done.result(60)
+        for run in self.runs:
+            run.execution.stop()
+
+    def _watch_servers(self) -> None:
+        """Do what a source does four times a second in real time, also while nobody polls it."""
+        for run in self.runs:
+            for state in run.core.sources:
+                if isinstance(state.node, Topic) and not state.finished and not run.core.halted:
+                    state.node._watch()  # asks
+                    state.node._watch()  # takes the answer
+
+
+class OneLoop(Host):
+    """A run on the trial's event loop."""
+
+    def __init__(self, world: World, graph: sw.Graph, store: Disk | None, *, resume: bool) -> None:
+        self.world, self._is_blocked = world, False
+        loop = asyncio.get_running_loop()
+        keeping = CheckpointOptions() if store is None else CheckpointOptions(store, CHECKPOINT_SECONDS, resume)
+        asked = Asked(graph, Settings(), None, "virtual", keeping)  # this kind of run has a record in virtual time
+        self.run = run = made_for(loop, asked)
+        self.runs, self.recording = [run], run.execution.recording
+        self._monitor = run.execution.monitor = LoopMonitor(loop)
+        self._monitor._runs.append(run.execution)
+        run.lifecycle.move(State.STARTING, "start")
+        begin_on(run, loop, partial(asked.resumed, run))
+
+    @property
+    def has_ended(self) -> bool:
+        return self.run.settled
+
+    def status(self) -> sw.Status:
+        if not self._is_blocked:
+            self._monitor.beat_at = self.world.now
+            self._watch_servers()
+        return self.run.status()
+
+    def block(self, wait: Callable[[], None]) -> None:
+        """Do what the heartbeat and the watchdog do while `wait` keeps the event loop."""
+        monitor = self._monitor
+        monitor.beat_at, monitor.blocked_by, self._is_blocked = self.world.now, monitor._at_work(), True
+        monitor._found = {monitor.blocked_by: 1.0}
+        wait()
+        monitor._beat()
+        assert monitor._timer is not None
+        monitor._timer.cancel()
+        monitor.lag, self._is_blocked = 0.0, False
+
+
+class Log(MemoryLog):
+    """The commits of the shards. They fail when the world's disk does."""
+
+    def __init__(self, world: World, store: Disk) -> None:
+        super().__init__()
+        self._world, self._store = world, store
+
+    def commit(self, *arguments: Any) -> tuple[Info, Any]:
+        try:
+            self._world.meet(self._world.in_save)
+        except Exception:
+            with self._store._writing("written"):  # raises it in the words of the store
+                raise
+        return super().commit(*arguments)
+
+
+class _Coordinator(Coordinator):
+    def _adopt(self, job: Job) -> None:
+        """Take a job without packing it, because it stays in this process."""
+        self.plan, self._advice = job.plan, job.plan.advice()
+        self._heartbeats = Heartbeats(self.workers, job, self.events, self._take)
+
+
+class _Shards(VirtualShards):
+    async def _commit(self, shard: int, run: sw.LocalRun, *_: Any) -> None:
+        """Commit regularly, as a worker does."""
+        run.checkpoints.every = COMMIT_SECONDS
+        while True:
+            await asyncio.sleep(COMMIT_SECONDS)
+            if run.lifecycle.state in (State.RUNNING, State.DRAINING):
+                await run.checkpointer.take("interval")
+
+
+class OnShards(Host):
+    """Virtual shards, each on a worker of its own. The real coordinator gets their answers, and makes the Status."""
+
+    def __init__(self, world: World, graph: sw.Graph, store: Disk, log: Log) -> None:
+        self.world, self._log = world, log
+        plan = plan_spread(graph, SHARDS)
+        beginning = Beginning(ShardLog(store, graph.name), True, SHARDS)
+        self._coordinator = coordinator = _Coordinator(Job(plan, Settings(), store, None), None, beginning)
+        self._shards = _Shards(plan, Settings(), log, adapts=True)
+        self._workers = coordinator._heartbeats.members
+        self.recording = None
+        for shard in sorted(frozenset[int]().union(*plan.places.values())):
+            coordinator.roster.shards[shard] = KnownShard(shard)
+            self.add_worker(shard)
+        coordinator.lifecycle.move(State.RUNNING, "start")
+        coordinator.events.add("run.started", f"started with {SHARDS} shards")
+
+    @property
+    def runs(self) -> list[sw.LocalRun]:
+        return [run for shard, run in self._shards.runs.items() if str(shard) in self._workers]
+
+    @property
+    def has_ended(self) -> bool:
+        return all(run.settled for run in self.runs) or any(run.failure for run in self.runs)
+
+    def add_worker(self, shard: int) -> None:
+        """Start a worker that takes a shard over."""
+        self._workers[str(shard)] = Member(str(shard), f"worker:{shard}")
+        self._shards.start(shard)
+        run = self._shards.runs[shard]
+        run.observe(self._report)
+        for event in reversed(run.events):
+            self._report(event)
+
+    def lose_worker(self, shard: int) -> None:
+        self.status()
+        self._coordinator.roster.lose(self._workers.pop(str(shard)))
+        self._shards.runs[shard].execution.stop()
+
+    def _report(self, event: Any) -> None:
+        if event.level != "info" and not event.event.startswith(("run.", "checkpoint.")):
+            self._coordinator.events.adopt(event)
+
+    def status(self) -> sw.Status:
+        coordinator = self._coordinator
+        self._watch_servers()
+        for shard, run in self._shards.runs.items():
+            if (worker := self._workers.get(str(shard))) is not None:
+                status = run.status()
+                own = status.model_copy(update={"events": (), "config": None})
+                answer = ShardAnswer(self._log.epochs[shard], own, config_version=status.config.version)
+                coordinator.roster.take(shard, worker, answer)
+        coordinator.roster.report_changes()
+        coordinator.publish()
+        self._shards._assured = assured_items(coordinator.plan, coordinator.status)
+        return coordinator.status
+
+    async def ask(self, verb: str, *arguments: Any, **options: Any) -> None:
+        if verb in ("pause", "resume"):
+            self._coordinator.lifecycle.move(State.PAUSED if verb == "pause" else State.RUNNING, verb)
+        await super().ask(verb, *arguments, **options)

@@ -1,0 +1,50 @@
+"""Put a whole process into virtual time, also the parts that read the system's clock or wait in threads."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from math import inf
+from typing import Any
+from unittest.mock import patch
+
+from streamweave_lab.clock import SYSTEM_CLOCK, SystemClock, VirtualClock
+from streamweave_lab.connectors.base.splits import source as split_source
+from streamweave_lab.connectors.messages import source as message_source
+from streamweave_lab.engine import virtual_time
+from streamweave_lab.engine.recorded_virtually import VirtualRecording
+from streamweave_lab.recording.recorder import Recorder
+from streamweave_lab.state import outages
+from tests.troubles.world import POLL_SECONDS
+
+_FAILED = outages.Outage.failed
+
+
+def _failed_in_real_time(outage: outages.Outage, error: BaseException, now: float, **_: Any) -> float:
+    return _FAILED(outage, error, now, is_virtual=False)
+
+
+@contextmanager
+def virtual_process(clock: VirtualClock) -> Iterator[None]:
+    """Make `clock` the system's clock. Its time 0 is midnight, and the time 0 of promtool."""
+    changes: list[tuple[object, str, object]] = [
+        (SYSTEM_CLOCK, "now", clock.now),
+        (SYSTEM_CLOCK, "wall", clock.wall),
+        (virtual_time, "SYSTEM_CLOCK", SystemClock()),
+        # The servers live in virtual time too, so a run can wait for them as long as a real one does.
+        (outages.Outage, "failed", _failed_in_real_time),
+        (message_source, "_ENDLESS_AFTER", inf),
+        # The trial has the recorder look, instead of its thread.
+        (Recorder, "_live", lambda _: None),
+        (VirtualRecording, "_mentions", lambda *_: True),
+        # Fewer polls and attempts, so that hours are cheap.
+        (split_source, "_TIMEOUT", POLL_SECONDS),
+        (split_source, "_LONGEST_LISTENING", 2 * POLL_SECONDS),
+        (outages, "_LONGEST_PAUSE", POLL_SECONDS),
+    ]
+    with ExitStack() as stack:
+        for change in changes:
+            stack.enter_context(patch.object(*change))
+        stack.enter_context(warnings.catch_warnings(action="ignore", category=RuntimeWarning))  # they are events too
+        yield
