@@ -91,6 +91,7 @@ COMMANDS = {
     "draw": Entry(f"{PACKAGE}.validate:draw", "Draw a graph as text, Mermaid or SVG."),
     "status": Entry(f"{PACKAGE}.remote:status", "Show the status of a run in another process."),
     "explain": Entry(f"{PACKAGE}.remote:explain", "Explain why a run is slow, stuck or not ready."),
+    "diagnose": Entry(f"{PACKAGE}.diagnose:diagnose", "Name the cause of a trouble, and the next runbook."),
     "top": Entry(f"{PACKAGE}.top.command:top", "Watch a run live in the terminal."),
     "drain": Entry(f"{PACKAGE}.remote:drain", "Finish the items in a run, then end it."),
     "suspend": Entry(f"{PACKAGE}.remote:suspend", "Save a run's state and end it, to resume later."),

@@ -183,7 +183,7 @@ def read_record(store: Store | str | os.PathLike[str], graph: str | None = None)
     except OSError as error:
         raise StateError(error_text(shelf, "read", error)) from error
     last = record.runs[-1]
-    holder = _holder(store, record.graph) if record.starts else None
+    holder = holder_of(store, record.graph) if record.starts else None
     if record.starts and _still_starts(start := record.starts[-1], holder):
         record = replace(record, starts=(*record.starts[:-1], replace(start, how="running")))
         if _is_named(start, holder):
@@ -252,7 +252,7 @@ def _as_killed(end: RunEnd) -> RunEnd:
     return replace(end, how="killed") if end.how == "running" else end
 
 
-def _holder(store: Store, graph: str) -> str | None:
+def holder_of(store: Store, graph: str) -> str | None:
     """Return the sentence that names who has the lease; None if nobody has it, or the store cannot say."""
     with suppress(AttributeError, OSError, StateError):
         held = store.held(graph)  # type: ignore[attr-defined]  # only our stores have it

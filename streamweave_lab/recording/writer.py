@@ -26,7 +26,7 @@ RETRY_SECONDS = 5.0
 HANG_SECONDS = 10.0
 SETTLED_SECONDS = 600.0
 """A run that has lasted so long is no part of a crash loop."""
-_SPARE_BYTES, _LEAST_SPARE_BYTES = 20_000_000, 200_000
+SPARE_BYTES, _LEAST_SPARE_BYTES = 20_000_000, 200_000
 """Room on the disk that is left to checkpoints, beyond twice their size. The first write needs only the second."""
 _WAITING_BYTES = 2_000_000
 _CLOSE_SECONDS = 10.0
@@ -178,7 +178,7 @@ class Writer:
     def _check_room(self) -> None:
         """Raise StateError unless the checkpoints keep enough room. After the end they need none."""
         keeping = self._keeping
-        spare = _SPARE_BYTES + 2 * keeping.checkpoint_bytes() if self._has_written else _LEAST_SPARE_BYTES
+        spare = SPARE_BYTES + 2 * keeping.checkpoint_bytes() if self._has_written else _LEAST_SPARE_BYTES
         if not self._is_closed and (free := keeping.shelf.free_bytes()) is not None and free < spare:
             raise StateError(
                 f"the disk of {keeping.shelf} has only {byte_size(free)} free, which is left to the checkpoints; "

@@ -1,0 +1,9 @@
+"""Name the cause of a trouble, its evidence and the next runbook. `diagnose` looks, and `judge` decides."""
+
+from streamweave_lab.runbooks.diagnosis.causes import Cause
+from streamweave_lab.runbooks.diagnosis.findings import Diagnosis, Finding
+from streamweave_lab.runbooks.diagnosis.judging import judge
+from streamweave_lab.runbooks.diagnosis.looking import diagnose
+from streamweave_lab.runbooks.diagnosis.sight import Sight
+
+__all__ = ["Cause", "Diagnosis", "Finding", "Sight", "diagnose", "judge"]

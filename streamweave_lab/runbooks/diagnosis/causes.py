@@ -1,0 +1,100 @@
+"""The causes that a diagnosis can name, each with its runbook."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Self
+
+
+class Cause(StrEnum):
+    """A cause. One that can bring about another stands before it, so the first of several is the root."""
+
+    runbook: str
+    """The notebook to open next; empty if there is nothing to do."""
+
+    def __new__(cls, name: str, runbook: str = "") -> Self:
+        """Make a member that equals its name."""
+        member = str.__new__(cls, name)
+        member._value_, member.runbook = name, runbook
+        return member
+
+    # The process
+    DISK_FULL = "disk full", "the_disk_is_full"
+    DAMAGED_CHECKPOINT = "damaged checkpoint", "a_damaged_checkpoint"
+    START_REFUSED = "start refused", "it_does_not_start"
+    NODE_FAILED = "node failed", "it_starts_again_and_again"
+    KILL_LOOP = "kill loop", "it_starts_again_and_again"
+    KILLED = "killed", "the_service_is_down"
+    RUN_FAILED = "run failed", "the_service_is_down"
+    END_TIMED_OUT = "drain or suspend timed out", "the_service_is_down"
+    RESTART_LOOP = "restart loop", "it_starts_again_and_again"
+    FROZEN = "frozen process", "not_ready"
+
+    # The store and the workers
+    STORE_LOST = "store lock lost", "the_checkpoint_is_too_old_or_fails"
+    STORE_AWAY = "store away", "the_checkpoint_is_too_old_or_fails"
+    SCHEDULER_LOST = "scheduler lost", "a_shard_is_missing"
+    SHARD_CRASHES = "shard crashes", "a_shard_is_missing"
+    NO_WORKER = "no worker", "a_shard_is_missing"
+    WORKER_HANGS = "worker hangs", "a_shard_is_missing"
+    SHARD_MISSING = "missing shard", "a_shard_is_missing"
+
+    # What keeps items from moving
+    BLOCKED_LOOP = "blocked loop", "not_ready"
+    PAUSED = "paused", "not_ready"
+    SERVER_AWAY = "server away", "the_broker_is_away"
+    HANGING_ITEM = "hanging item", "not_ready"
+    STUCK = "edges wait for each other", "not_ready"
+    CHECKPOINT_FAILS = "checkpoint fails", "the_checkpoint_is_too_old_or_fails"
+    NODE_STOPPED = "node stopped", "items_are_lost"
+    NODE_RESTARTS = "node restarts", "items_are_lost"
+    FUTURE_TIME = "time in the future", "the_frontier_stands_still"
+    QUIET_SPLIT = "quiet split", "the_frontier_stands_still"
+    SILENT_SOURCE = "silent source", "the_frontier_stands_still"
+    SAME_TIME = "same time", "the_frontier_stands_still"
+    SLOW_NODE = "slow node", "backpressure"
+    LAG_GROWS = "growing lag", "backpressure"
+    CONFIG_SKEW = "configuration skew", "shards_have_different_configurations"
+    CHECKPOINT_OLD = "checkpoint too old", "the_checkpoint_is_too_old_or_fails"
+    STARTING = "starting", "not_ready"
+    ENDING = "ending", "not_ready"
+
+    # What makes results wrong
+    REFUSED_ITEMS = "refused items", "items_are_refused"
+    LATE_ITEMS = "late items", "items_are_lost"
+    DROPPED_ITEMS = "dropped items", "items_are_lost"
+    INPUT_GAP = "gap in the input", "items_are_lost"
+    STATE_LOST = "state lost", "the_new_version_is_wrong"
+    WINDOWS_CUT = "windows cut by a drain", "items_are_lost"
+    UNMATCHED = "unmatched items", "items_are_lost"
+    OUTPUT_CHANGED = "output changed", "items_are_lost"
+    DOUBTFUL_DATA = "doubtful data", "items_are_lost"
+
+    # The rest
+    RELOAD_REFUSED = "reload refused", "a_reload_was_refused"
+    WORKER_LOST = "worker lost", "add_a_worker"
+    ENDED = "ended on purpose", "the_service_is_down"
+    TOKEN_REFUSED = "token refused", "commands_cannot_reach_the_run"
+    UNREACHABLE = "unreachable", "commands_cannot_reach_the_run"
+    METRICS_FOLDED = "metrics folded", "metrics_are_folded"
+    FINISHED = "finished"
+
+    # Only hints: nothing in a run can tell whether they have made results wrong.
+    NEW_CODE = "new code", "the_new_version_is_wrong"
+    NEW_CONFIGURATION = "new configuration", "the_new_version_is_wrong"
+    WENT_BACK = "went back", "the_new_version_is_wrong"
+
+    HEALTHY = "healthy"
+    UNKNOWN = "unknown"
+
+
+def _between(first: Cause, last: Cause) -> frozenset[Cause]:
+    every = list(Cause)
+    return frozenset(every[every.index(first) : every.index(last) + 1])
+
+
+OF_RESULTS = _between(Cause.REFUSED_ITEMS, Cause.DOUBTFUL_DATA) | {Cause.FUTURE_TIME, Cause.NODE_STOPPED}
+"""The causes whose harm stays when they are over."""
+OF_PROCESSES = _between(Cause.DISK_FULL, Cause.RESTART_LOOP) | {Cause.WORKER_LOST}
+"""The causes that a supervisor may have repaired before anybody looks. They are still named for a while."""
+HARMLESS = frozenset({Cause.HEALTHY, Cause.FINISHED, Cause.ENDED})

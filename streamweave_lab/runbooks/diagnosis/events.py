@@ -1,0 +1,98 @@
+"""Findings from events: gaps in the input, cut windows, lost state and workers, and what was changed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from streamweave_lab.recording.past import PastRun
+from streamweave_lab.runbooks.diagnosis.causes import Cause
+from streamweave_lab.runbooks.diagnosis.findings import Finding
+from streamweave_lab.runbooks.diagnosis.sight import Sight, quoted
+from streamweave_lab.status.document import EventStatus
+from streamweave_lab.status.losses import warns_of_data
+
+_EVENTS = {
+    Cause.INPUT_GAP: (
+        "source.gap",
+        "source.lines_lost",
+        "source.file_removed",
+        "source.split_removed",
+        "source.not_replayed",
+        "source.file_left_out",
+        "source.file_unreadable",
+        "source.row_left_out",
+    ),
+    Cause.OUTPUT_CHANGED: ("sink.gap", "sink.rows_kept", "sink.rows_repeated", "sink.count_changed"),
+    Cause.STATE_LOST: ("run.began_anew", "node.state_lost"),
+    Cause.WINDOWS_CUT: ("run.windows_closed", "data.result_split"),
+    Cause.UNMATCHED: ("data.keys_never_match",),
+    Cause.NODE_STOPPED: ("node.stopped",),
+    Cause.WORKER_LOST: ("worker.lost", "node.worker_lost"),
+    Cause.METRICS_FOLDED: ("metrics.folded",),
+    Cause.NEW_CONFIGURATION: ("config.applied", "config.rolled_back", "config.differs"),
+    Cause.WENT_BACK: ("run.going_back",),
+}
+_CAUSES = {event: cause for cause, events in _EVENTS.items() for event in events}
+_CHANGES = {Cause.NEW_CODE, Cause.NEW_CONFIGURATION, Cause.WENT_BACK}
+_FOR_THE_RUN = {Cause.NODE_STOPPED, Cause.METRICS_FOLDED, Cause.DOUBTFUL_DATA, Cause.UNMATCHED}
+"""These are told once, and hold for as long as the run lasts."""
+_SEEN_OTHERWISE = (
+    "source.waiting",
+    "sink.waiting",
+    "store.",
+    "source.quiet_split",
+    "source.going_back",
+    "sink.going_back",
+)
+_REFUSALS = ("config.rejected", "config.not_applied", "config.rolled_back")
+
+
+def event_findings(sight: Sight) -> Iterator[Finding]:
+    """Yield a finding for each cause and node that events tell of, in any run."""
+    for run in sight.runs:
+        found: dict[tuple[Cause, str | None], list[EventStatus]] = {}
+        for event in run.last.events:
+            if (cause := _cause_of(event)) is not None:
+                found.setdefault((cause, event.node), []).append(event)
+        for (cause, node), events in found.items():
+            yield _finding(sight, run, cause, node, events)
+    yield from _refused_reload(sight)
+
+
+def _cause_of(event: EventStatus) -> Cause | None:
+    if event.event == "run.changed":
+        is_new = any(words in event.message for words in ("new code: ", "new nodes: ", "removed: "))
+        return Cause.NEW_CODE if is_new else None
+    if event.event == "run.started" and " is damaged" in event.message:
+        return Cause.DAMAGED_CHECKPOINT
+    if event.event in _CAUSES:
+        return _CAUSES[event.event]
+    if warns_of_data(event.event, event.level) and not event.event.startswith(_SEEN_OTHERWISE):
+        return Cause.OUTPUT_CHANGED if event.event.startswith("sink.") else Cause.DOUBTFUL_DATA
+    return None
+
+
+def _finding(sight: Sight, run: PastRun, cause: Cause, node: str | None, events: list[EventStatus]) -> Finding:
+    """Return the finding for these events, which are newest first."""
+    newest, oldest = events[0], events[-1]
+    is_repeated = len(events) > 1 and sight.now - newest.at < 2 * (newest.at - oldest.at) / (len(events) - 1)
+    is_going_on = run is sight.live and cause not in _CHANGES and (cause in _FOR_THE_RUN or is_repeated)
+    # The windows of a drain may have been complete. The engine tells when later items prove that they were not.
+    may_be_whole = all(each.event == "run.windows_closed" for each in events)
+    return Finding(
+        cause,
+        tuple(map(quoted, events[:3])),
+        node,
+        since=oldest.at,
+        until=None if is_going_on else newest.at,
+        is_minor=cause is Cause.DOUBTFUL_DATA,
+        is_hint=cause in _CHANGES or may_be_whole,
+    )
+
+
+def _refused_reload(sight: Sight) -> Iterator[Finding]:
+    status = sight.live and sight.live.last
+    if status and status.config is not None and status.config.last_reload_successful is False:
+        events = [each for each in status.events if each.event in _REFUSALS][:1]
+        said = f"the last change of the configuration has failed, and version {status.config.version} is in force"
+        yield Finding(Cause.RELOAD_REFUSED, (said, *map(quoted, events)), since=events[0].at if events else None)

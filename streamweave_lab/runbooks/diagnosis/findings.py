@@ -1,0 +1,125 @@
+"""What a diagnosis says, for programs and as text."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from streamweave_lab.runbooks.diagnosis.causes import HARMLESS, OF_RESULTS, Cause
+from streamweave_lab.showing import instant, printable, printable_line
+
+
+@dataclass(frozen=True)
+class Finding:
+    """One cause, and what shows it. Times are wall time in seconds."""
+
+    cause: Cause
+    evidence: tuple[str, ...]
+    """Sentences with figures and events. The first says what is wrong."""
+    node: str | None = None
+    workers: tuple[str, ...] = ()
+    """As "host:process id"."""
+    since: float | None = None
+    """When it was first seen; it may be older."""
+    until: float | None = None
+    """When it was last seen; None if it is still going on."""
+    is_minor: bool = False
+    """Whether it touches so few items that any other finding comes first."""
+    is_hint: bool = False
+    """Whether it is only worth knowing: a healthy run may have it too."""
+
+    @property
+    def runbook(self) -> str:
+        """The notebook to open next; empty if there is nothing to do."""
+        return self.cause.runbook
+
+    @property
+    def is_over(self) -> bool:
+        """Whether it has stopped. Results that it has made wrong stay wrong."""
+        return self.until is not None
+
+    def __str__(self) -> str:
+        where = f" in {self.node}" if self.node else ""
+        lines = [f"{self.cause}{where} ({self._when()})", *(f"  {line}" for line in self.evidence)]
+        return "\n".join(map(printable_line, lines))
+
+    def _when(self) -> str:
+        since = "" if self.since is None else instant(int(self.since))
+        if self.until is None:
+            return f"going on, seen since {since}" if since else "going on"
+        until = instant(int(self.until))
+        return f"over; at {until}" if since in ("", until) else f"over; seen from {since} to {until}"
+
+
+@dataclass(frozen=True, repr=False)
+class Diagnosis:
+    """The cause of a trouble, further findings, and what was looked at. `print` shows all of it."""
+
+    cause: Cause
+    """That of the first finding. Without findings it is "healthy" or "unknown"."""
+    graph: str
+    findings: tuple[Finding, ...]
+    """The root cause first. What is going on comes before what is over."""
+    hints: tuple[Finding, ...]
+    """Recent changes, and troubles that are small, or over without harm. Newest first."""
+    looked_at: tuple[str, ...]
+    doubts: tuple[str, ...] = ()
+    """What could not be seen or explained."""
+
+    @property
+    def runbook(self) -> str:
+        """The notebook to open next; empty if there is none."""
+        return self.cause.runbook
+
+    @property
+    def is_trouble(self) -> bool:
+        """Whether something is wrong now, or has made results wrong."""
+        troubles = (each for each in self.findings if each.cause not in HARMLESS)
+        return any(not each.is_over or each.cause in OF_RESULTS for each in troubles)
+
+    def confirms(self, *causes: str) -> Finding | None:
+        """Return the first finding with one of these causes that is still going on. Raises: ValueError."""
+        wanted = {Cause(cause) for cause in causes}
+        return next((each for each in self.findings if each.cause in wanted and not each.is_over), None)
+
+    def as_json(self) -> dict[str, Any]:
+        """Return all of it as plain values."""
+        return {
+            "cause": self.cause,
+            "runbook": self.runbook or None,
+            "graph": self.graph or None,
+            "is_trouble": self.is_trouble,
+            "findings": [_as_json(each) for each in self.findings],
+            "hints": [_as_json(each) for each in self.hints],
+            "looked_at": list(self.looked_at),
+            "doubts": list(self.doubts),
+        }
+
+    def __repr__(self) -> str:
+        return printable("\n".join(self._lines()))
+
+    def _lines(self) -> Iterator[str]:
+        name = f"{self.graph}: " if self.graph else ""
+        yield f"{name}{self.findings[0] if self.findings else self.cause}"
+        if self.runbook:
+            yield f"Next runbook: {self.runbook}"
+        sections = {
+            "Further findings": [*map(_with_runbook, self.findings[1:])],
+            "Hints": [*map(_with_runbook, self.hints)],
+            "Not known": [*map(printable_line, self.doubts)],
+            "Looked at": [*map(printable_line, self.looked_at)],
+        }
+        for title, texts in sections.items():
+            if texts:
+                yield f"\n{title}:"
+                yield from (f"  {line}" for text in texts for line in text.splitlines())
+
+
+def _with_runbook(finding: Finding) -> str:
+    return f"{finding}\n  runbook: {finding.runbook}" if finding.runbook else str(finding)
+
+
+def _as_json(finding: Finding) -> dict[str, Any]:
+    fields = {name: value for name, value in asdict(finding).items() if name not in ("is_minor", "is_hint")}
+    return fields | {"is_over": finding.is_over, "runbook": finding.runbook or None}

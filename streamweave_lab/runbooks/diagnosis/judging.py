@@ -1,0 +1,81 @@
+"""Decide what the cause is. This is a pure function of what was seen."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from math import inf
+
+from streamweave_lab.runbooks.diagnosis.causes import OF_PROCESSES, OF_RESULTS, Cause
+from streamweave_lab.runbooks.diagnosis.counts import counted_findings
+from streamweave_lab.runbooks.diagnosis.events import event_findings
+from streamweave_lab.runbooks.diagnosis.findings import Diagnosis, Finding
+from streamweave_lab.runbooks.diagnosis.processes import process_findings
+from streamweave_lab.runbooks.diagnosis.sight import Sight
+from streamweave_lab.runbooks.diagnosis.spans import lasting_findings, silent_sources
+from streamweave_lab.showing import duration
+
+_RULES = (process_findings, lasting_findings, silent_sources, counted_findings, event_findings)
+_ORDER = {cause: place for place, cause in enumerate(Cause)}
+_RECENT_SECONDS = 600.0
+"""For so long a crash that was repaired is still the cause."""
+_DAY = 86_400.0
+"""For so long wrong results are."""
+_MOST_HINTS = 8
+
+
+def judge(sight: Sight) -> Diagnosis:
+    """Return the cause that this sight shows; "healthy" if it shows a run without trouble; otherwise "unknown"."""
+    found = _one_of_each(finding for rule in _RULES for finding in rule(sight))
+    hints = [replace(each, is_hint=True) for each in found if _is_hint(sight, each)]
+    findings = sorted((each for each in found if not _is_hint(sight, each)), key=_rank)
+    hints.sort(key=lambda each: -(each.until or sight.now))
+    blind = tuple(_blind_spots(sight, findings))
+    if blind and all(each.is_over for each in findings):  # what is over cannot be why the run is out of sight
+        findings, hints = [], [*findings, *hints]
+    without_findings = Cause.UNKNOWN if blind else Cause.HEALTHY
+    return Diagnosis(
+        findings[0].cause if findings else without_findings,
+        sight.runs[-1].last.graph if sight.runs else "",
+        tuple(findings),
+        tuple(hints[:_MOST_HINTS]),
+        sight.looked_at,
+        (*blind, *sight.doubts),
+    )
+
+
+def _one_of_each(findings: Iterable[Finding]) -> list[Finding]:
+    """Return the newest finding for each cause and node. Hints give way to others."""
+    chosen: dict[tuple[Cause, str | None], Finding] = {}
+    for finding in sorted(findings, key=lambda each: (not each.is_hint, inf if each.until is None else each.until)):
+        chosen[finding.cause, finding.node] = finding
+    return list(chosen.values())
+
+
+def _is_hint(sight: Sight, finding: Finding) -> bool:
+    if finding.is_hint or finding.until is None:
+        return finding.is_hint
+    if finding.cause in OF_RESULTS or finding.cause is Cause.NODE_RESTARTS:
+        last_seen = sight.runs[-1].end.heard_at if sight.runs else None
+        return (last_seen or sight.now) - finding.until > _DAY
+    return finding.cause not in OF_PROCESSES or sight.now - finding.until > _RECENT_SECONDS
+
+
+def _rank(finding: Finding) -> tuple[bool, bool, bool, int, float]:
+    """Sort what is going on before what is over, a root before its effects, and the earlier of equals first."""
+    is_no_trouble = finding.cause is Cause.FINISHED
+    return is_no_trouble, finding.is_over, finding.is_minor, _ORDER[finding.cause], finding.since or 0.0
+
+
+def _blind_spots(sight: Sight, findings: list[Finding]) -> Iterator[str]:
+    """Yield why the run cannot be called healthy, although nothing may have been found."""
+    if any(not each.is_over for each in findings):
+        return
+    if sight.address_problem:
+        yield f"{sight.address_problem}, and nothing says why; add the store or the log of the service"
+    elif (run := sight.live) is None:
+        yield "no figures of a running process were found; give its address or its store"
+    elif not run.last.ready:
+        yield f"the run is not ready: {'; '.join(run.last.reasons)}"
+    elif sight.status is None and (age := sight.now - (run.end.heard_at or 0.0)) > 2 * run.end.silent_seconds:
+        yield f"its process has the store, but has not written its record for {duration(age)}; give its address"
