@@ -24,8 +24,10 @@ from streamweave_lab.status.outside import ServerStatus
 from streamweave_lab.status.splits import has_items, holding_split
 from streamweave_lab.status.standstill import (
     SILENT_SECONDS,
+    clock_ahead,
     first_of,
     future_time,
+    old_items,
     quiet_split,
     same_time,
     silent_source,
@@ -154,8 +156,13 @@ def _standstill_of(
     behind = source.newest - source.source.lag - source.latest if source.deliveries else 0.0
     # Such items may keep coming, each a little later than the one before.
     is_far_ahead = behind > _DAY and source.newest > SYSTEM_CLOCK.wall() + _DAY
-    if newest is not None and (is_far_ahead or (is_stuck and behind > 0)):
-        return future_time(name, source.newest)
+    advances, is_behind = source.watermarker.advances, is_stuck and behind > 0
+    if newest is not None and (is_far_ahead or (is_behind and advances.was_stray(source.latest))):
+        return future_time(name, newest)
+    if newest is not None and advances.has_overtaken_clock(newest):
+        return future_time(name, newest) if is_stuck else clock_ahead(name, newest)
+    if newest is not None and is_behind:
+        return old_items(name, newest, source.latest)
     if not is_lowest:
         return None
     if splits is not None and splits.is_away:

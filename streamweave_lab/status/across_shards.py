@@ -12,7 +12,7 @@ from streamweave_lab.status.bottleneck import EdgeUse, NodeUse, find_bottleneck
 from streamweave_lab.status.document import EdgeStatus, HoldingSplit, NodeStatus, Standstill, Status
 from streamweave_lab.status.in_flight import Workload, gain_of, work_ahead
 from streamweave_lab.status.splits import has_items, holding_split
-from streamweave_lab.status.standstill import SILENT_SECONDS, first_of, quiet_split, silent_splits
+from streamweave_lab.status.standstill import LOSING, SILENT_SECONDS, first_of, quiet_split, silent_splits
 
 
 class Loads:
@@ -98,7 +98,7 @@ def _standstills(sources: Mapping[str, NodeStatus], shards: Sequence[Status], lo
         if (found := status.standstill) is None:
             continue
         part = status.node(found.source)
-        if found.cause == "time in the future":
+        if found.cause in LOSING:
             yield found
         elif _is_last(part, lowest):
             yield from _among_splits(found, part, sources.get(found.source, part))

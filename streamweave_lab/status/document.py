@@ -141,7 +141,7 @@ class NodeStatus(_Document):
     position: int | None = None
     """Of a source: items it has sent so far."""
     backlog: int | None = None
-    """Of a source: items it knows to be waiting outside the graph."""
+    """Of a source: items it knows to be waiting outside the graph; of followed files, an estimate."""
     total: int | None = None
     """Of a source: how many items there are in total."""
     partly_late: int | None = None
@@ -342,8 +342,9 @@ class Standstill(_Document):
     """A source whose event time does not advance."""
 
     source: str
-    cause: Literal["silent source", "time in the future", "same time"]
-    """It sends nothing; its items are all late after one from the future; or they all have the same event time."""
+    cause: Literal["silent source", "time in the future", "same time", "old items"]
+    """It sends nothing; its items are late after one from the future; they all have the same event time; or they have
+    gone back in time, and are late."""
     sentence: str
     split: str | None = None
     """Of a "silent source" of which only some splits are silent: the one that holds event time back."""

@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.showing import instant
+from streamweave_lab.showing import duration, instant
 from streamweave_lab.status.document import HoldingSplit, Standstill
 
 SILENT_SECONDS = 2.0
 """A source that has sent an item within this time is not silent."""
 
-_ORDER = ("time in the future", "silent source", "same time")
-"""The first loses items, and the others only delay results."""
+LOSING = ("time in the future", "old items")
+"""The causes that make items late. The others only delay results."""
+_ORDER = (*LOSING, "silent source", "same time")
 
 
 def silent_source(source: str, newest: float | None) -> Standstill:
@@ -46,6 +47,26 @@ def future_time(source: str, newest: float) -> Standstill:
         "from before that item"
     )
     return Standstill(source=source, cause="time in the future", sentence=said)
+
+
+def clock_ahead(source: str, newest: float) -> Standstill:
+    """Return the standstill of a source in which only the items of a clock that is ahead advance event time."""
+    said = (
+        f"{source} sends items that are ahead of the clock, up to the time {instant(newest)}, so those with the "
+        "present time are late; set the clock of their producer, give the source ahead= to send such items to its port "
+        "error, and start from before the first of them"
+    )
+    return Standstill(source=source, cause="time in the future", sentence=said)
+
+
+def old_items(source: str, newest: float, latest: float) -> Standstill:
+    """Return the standstill of a source whose items have gone back in time."""
+    said = (
+        f"{source} sends only old items, so event time does not advance: the last is {duration(newest - latest)} "
+        f"before {instant(newest)}, and they are late; find out whether a producer sends them again or its clock is "
+        "behind; to keep them, connect the port late or raise lag="
+    )
+    return Standstill(source=source, cause="old items", sentence=said)
 
 
 def same_time(source: str, newest: float) -> Standstill:

@@ -27,7 +27,7 @@ export interface Topology {
 
 export interface Standstill {
   source: string;
-  cause: "silent source" | "time in the future" | "same time";
+  cause: "silent source" | "time in the future" | "same time" | "old items";
   sentence: string;
   /** Set if only some splits of a "silent source" are silent. */
   split?: string | null;

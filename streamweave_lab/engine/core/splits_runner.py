@@ -7,7 +7,6 @@ from itertools import chain
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connectors.base.splits.facts import seen
 from streamweave_lab.connectors.base.splits.reach import Reach
 from streamweave_lab.connectors.base.splits.source import SplitSource
@@ -44,8 +43,8 @@ class SplitsRunner(SourceRunner):
         self._seen: tuple[float, SplitsSeen] | None = None
         """The last description of the splits, and until when it is used."""
         self._backlogs: deque[tuple[float, int]] = deque(maxlen=_TREND_SECONDS + 1)
-        """The backlog at the last moments at which items were sent, at least a second apart."""
-        self._backlog_due = -inf if isinstance(node, SplitSource) else inf
+        """The backlog at the last moments at which it was noted, at least a second apart."""
+        self._backlog_due = -inf
 
     @property
     def _merging(self) -> Splits | None:
@@ -56,13 +55,14 @@ class SplitsRunner(SourceRunner):
     def opened(self) -> None:
         """Begin, and watch the source's server also while nobody polls."""
         super().opened()
-        if self.source._is_watched and not isinstance(self.core.clock, VirtualClock):
+        if self.source._is_watched:
             self._watch()
 
     def _watch(self) -> None:
         if not self.finished and not self.core.halted:
             self._call_at("watch", self.core.clock.now() + _WATCH_EVERY, self._watch)
             self.source._watch()
+            self._note_backlog()
 
     def reach(self) -> Reach:
         """Return what the other shards need to know. From any thread."""
@@ -105,14 +105,15 @@ class SplitsRunner(SourceRunner):
             senders.append((now, splits.merge.splits))
             while senders[0][0] < now - _QUIET_AFTER:
                 senders.popleft()
-            if now >= self._backlog_due:
-                self._note_backlog(now)
+        self._note_backlog()
         super().deliver(items)
 
-    def _note_backlog(self, now: float) -> None:
+    def _note_backlog(self) -> None:
+        if (now := self.core.clock.now()) < self._backlog_due:
+            return
         self._backlog_due = now + 1
         if type(backlog := self.source.backlog) is int:
-            self._backlogs.append((self.core.clock.now(), backlog))
+            self._backlogs.append((now, backlog))
 
     def wake_now(self) -> None:
         """Poll the source soon, because its thread has something."""

@@ -95,6 +95,8 @@ class InSplits(Source[T]):
         """Return the next items, and reject what could not become one."""
         taken = splits.take(limit)
         self.position += len(taken)
+        if self.backlog:
+            self.backlog = max(0, self.backlog - len(taken))
         if splits.merge.is_clean or not isinstance(taken, list):
             return taken
         for each in taken:

@@ -57,7 +57,6 @@ class SplitSource(InSplits[T], Committing, Divisible):
 
     _calls: ReaderCalls | None = None
     _is_done = _has_answered = False
-    _is_watched = True
     _lives_in_real_time = False
     """Whether a read may wait for its server in a run in virtual time too."""
     _most_read = 1024
@@ -190,14 +189,11 @@ class SplitSource(InSplits[T], Committing, Divisible):
         else:
             self.backlog = sum((split.backlog or 0) + len(split.items) for split in splits) - self._splits.merge.sent
 
-    def _take(self, splits: Splits, limit: int) -> list[T]:
-        before = self.position
-        items = super()._take(splits, limit)
-        if self.backlog:
-            self.backlog -= self.position - before
-        return items
-
     # --- Its system ---
+
+    @property
+    def _is_watched(self) -> bool:  # type: ignore[override]
+        return not isinstance(self.clock, VirtualClock)
 
     def _watch(self) -> None:
         if (calls := self._calls) is None or self._link is None or self._steps is None:

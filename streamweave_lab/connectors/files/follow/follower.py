@@ -19,6 +19,7 @@ from streamweave_lab.connectors.files.follow.followed_files import (
 )
 from streamweave_lab.connectors.files.follow.rotated_names import log_of
 from streamweave_lab.connectors.files.follow.rotation import Matching
+from streamweave_lab.connectors.files.follow.unread import unread_items
 from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.connectors.files.read.reader import other_file_error
 from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, place_of
@@ -41,6 +42,8 @@ _LOOK_AGAIN = 0.2
 """After how many seconds to look again if nothing was new."""
 _WAIT_PER_FILE = 0.0005
 """Seconds. A look at many files takes long, so it is made less often."""
+_LISTING_LASTS = 0.5
+"""For how many seconds the listing of a round is good enough for the backlog."""
 _FINISHED_AFTER = 5.0
 """After how many seconds without a change the last line of a rotated or delivered file needs no line end."""
 _GIVEN_UP_AFTER = 60.0
@@ -95,6 +98,15 @@ class Follower(TextReader):
         """Close all files."""
         for track in self._tracks:
             track.close()
+
+    def count_unread(self) -> Steps[float | None]:
+        """Estimate the unread lines. A round can take hours behind a slow step, so this may list the files itself."""
+        if not self._has_listed:
+            return None
+        listed: dict[str, Entry] = {}
+        if self._node.clock.now() - self._listed_at > _LISTING_LASTS + _WAIT_PER_FILE * len(self._tracks):
+            listed = yield from list_entries(self._root, self._wanted(), list(self._tracks))
+        return unread_items(self._tracks, listed.values())
 
     # --- Finding the files ---
 

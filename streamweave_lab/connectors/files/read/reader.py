@@ -69,6 +69,14 @@ class Reader:
         """Return about how many items this reader sends from its start; None if nobody can tell. From any thread."""
         return None
 
+    def count_unread(self) -> Steps[float | None]:
+        """Return about how many items of followed files are not in the splits yet; None if nobody can tell.
+
+        These steps are taken between those of `read`, also while nobody polls the source.
+        """
+        yield from ()
+        return None
+
     def snapshot(self) -> dict[str, Any]:
         """Return the state for `restore`. This works between any two steps."""
         return {}

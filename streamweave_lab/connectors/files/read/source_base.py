@@ -9,6 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from itertools import islice
+from math import ceil, inf
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
@@ -40,6 +41,8 @@ _QUIET_FILE = 60.0
 """For how many seconds a followed file that may get more holds event time back, unless `idle_after` is given."""
 _STEPS_AT_START = 64
 """How many steps are taken at once to find the place to begin. Polls take the rest."""
+_COUNT_EVERY, _STEPS_OF_COUNTING = 1.0, 16
+"""After how many seconds the backlog of followed files is counted again, and in how many steps at a time."""
 
 
 class FileSourceBase(InSplits[T], Divisible):
@@ -52,6 +55,8 @@ class FileSourceBase(InSplits[T], Divisible):
     _judges_together = False
     """Whether a file may be read differently because of what the others show."""
     _reader: Reader | None = None
+    _counting: Steps[float | None] | None = None
+    _count_at = -inf
     _partition_types: PartitionTypes | None = None
     _notices: Notices | None = None
     _outputs: tuple[Path, ...] = ()
@@ -185,6 +190,7 @@ class FileSourceBase(InSplits[T], Divisible):
     def closed(self) -> None:
         """Close the files."""
         self._stop_steps()
+        self._counting = None
         if self._reader is not None:
             self._reader.close()
 
@@ -254,6 +260,30 @@ class FileSourceBase(InSplits[T], Divisible):
             self.detected_format = found
         for event, message in self._findings.take_warnings():
             self.tell(event, message, "warning")
+
+    @property
+    def _is_watched(self) -> bool:  # type: ignore[override]
+        return self.follow
+
+    def _watch(self) -> None:
+        """Bring `backlog` up to date, in a few short steps each time."""
+        reader, splits = self._reader, self._splits
+        if reader is None or splits is None or self._steps is None:
+            return
+        if self._counting is None:
+            if self.clock.now() < self._count_at:
+                return
+            self._counting, self._count_at = reader.count_unread(), self.clock.now() + _COUNT_EVERY
+        try:
+            for _ in range(_STEPS_OF_COUNTING):
+                if next(self._counting):
+                    return
+        except StopIteration as counted:
+            self._counting = None
+            if counted.value is not None:
+                self.backlog = ceil(counted.value) + sum(len(split.items) for split in splits.all) - splits.merge.sent
+        except Exception:  # reading meets the same error, and reports it
+            self._counting = None
 
     def _engine_stop_reading(self) -> int:
         """Take in nothing new. Return how many items a last `poll` must fetch, because they cannot be read again."""

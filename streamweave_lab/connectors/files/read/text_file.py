@@ -115,6 +115,11 @@ class TextFile:
         return self._offset / self._line if self._line else 16
 
     @property
+    def parsed_bytes(self) -> int:
+        """How many bytes were parsed, after unpacking and also before a resume."""
+        return self._offset
+
+    @property
     def unparsed_bytes(self) -> int:
         """How many bytes were read and not parsed."""
         return len(self._unparsed)

@@ -50,6 +50,8 @@ _SMALL_PORTION = 1 / 16
 """Below this, a piece of an open local file is read on the event loop, which takes less than asking the thread."""
 _LOOK_AGAIN = 1.0
 """After how many seconds a followed folder is listed again."""
+_LISTING_LASTS = 5.0
+"""After how many seconds of reading it is listed for the backlog."""
 
 
 @dataclass(eq=False)
@@ -67,6 +69,12 @@ class _Known:
     coming: deque[Future[Any]] = field(default_factory=deque)
     is_glanced: bool = False
     """Whether `coming` has a Glance, after which the file is closed."""
+
+    @property
+    def records(self) -> int:
+        """How many records the file says that it has, or else has had so far."""
+        said = self.open.content.records if self.open is not None else None
+        return max(said or 0, self.progress.taken)
 
     def sent(self) -> Progress:
         """Return the progress as of the last record that was sent."""
@@ -90,6 +98,9 @@ class RecordReader(Reader):
         self._detected: dict[str, str] = {}
         self._size: InputSize | None = None
         self._sent_before = self._kept = self._ranks = 0
+        self._listed_at: float | None = None
+        self._arrived = 0
+        """How many files a listing for the backlog has found that are not known yet."""
 
     @property
     def detected_format(self) -> dict[str, str]:
@@ -100,6 +111,20 @@ class RecordReader(Reader):
         """Estimate the records from what the files say of themselves, and from the sizes of the others."""
         total = None if self._size is None else self._size.records({})
         return None if total is None else total - self._sent_before
+
+    def count_unread(self) -> Steps[float | None]:
+        """Estimate the unread records. A file that was not opened counts as the mean of the others."""
+        if self._listed_at is None:
+            return None
+        if self._node.clock.now() - self._listed_at > _LISTING_LASTS:
+            self._listed_at = self._node.clock.now()
+            _, versions = yield from result_of(self._call(self._list))
+            self._arrived = len(versions.keys() - self._known.keys())
+        sizes = {known: known.records for known in self._known.values()}
+        told = [size for size in sizes.values() if size]
+        mean = sum(told) / len(told) if told else 1
+        due = (known for known in sizes if known.split.steps is not None)
+        return self._arrived * mean + sum(max(0, (sizes[known] or mean) - known.progress.taken) for known in due)
 
     def snapshot(self) -> dict[str, Any]:
         """Return how far each file was read."""
@@ -150,6 +175,7 @@ class RecordReader(Reader):
             heard, now = self._splits.hear(), self._node.clock.now()
             listing, versions = yield from result_of(self._call(self._list))
             has_arrivals = yield from self._take_listing(listing, versions)
+            self._listed_at, self._arrived = now, 0
             if not self._files.follow:
                 yield from super().read()
                 return
