@@ -17,7 +17,7 @@ from streamweave_lab.state.pieces import takes_pieces
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
-    from streamweave_lab.state.store import Info
+    from streamweave_lab.state.store import Info, Store
 
 _YIELD_SECONDS = 0.02
 
@@ -77,9 +77,14 @@ class ShardWriter(CheckpointWriter):
         return isinstance(self.error, StaleShardError)
 
     @property
+    def store(self) -> Store | None:
+        """The store of the commits. In virtual time they stay in memory."""
+        return getattr(self._log, "store", None)
+
+    @property
     def takes_pieces(self) -> bool:
-        """Whether the commits go to a store that keeps state in pieces. In virtual time they stay in memory."""
-        return takes_pieces(getattr(self._log, "store", None))
+        """Whether the commits go to a store that keeps state in pieces."""
+        return takes_pieces(self.store)
 
     def write(self, cut: Cut) -> Info:
         """Commit the snapshots, and the blocks that belong to them. Raises: StaleShardError, StateError."""

@@ -10,6 +10,7 @@ from tests.benchmarks.report import Result
 MODULES = (
     "slow_sink",
     "slow_graphs",
+    "idle_branches",
     "aggregates",
     "latency",
     "lag",

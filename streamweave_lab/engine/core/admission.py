@@ -4,6 +4,9 @@ A barrier waits behind all items in flight. So each node may have only a fractio
 judged by its measured speed. A review goes through the graph from the sinks to the sources, converts the room before
 each node into items of the source, and gives the source the smallest as its credit. A source without credit waits.
 
+The room of a port counts by the share of the items that have taken it, so a branch that gets few limits nothing. If an
+edge gets far more than was reckoned with, the next review comes before the sources bring in another batch.
+
 The capacity of an edge stays the hard bound. Edges with a capacity of their own fill up to it, and so do edges whose
 receiver waits for another input: it may need items that the source has yet to bring in.
 """
@@ -39,6 +42,8 @@ _START_SECONDS = 0.5
 _REVIEW_SECONDS, _REVIEW_SECONDS_A_NODE = 0.1, 0.002
 """How long a credit holds. A review of a large graph takes milliseconds."""
 _LOOK_SECONDS = 0.5
+_SLACK = 8
+"""So many items more than expected on an edge are not worth a review."""
 
 
 class _Core(Turns, Protocol):
@@ -67,17 +72,21 @@ class Room(NamedTuple):
 _FREE, _STALLED = Room(inf), Room(inf, is_stalled=True)
 
 
+_Outs = list[tuple[str, "Channel", Gain]]
+"""The edges that leave a node, each with its port and its gain."""
+
+
+def _outs_of(state: NodeRunner) -> _Outs:
+    return [(port, channel, Gain()) for port, channels in state.outs.items() for channel in channels]
+
+
 class _Receiver:
     """A node with inputs, its speed, and the gain of each of its ports."""
 
     def __init__(self, state: NodeRunner, *, is_limited: bool) -> None:
         self.state, self.is_limited, self.speed = state, is_limited, Speed()
         self.ports = [
-            (
-                port,
-                [channel for channel in state.ins if channel.port == port],
-                [(name, out, Gain()) for name, outs in state.outs.items() for out in outs],
-            )
+            (port, [channel for channel in state.ins if channel.port == port], _outs_of(state))
             for port in dict.fromkeys(channel.port for channel in state.ins)
         ]
 
@@ -97,6 +106,11 @@ class Admission:
             for state in reversed(core.states)
             if state.ins
         ]
+        self._sources = [(source, _outs_of(source)) for source in core.sources]
+        self._flooded: set[Channel] = set()
+        """The edges that got more items than the last review expected."""
+        for channel in core.channels:
+            channel.on_flood = self._note_flood
         self._is_needed = any(each.is_limited or each.state.node.hears_marks for each in self._receivers)
         self.after_calls = sum(core.states[index].bit for index in limited & _after_calls(core))
         """Bits of nodes on the loop whose items come from calls. Those must go on while the nodes work."""
@@ -125,9 +139,10 @@ class Admission:
         for receiver in self._receivers:
             self._find_rooms(receiver, rooms, now)
         self.due = self._expires = now + self._review_seconds if core.batch_size is None else -inf
-        for source in core.sources:
+        for source, outs in self._sources:
             if not source.finished:
-                self._grant(source, [rooms[channel] for channel in source.out_channels])
+                self._grant(source, outs, rooms, now)
+        self._flooded.clear()
         if self._depends_on_time:
             self._look_again_soon(now)
 
@@ -145,15 +160,16 @@ class Admission:
         self.due = self._expires = -inf
         self._core.mark_changed(0)
 
-    def _grant(self, source: SourceRunner, rooms: list[Room]) -> None:
-        items, edge, cost = inf, None, 0.0
-        for room in rooms:
-            cost += room.cost
-            if (more := _with_lead(room, source.waited)) < items:
-                items, edge = more, room.edge
-        if cost and edge is not None:
-            items = min(items, _SLOW_NODES * self._loop_seconds / cost)
-        source.grant(items, edge)
+    def _note_flood(self, channel: Channel) -> None:
+        self._flooded.add(channel)
+        self.due = self._expires = -inf
+
+    def _grant(self, source: SourceRunner, outs: _Outs, rooms: dict[Channel, Room], now: float) -> None:
+        room = self._room_of_ports(source, sum(source.items_out.values()), outs, rooms, source.waited, now)
+        items = room.items
+        if room.cost and room.edge is not None:
+            items = min(items, _SLOW_NODES * self._loop_seconds / room.cost)
+        source.grant(items, room.edge)
         if items <= 0:
             self.due = -inf
 
@@ -219,27 +235,37 @@ class Admission:
         return max(least, int(min(rate * self._loop_seconds, 2 * done))), rate, each, batch
 
     def _room_after(
-        self, state: NodeRunner, taken: int, outs: list[tuple[str, Channel, Gain]], rooms: dict[Channel, Room],
-        each: float | None, now: float,
-    ) -> Room:  # fmt: skip
+        self, state: NodeRunner, taken: int, outs: _Outs, rooms: dict[Channel, Room], each: float | None, now: float
+    ) -> Room:
         """Return the room after a node, in items that enter it. Of these, `taken` have left it again."""
         latency = state.latency(each)
         if latency is None:
             latency = 0.0 if self._is_starting else inf
-        items, rate, cost, tightest = inf, inf, 0.0, _FREE
-        for port, channel, measured in outs:
-            room = rooms[channel]
-            if room.items == inf:
-                continue
-            gain = measured.of(taken, state.items_out[port], now)
-            rate, cost = min(rate, room.rate / gain), cost + room.cost * gain
-            if (more := state.needs_for(port, _with_lead(room, latency), gain)) < items:
-                items, tightest = more, room
-        if items == inf:
-            return Room(inf, rate, cost)
+        room = self._room_of_ports(state, taken, outs, rooms, latency, now)
+        if room.items == inf:
+            return room
         under_way = state.under_way(now - 2 * latency - _LOOK_SECONDS)
         self._depends_on_time |= under_way > 0 and state.slot_count > 0
-        return Room(items - under_way, rate, cost, tightest.edge, tightest.is_sized)
+        return room._replace(items=room.items - under_way) if under_way else room
+
+    def _room_of_ports(
+        self, state: NodeRunner, taken: int, outs: _Outs, rooms: dict[Channel, Room], latency: float, now: float
+    ) -> Room:
+        """Return the least room on the edges that leave a node or source, in items that it takes or reads."""
+        items, rate, cost, tightest = inf, inf, 0.0, _FREE
+        for port, channel, measured in outs:
+            room, sent = rooms[channel], state.items_out[port]
+            if room.items == inf:
+                channel.expected = inf
+                continue
+            if channel in self._flooded:
+                measured.doubt(taken, sent)
+            gain, may_send = measured.of(taken, sent, now), _with_lead(room, latency)
+            channel.expected = 2 * (channel.queued + max(0.0, may_send)) + _SLACK
+            rate, cost = min(rate, room.rate / gain), cost + room.cost * gain
+            if (more := state.needs_for(port, may_send, gain)) < items:
+                items, tightest = more, room
+        return Room(items, rate, cost, tightest.edge, tightest.is_sized)
 
 
 def _with_lead(room: Room, latency: float) -> float:

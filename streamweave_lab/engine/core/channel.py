@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from math import inf
 
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
@@ -25,10 +25,12 @@ class Channel:
         "capacity",
         "dropped",
         "ended",
+        "expected",
         "held",
         "holds_up",
         "idle",
         "is_sized",
+        "on_flood",
         "peak",
         "port",
         "queue",
@@ -65,6 +67,10 @@ class Channel:
         """Whether the edge was drawn with a capacity of its own."""
         self.holds_up = 0
         """How many sources wait because the receiver has enough work on its way."""
+        self.expected = inf
+        """The most queued items that admission reckons with."""
+        self.on_flood: Callable[[Channel], object] = id
+        """Is called when more have come."""
         self._owns_head = False
         """Whether the batch at the head has lists that `take` has made, so that no other edge shares them."""
 
@@ -99,6 +105,8 @@ class Channel:
         elif type(entry) is Batch:
             n = len(entry.items)
             queued = self.queued + n
+            if queued > self.expected:
+                self.on_flood(self)
             if queued > self.capacity:
                 self.waiting.append(entry)
                 self.flush_waiting()

@@ -118,6 +118,9 @@ class Core:
         """Bits of nodes with one input that take turns only for what comes by it."""
         self._gathering, self._gathering_until = 0, 0.0
         """Bits of nodes that let the others go first until that time: to get more items, or to keep calls going."""
+        self._patient = sum(state.bit for state in self.states if state.is_patient)
+        self.patient = self.put_off = 0
+        """Bits of sinks that get no turn for each watermark while others work, and of those for which one waits."""
         self.admission, self.recent = Admission(self), Recent(self)
         self._in_turn = False
         self.failing: list[Failing] = []
@@ -164,7 +167,7 @@ class Core:
         """Give turns, downstream first, until no node can run or the clock passes `until`. Return what happened."""
         clock_now, states, sources = self.clock.now, self.states, self._source_mask
         adapting = self.batch_size is None
-        self._in_turn = True
+        self._in_turn, self.patient = True, self._patient
         self.turn_began = now
         outer, WORKING.run = WORKING.run, self
         try:
@@ -193,9 +196,9 @@ class Core:
         except BaseException as error:
             self._raised(error)
         finally:
-            self._in_turn = False
+            self._in_turn, self.patient = False, 0
             self.current, WORKING.run = None, outer
-        if self.changed:
+        if self.changed or self.put_off:
             self.update_activity(self.changed, now)
         if now >= self.recent.due:
             self.recent.note(now)
@@ -254,6 +257,9 @@ class Core:
     def update_activity(self, changed: int, now: float) -> None:
         """Assess again what these nodes are doing, account for the time until now, and give the sources credit."""
         self._assess(changed, now)
+        if self.put_off and (self.runnable <= self._source_mask or not self.patient):
+            put_off, self.put_off = self.put_off, 0
+            self._assess(put_off, now)
         if now >= self.admission.due and self.runnable & ~self._gathering <= self._source_mask and not self.halted:
             self.admission.review(now)
             self._assess(self.changed, now)

@@ -132,6 +132,8 @@ _MOST = 32
 """Limits for the nodes of a chain and the predicates of a node: each may be a level of indentation in the loop."""
 _SURPRISE = 4
 """If a turn takes this many times as long as expected, the work has changed."""
+_TO_BE_IDLE = 64
+"""A member that got none of so many items is on a rare branch, and does not keep the others from being chained."""
 _UNBOUND = object()
 
 
@@ -163,20 +165,8 @@ class Chain:
         self._core, self._head = core, head
         self.members: list[NodeRunner] = []
         """The first node comes first."""
-        self._nodes: list[Map[Any, Any] | Filter[Any] | Route[Any]] = []
-        self._exits: list[tuple[NodeRunner, str]] = []
-        self._edges: list[_Edge] = []
-        self._paths: list[tuple[_Edge, ...]] = []
-        """By member: the edges on the way to it."""
-        self._first = self._link(head, (), decided=False)
-        self._others = self.members[1:]
-        inner = [edge.channel for edge in self._edges]
-        self._ways_out = [c for state in self.members for c in state.out_channels if c not in inner]
+        self._link_all(set())
         self.bits = sum(state.bit for state in self.members)
-        self._decides = any(not isinstance(state.node, Map) for state in self.members)
-        self._programs: dict[bool, Program] = {}
-        self._functions: list[Callable[[Any], Any]] = []
-        self._configured: Config | object | None = _UNBOUND
         self.running: Program | None = None
         """The loop of the turn that is under way."""
         self.unshared = 0.0
@@ -185,7 +175,7 @@ class Chain:
         """How many turns the chain may take before its nodes take theirs one by one again."""
         self._before: list[tuple[float, int, int]] | None = None
         """By member, before the turns that they take one by one: seconds, items, errors."""
-        self._shares = [1.0, *(0.0 for _ in self._others)]
+        self._shares = [1.0, *(0.0 for _ in self.members[1:])]
         """By member: its share of the time, when the nodes last took turns one by one."""
         self._unproven = set(range(len(self.members)))
         """Members that were not seen to be quick. One that gets few items may have had none in the last turns."""
@@ -326,8 +316,11 @@ class Chain:
                 self._unproven.add(member)
             elif n:
                 self._unproven.discard(member)
-        if not items[0] or self._unproven:
+        idle = {member for member in self._unproven if not items[member] and items[0] >= _TO_BE_IDLE}
+        if not items[0] or self._unproven - idle:
             return False
+        if (without := {self.members[member] for member in idle}) != self._without:
+            self._link_all(without)
         whole = sum(seconds)
         self._shares = [part / whole for part in seconds] if whole else self._shares
         self._pace = whole / items[0]
@@ -336,12 +329,30 @@ class Chain:
 
     # --- Finding chains ---
 
+    def _link_all(self, without: set[NodeRunner]) -> None:
+        """Lay out the loop. The members `without` take their own turns, because nobody knows how slow they are."""
+        self._without = without
+        self._nodes: list[Map[Any, Any] | Filter[Any] | Route[Any]] = []
+        self._exits: list[tuple[NodeRunner, str]] = []
+        self._edges: list[_Edge] = []
+        self._paths: dict[int, tuple[_Edge, ...]] = {}
+        """By member: the edges on the way to it."""
+        self._first = self._link(self._head, (), decided=False)
+        self._others = [edge.receiver for edge in self._edges]
+        inner = [edge.channel for edge in self._edges]
+        self._ways_out = [c for state in (self._head, *self._others) for c in state.out_channels if c not in inner]
+        self._decides = any(not isinstance(node, Map) for node in self._nodes)
+        self._programs: dict[bool, Program] = {}
+        self._functions: list[Callable[[Any], Any]] = []
+        self._configured: Config | object | None = _UNBOUND
+
     def _link(self, state: NodeRunner, path: tuple[_Edge, ...], *, decided: bool) -> Link:
-        member, node = len(self.members), state.node
+        if state not in self.members:
+            self.members.append(state)
+        member, node = self.members.index(state), state.node
         assert isinstance(node, Map | Filter | Route)  # noqa: S101 - or it would not be a member
-        self.members.append(state)
         self._nodes.append(node)
-        self._paths.append(path)
+        self._paths[member] = path
         decides = not isinstance(node, Map)
         ports = [port for port in node.outputs if port != "error"]
         follow = [self._follow(state, port, path, decided=decided or decides) for port in ports]
@@ -350,7 +361,8 @@ class Chain:
     def _follow(self, state: NodeRunner, port: str, path: tuple[_Edge, ...], *, decided: bool) -> Link | int:
         channels = state.outs[port]
         receiver = self._core.states[channels[0].receiver] if len(channels) == 1 else None
-        if receiver is None or len(self.members) >= _MOST or not _may_follow(receiver, decided=decided):
+        fits = receiver in self.members or len(self.members) < _MOST
+        if receiver is None or not fits or receiver in self._without or not _may_follow(receiver, decided=decided):
             self._exits.append((state, port))
             return len(self._exits) - 1
         edge = _Edge(state, port, channels[0], receiver, len(self._exits) if decided else None)

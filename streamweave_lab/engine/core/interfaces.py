@@ -175,6 +175,8 @@ class Turns(Protocol):
     current: Any
     turn_began: float
     changed: int
+    patient: int
+    put_off: int
     runnable: int
     watched: int
     epoch: int

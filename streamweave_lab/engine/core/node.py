@@ -8,7 +8,7 @@ from heapq import heappop, heappush
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
 
-from streamweave_lab.engine.core.batch_size import TurnCost
+from streamweave_lab.engine.core.batch_size import TURN_SECONDS, TurnCost
 from streamweave_lab.engine.core.channel import Alignment, Channel
 from streamweave_lab.engine.core.error_kinds import ErrorKind, kind_of_error
 from streamweave_lab.engine.core.interfaces import (
@@ -172,6 +172,11 @@ class NodeRunner:
         self.alignment = Alignment(self.ins) if len(self.ins) > 1 else None
         self.progress = Frontier(self.ins)
 
+    @property
+    def is_patient(self) -> bool:
+        """Whether it makes no difference how soon the node gets a watermark after which no item has come."""
+        return (self._ignores_watermarks or self.node.hears_marks) and not self.out_channels
+
     # What it is doing
 
     def assess(self) -> Activity:
@@ -284,7 +289,7 @@ class NodeRunner:
             self.mark(channel, entry)
             self.marking = False
             return 0
-        if len(channel.queue) > 1 and _should_join(channel, len(entry.items), limit):
+        if len(channel.queue) > 1 and self._should_join(len(entry.items), limit):
             channel.gather(limit, over_watermarks=self._ignores_watermarks)
         if self.chain is not None and not self.discard and (n := self.chain.take(channel, limit)):
             return n
@@ -601,6 +606,12 @@ class NodeRunner:
             self._set_alarm()
         self._after_work(self.promise, self.idle)  # the logic may have sent what held the frontier back
 
+    def _should_join(self, items: int, limit: int) -> bool:
+        """Return whether to join a batch of so many items with those behind it."""
+        # A limit grows only by full turns, so a node whose items come one by one would never outgrow a limit of 2.
+        is_worth_it = limit < _SMALL or self.cost.fixed > TURN_SECONDS
+        return items * _SMALL <= limit or (items < limit and is_worth_it)
+
     def _choose(self) -> Channel:
         """Return the input to read. The inputs take turns, so that none starves."""
         ins = self.ins
@@ -626,9 +637,14 @@ class NodeRunner:
     def _mark_all(self, mark: Watermark | Barrier) -> None:
         if isinstance(self.node, Sink):
             self.core.progress.mark(self.index, mark)
+        core = self.core
+        patient = core.patient if type(mark) is Watermark else 0
         for channel in self.out_channels:
             channel.put(mark)
-            self.core.changed |= channel.receiver_bit
+            if channel.receiver_bit & patient:
+                core.put_off |= channel.receiver_bit
+            else:
+                core.changed |= channel.receiver_bit
 
     def _end(self) -> None:
         if not self.ended:
@@ -639,11 +655,3 @@ class NodeRunner:
             self.core.keep_before_closing(self)
             self.close()
             self.core.node_ended(self.index)
-
-
-def _should_join(channel: Channel, items: int, limit: int) -> bool:
-    """Return whether to join a batch of so many items with those behind it."""
-    if items * _SMALL <= limit:
-        return True
-    # Failures are sent one by one, so their receiver would never outgrow a limit of 2.
-    return items < limit and channel.source.endswith(".error")

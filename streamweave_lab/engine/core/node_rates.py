@@ -44,10 +44,15 @@ class _Counts(NamedTuple):
 class Gain:
     """Items that leave a node by one port for each item that enters by another. When in doubt it says more."""
 
-    __slots__ = ("_began", "_last", "_since")
+    __slots__ = ("_began", "_doubted", "_last", "_since")
 
     def __init__(self) -> None:
         self._since, self._began, self._last = _Counts(0, 0), 0.0, 0.0
+        self._doubted: _Counts | None = None
+
+    def doubt(self, taken: int, sent: int) -> None:
+        """Note that the port has sent far more than expected. Until new items show otherwise, all may take it."""
+        self._doubted = _Counts(taken, sent)
 
     def of(self, taken: int, sent: int, now: float) -> float:
         """Return the gain, which is above 0, from the node's counters."""
@@ -55,6 +60,12 @@ class Gain:
         recent = (sent - self._since.sent) / (taken - self._since.taken + 1)
         # One item is added to both, so that a port that has sent nothing yet is expected to do so sooner or later.
         gain = max((sent + 1) / (taken + 1), recent, self._last)
+        if (then := self._doubted) is not None:
+            lately = (sent - then.sent + 1) / (max(0, taken - then.taken) + 1)
+            if lately > gain:
+                gain = min(lately, max(gain, 1.0))
+            else:
+                self._doubted = None
         if now - self._began >= _GAIN_SECONDS and taken - self._since.taken >= _GAIN_ITEMS:
             self._since, self._began, self._last = _Counts(taken, sent), now, recent
         return gain

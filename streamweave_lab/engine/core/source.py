@@ -109,6 +109,9 @@ class SourceRunner(NodeRunner):
         if not self.deliveries:
             self.first_sent_at = self.quiet_since
         self.deliveries += 1
+        self._use_credit(items)
+
+    def _use_credit(self, items: int) -> None:
         self.credit -= items
         if self.credit <= self._review_below or self.credit < 1:
             self.core.admission.due = -inf
@@ -149,7 +152,7 @@ class SourceRunner(NodeRunner):
             self._watch_for_silence()
 
     def step(self) -> int:
-        """Bring in the items that are there."""
+        """Bring in the items that are there. Return their number, with those that the source has refused."""
         for channel in self.out_channels:
             if channel.waiting:
                 self._flush_waiting()
@@ -160,12 +163,16 @@ class SourceRunner(NodeRunner):
         room = min((channel.capacity - channel.queued for channel in self.out_channels), default=self.limit)
         if self.credit < room:
             room = max(1, int(self.credit))
+        errors = self.errors
         answer = self.poll(min(self.limit, room, self.cost.largest))
+        if refused := self.errors - errors:  # the node on the port `error` may be the slow one
+            self.is_flowing = True
+            self._use_credit(refused)
         if isinstance(answer, _ITEMS) and len(answer):
             self.deliver(answer[:] if self._copies else answer)
-            return len(answer)
+            return len(answer) + refused
         if isinstance(answer, (Wait, *_ITEMS)):
-            self.is_flowing = False
+            self.is_flowing = refused > 0
             self._wait(answer.seconds if isinstance(answer, Wait) else self.empty_seconds)
             self._look_for_idleness()
             if self.silence is not None and self.silence.is_due:
@@ -175,7 +182,7 @@ class SourceRunner(NodeRunner):
             self.inject(self.core.end_of_input())
         else:
             raise TypeError(f"{self.node.kind}.poll must return a list, Wait(seconds) or END, not {show(answer)}")
-        return 0
+        return refused
 
     def poll(self, limit: int) -> Any:
         """Ask the source for items."""
