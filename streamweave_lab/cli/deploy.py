@@ -187,6 +187,12 @@ def systemd(target: str, folder: Path, executable: Path | None, systemd_version:
     help="Time between two scrapes.",
 )
 @click.option(
+    "--config",
+    "settings",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="The configuration file, if the graph is made from one.",
+)
+@click.option(
     "--runbooks", metavar="URL", help="The address of docs/failures.md, so that each alert links to its procedure."
 )
 def prometheus(target: str, folder: Path, targets: tuple[str, ...], **asked: Any) -> None:
@@ -196,7 +202,7 @@ def prometheus(target: str, folder: Path, targets: tuple[str, ...], **asked: Any
     named = asked["config_class"]
     found = load(target, named)
     kind = found.config_class(named) if found.takes_config else None
-    graph = found.graph(_with_placeholders(kind))
+    graph = found.graph(_with_placeholders(kind, asked["settings"]))
     own = deployment_of(graph, target, name=asked["name"], port=asked["port"])
     _write(folder, scrape_files(own, targets, asked["interval"], asked["runbooks"]))
     _say(f"check with: promtool check config {folder / 'prometheus.yml'}")

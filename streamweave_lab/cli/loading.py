@@ -78,6 +78,7 @@ class Target:
             graph.close()  # otherwise Python warns that it was never awaited
         if not isinstance(graph, Graph):
             raise LoadError(f"{self.spec} returned {_kind(graph)}, not a Graph")
+        graph._built_by = self.value if self.takes_config else None
         return graph
 
     @property

@@ -57,7 +57,7 @@ class ClusterRun(OwnRun):
 
     def __init__(self, cluster: Coordinator, loop: asyncio.AbstractEventLoop, *, has_store: bool) -> None:
         self._target = ShardsTarget(cluster, lambda number: changes.take_back(number))
-        changes = Changes(cluster, self._target, SYSTEM_CLOCK)
+        changes = Changes(cluster.plan.graph, cluster, self._target, SYSTEM_CLOCK)
         super().__init__(cluster.plan.graph, loop, cluster, changes, has_store=has_store)
         self.url = f"cluster://{self.name}"
         self._cluster = cluster

@@ -117,9 +117,9 @@ def _refusal(change: Change, removed: Mapping[str, str]) -> str:
         return (
             f"{change.field}: is no longer set {where_from(removed[change.field])}, and cannot change to its default "
             f"{change.new!r} during a run, so it stays {change.old!r}; "
-            f"set it there again, or drain the run and start it again"
+            f"set it there again, or suspend or drain the run and start it again"
         )
     return (
         f"{change.field} = {change.new!r}: cannot change during a run, so it stays {change.old!r}; "
-        f"drain the run and start it again to change it"
+        f"suspend or drain the run and start it again to change it"
     )

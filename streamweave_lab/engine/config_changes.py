@@ -8,15 +8,17 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager
+from contextvars import copy_context
 from dataclasses import dataclass, replace
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from streamweave_lab.actor import actor
 from streamweave_lab.clock import Clock, VirtualClock
 from streamweave_lab.config.diff import Change, Plan, plan_change
 from streamweave_lab.config.history import History, Version, changed_secrets, restore_version
-from streamweave_lab.config.model import Config
+from streamweave_lab.config.model import Config, files_of
 from streamweave_lab.config.secrets import Secrets
+from streamweave_lab.engine.config_reach import out_of_reach
 from streamweave_lab.engine.config_target import ConfigTarget, Proposal, Refused, why_not_now
 from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.lifecycle import Lifecycle, State
@@ -24,7 +26,9 @@ from streamweave_lab.engine.parts import Reloads
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.engine.verifying import Health, Verdict, since, worse
 from streamweave_lab.errors import ConfigError, user_failure
+from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import show_error
+from streamweave_lab.status.document import EventStatus
 
 SECONDS_BETWEEN_LOOKS = 0.25
 
@@ -48,6 +52,16 @@ class ConfigRequest:
     notes: tuple[str, ...] = ()
     is_way_back: bool = False
     """Whether it undoes a change that did harm."""
+    is_reload: bool = False
+    """Whether it reads the files again. A pause only puts that off, because the sender of a signal gets no answer."""
+
+
+class _Before(NamedTuple):
+    """What a change is judged by, and the version to which the run returns if it does worse."""
+
+    health: Health
+    config: Config | None
+    version: int
 
 
 def request_change(config: Config | Mapping[str, Any] | None, changes: Mapping[str, Any]) -> ConfigRequest:
@@ -71,13 +85,19 @@ def request_rollback(history: History, target: Version, present: Config) -> Conf
 class Changes:
     """Changes the configuration of one run, one request after another. It keeps the history and the counters."""
 
-    def __init__(self, run: RunParts, target: ConfigTarget, clock: Clock) -> None:
-        self._run, self._target, self._clock = run, target, clock
+    def __init__(self, graph: Graph, run: RunParts, target: ConfigTarget, clock: Clock) -> None:
+        self._graph, self._run, self._target, self._clock = graph, run, target, clock
         self.history = History()
         self._turn = asyncio.Lock()
         self._waiting = 0
         self._expected: Config | None = None
         """The configuration after all requests under way and waiting."""
+        self._newest: asyncio.Future[Reloaded] | None = None
+        """The report of the last of these requests."""
+        self._unjudged: _Before | None = None
+        """Of a change that was not watched to the end, because the next one was waiting."""
+        self._forget_put_off: Callable[[], None] = lambda: None
+        self._put_off: asyncio.Future[Reloaded] | None = None
         self._last = Health()
         """How the run was doing when its configuration was last changed."""
         self._way_back: tuple[Config, int] | None = None
@@ -87,12 +107,17 @@ class Changes:
 
     async def carry_out(self, wanted: ConfigRequest, verify: float) -> Reloaded:
         """Apply a request or refuse it as a whole. Then watch the run for `verify` seconds."""
-        if reasons := tuple(self._not_now()):
-            return await self._refused(reasons, wrong=False)
-        if self._turn.locked() and (never := self._never(wanted)) is not None:
-            return await self._refused(never.refused, never.changes)
-        # Shielded, because a barrier that is under way must be waited for even if the caller gives up.
-        return await asyncio.shield(asyncio.ensure_future(self._changed_and_watched(wanted, verify)))
+        report = await self._carry_out(wanted, verify)
+        if not report.applied and self._waits_for_resume(wanted):
+            self._repeat_at_resume(wanted, verify)
+        return report
+
+    def with_reach(self, planned: Plan) -> Plan:
+        """Return the plan with a note on each change that would not reach the nodes."""
+        if planned.refused or self._run.config is None:
+            return planned
+        notes = out_of_reach(self._graph, self._run.config, (change.field for change in planned.changes))
+        return replace(planned, notes=(*planned.notes, *notes))
 
     async def go_back(self, number: int | None, verify: float) -> Reloaded:
         """Restore the values of version `number`, or of the version before the present one."""
@@ -132,16 +157,50 @@ class Changes:
 
     # Inside
 
-    def _never(self, wanted: ConfigRequest) -> Plan | None:
-        """Return the plan of a request that fits neither the present nor the expected configuration."""
+    async def _carry_out(self, wanted: ConfigRequest, verify: float) -> Reloaded:
+        if reasons := tuple(self._not_now(wanted)):
+            return await self._refused(reasons, wrong=False)
+        # Shielded, because a barrier that is under way must be waited for even if the caller gives up.
+        while self._newest is not None and not self._newest.done():
+            new, planned = self._after_the_others(wanted)
+            if planned.refused:
+                return await self._refused(planned.refused, planned.changes)
+            if new != self._expected or wanted.restores is not None:
+                self._expected = new
+                break
+            # A repeated request must neither end the watching, nor bring back what is rolled back.
+            if not verify and new == self._run.config:
+                return self._unchanged(new, (*planned.notes, "it is still being watched"))
+            report = await asyncio.shield(self._newest)
+            if not report.applied:
+                return report
+        else:
+            self._expected = self._after_the_others(wanted, self._run.config)[0]
+        self._newest = asyncio.ensure_future(self._changed_and_watched(wanted, verify))
+        return await asyncio.shield(self._newest)
+
+    def _after_the_others(self, wanted: ConfigRequest, expected: Config | None = None) -> tuple[Config, Plan]:
+        """Plan a request. It is refused only if it fits neither the expected nor the present configuration."""
         assert self._run.config is not None  # noqa: S101 - `_not_now` has looked
-        new, planned = plan_change(wanted.make, self._expected or self._run.config)
-        if planned.refused:
-            new, planned = plan_change(wanted.make, self._run.config)
-        if planned.refused:
-            return planned
-        self._expected = new
-        return None
+        new, planned = plan_change(wanted.make, expected or self._expected or self._run.config)
+        return plan_change(wanted.make, self._run.config) if planned.refused else (new, planned)
+
+    def _waits_for_resume(self, wanted: ConfigRequest) -> bool:
+        run = self._run
+        has_file = run.config is not None and bool(files_of(run.config))
+        return wanted.is_reload and has_file and run.lifecycle.state is State.PAUSED
+
+    def _repeat_at_resume(self, wanted: ConfigRequest, verify: float) -> None:
+        """Carry out a request when the pause ends, in the name of its author. It replaces an earlier such request."""
+        context = copy_context()
+
+        def repeat(event: EventStatus) -> None:
+            if event.event == "run.resumed":
+                self._forget_put_off()
+                self._put_off = asyncio.create_task(self.carry_out(wanted, verify), context=context)
+
+        self._forget_put_off()
+        self._forget_put_off = self._run.events.observe(repeat)
 
     @asynccontextmanager
     async def _in_turn(self) -> AsyncIterator[None]:
@@ -157,16 +216,21 @@ class Changes:
 
     async def _changed_and_watched(self, wanted: ConfigRequest, verify: float) -> Reloaded:
         async with self._in_turn():
-            before = since(self._last, self._target.health())
-            present, number = self._run.config, self._run.reloads.version
+            before = _Before(since(self._last, self._target.health()), self._run.config, self._run.reloads.version)
+            if self._unjudged is not None and verify and wanted.restores is None:
+                before = self._unjudged  # else the harm of that change would count as usual
+            self._unjudged = None
             report = await self._change(wanted, verify)
-            if not report.applied or report.version == number or present is None:
+            if not report.applied or report.version == before.version or before.config is None:
                 return report
-            return await self._judged(report, await self._watched(before, verify), present, number)
+            verdict = await self._watched(before.health, verify)
+            if verdict.cut_short and self._waiting:
+                self._unjudged = before
+            return await self._judged(report, verdict, before.config, before.version)
 
     async def _change(self, wanted: ConfigRequest, verify: float = 0.0) -> Reloaded:
         run = self._run
-        if reasons := tuple(self._not_now()):
+        if reasons := tuple(self._not_now(wanted)):
             return await self._refused(reasons, wrong=False)
         assert run.config is not None  # noqa: S101 - else there was a reason
         new, planned = plan_change(wanted.make, run.config)
@@ -176,6 +240,7 @@ class Changes:
             return await self._refused(planned.refused, planned.changes)
         if new == run.config and wanted.restores is None:
             return self._unchanged(new, planned.notes)
+        planned = planned if wanted.is_way_back else self.with_reach(planned)
         proposal = Proposal(new, run.reloads.version + 1, verify, wanted.is_way_back)
         version = self.described(
             "proposed", new, version=proposal.version, changes=planned.changes,
@@ -270,7 +335,9 @@ class Changes:
             notes=(*report.notes, *secrets), verified=verdict.seconds,
         )  # fmt: skip
 
-    def _not_now(self) -> Iterable[str]:
+    def _not_now(self, wanted: ConfigRequest | None = None) -> Iterable[str]:
+        if wanted is not None and self._waits_for_resume(wanted):
+            return ("the run is paused, and reads its configuration again when it is resumed",)
         return why_not_now(self._run.config, self._run.lifecycle.state)
 
     async def _refused(

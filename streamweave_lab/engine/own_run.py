@@ -307,7 +307,7 @@ class OwnRun(Asking, Run):
 
     def plan_reload(self) -> Plan:
         """Return what `reload` would change now, and change nothing. Raises: ConfigError."""
-        return plan(self._configured(), self._configured().reread())
+        return self.changes.with_reach(plan(self._configured(), self._configured().reread()))
 
     @on_own_loop
     async def plan(self) -> Plan:
@@ -337,12 +337,14 @@ class OwnRun(Asking, Run):
 
         With `verify` the run is watched for so many seconds afterwards. The earlier version is restored if the run is
         no longer ready, a node fails and restarts, or a node rejects a clearly larger share of its items (more than
-        twice, and at least 3 items); the report then says why. Watching ends early if another change is requested, or
-        if the run is paused or drained.
+        twice, and at least 3 items); the report then says why. Watching ends early if the run is paused or drained, or
+        if another change is requested; if that one is watched too, both are judged together.
+
+        A paused run refuses the reload now, and makes up for it when it is resumed.
         """
         verify = seconds_if_duration("reload", "verify", verify)
         await self._until_started()
-        return await self.changes.carry_out(ConfigRequest(lambda present: present.reread()), verify)
+        return await self.changes.carry_out(ConfigRequest(lambda present: present.reread(), is_reload=True), verify)
 
     @on_own_loop
     async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:

@@ -49,7 +49,7 @@ class LocalRun(OwnRun):
 
     def __init__(self, execution: Execution, checkpoints: CheckpointWriter | None) -> None:
         self._target = BarrierTarget(execution)
-        changes = Changes(execution, self._target, execution.core.clock)
+        changes = Changes(execution.graph, execution, self._target, execution.core.clock)
         super().__init__(execution.graph, execution.loop, execution, changes, has_store=checkpoints is not None)
         self.execution, self.core = execution, execution.core
         self.stepper = Stepper()

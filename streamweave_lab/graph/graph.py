@@ -71,6 +71,9 @@ class Graph(OwnNames):
     cluster_run: int | None = None
     """Of a shard: the number of the cluster's run. Nodes that ended in that run stay ended when the shard resumes."""
 
+    _built_by: object = None
+    """The function that has made this graph from a configuration, if that is known."""
+
     _whole: Graph | None = None
     """Of a shard: the graph of which it is a part."""
 

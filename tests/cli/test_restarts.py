@@ -35,6 +35,15 @@ class Timers(sw.KeyedStep):
 sales = {source}
 graph = sw.Graph("shop", sales >> {step} >> JSONLinesFile("out", "out.jsonl"))
 """
+MADE = """
+import streamweave_lab as sw
+
+class Made(sw.Config):
+    most: int
+
+def graph(config: Made):
+    return sw.Graph("made", sw.Replay("n", range(config.most)) >> sw.Count("all"))
+"""
 HOURS = 'sw.Window("hours", sw.count(), sw.Tumbling("1h"))'
 TIMERS = 'Timers("timers", key=str)'
 SAME = 'sw.Map("same", str)'
@@ -157,3 +166,10 @@ def test_a_store_that_a_run_still_uses_is_not_copied(call):
     with sw.FolderStore("checkpoints").hold("shop"):
         assert call("run app.py:graph --checkpoint checkpoints.db").exit_code == Exit.TRY_AGAIN
     assert not Path("checkpoints.db").exists()
+
+
+def test_alert_rules_are_written_for_a_graph_that_is_made_from_a_required_setting(call):
+    Path("made.py").write_text(MADE)
+    Path("made.toml").write_text("most = 3")
+    assert call("deploy prometheus made.py:graph --to rules").exit_code == Exit.BAD_CONFIG
+    assert call("deploy prometheus made.py:graph --to rules --config made.toml").exit_code == 0

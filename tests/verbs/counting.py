@@ -54,7 +54,7 @@ class Picky(sw.Step[int, int]):
 
 
 def checked(number: int, settings: Settings) -> int:
-    if settings.mode == "reject":
+    if settings.mode == "reject" or settings.limit < 0:
         raise ValueError("rejected")
     return number
 

@@ -307,8 +307,9 @@ async def test_all_shards_roll_back_when_one_fails_with_a_change_that_was_report
         run = await starter.start()
         watched = asyncio.ensure_future(run.configure({"mode": f"crash with {tmp_path / 'now'}"}, 600.0))
         await until(run, lambda status: status.config.version == 2)
-        await run.configure(limit=10)  # changes nothing, but ends the watching
+        await run.pause()  # which ends the watching
         assert (await watched).applied
+        await run.resume()
         (tmp_path / "now").touch()
         await until(run, lambda status: status.config.version == 3)
         assert (run.config.mode, run.history.of(2).outcome) == ("well", "rolled_back")

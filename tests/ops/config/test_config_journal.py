@@ -28,6 +28,9 @@ class Ticking(Replay[int]):
     def poll(self, limit):
         return super().poll(1) if self.clock.now() >= self.position else Wait(self.position - self.clock.now())
 
+    def configure(self, config):
+        self.config = config
+
 
 class Settings(Config):
     factor: int = live(1, ge=0)

@@ -115,7 +115,10 @@ def test_a_change_of_an_overridden_section_is_reported_as_without_effect(tmp_pat
     file.write_text("schema_version = 1\nspeed = 2\n")
 
     async def main(environ: dict[str, str]) -> tuple[object, ...]:
-        run = sw.Graph("g", sw.Replay("n", ticks()) >> sw.Count("count")).start(Service.load(file, environ=environ))
+        fast = sw.Map("fast", lambda _, config: config.speed, config=Service)
+        run = sw.Graph("g", sw.Replay("n", ticks()) >> fast >> sw.Count("count")).start(
+            Service.load(file, environ=environ)
+        )
         config = run.status().config
         assert config is not None
         quiet = await run.configure(speed=3)
