@@ -274,6 +274,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     from streamweave_lab.cli.outcome import exit_code, sentence
     from streamweave_lab.cli.service import Headless
     from streamweave_lab.cli.signals import ENDING
+    from streamweave_lab.cli.start_notes import StartNotes
     from streamweave_lab.ops.log_settings import VARIABLE
     from streamweave_lab.ops.logs import service_log
     from streamweave_lab.ops.preflight import BusyStoreProblem
@@ -282,6 +283,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
 
     with ExitStack() as undo, ExitStack() as loading:
         loading.enter_context(starting())
+        notes = undo.enter_context(StartNotes(options["checkpoint"], records=bool(_record(options))))
         target = load(spec, config_class)
         store = None
         if options["checkpoint"] is not None:
@@ -290,6 +292,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
             store = store_at(options["checkpoint"], options["keep"] or KEEP)
             undo.callback(store.close)
         graph, found = load_and_validate(target, file, config_class, store, resume_from(options))
+        notes.loaded("" if graph is None else graph.name, found.config)
         problems = tuple(problem for problem in found.problems if not isinstance(problem, BusyStoreProblem))
         if graph is None or problems:
             raise ConfigError(str(file if file and found.config is None else target.spec), problems)

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from typing import Protocol
 
 from streamweave_lab.config.model import Config
+from streamweave_lab.engine.behind_hangs import met_unless_hanging, take_turn
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.snapshot import why_not_ready
 from streamweave_lab.engine.verifying import Health, Work
 from streamweave_lab.status.document import LoopStatus
+from streamweave_lab.status.health import without_item
 
 
 @dataclass(frozen=True)
@@ -80,13 +83,21 @@ class BarrierTarget:
         self._run = run
 
     async def apply(self, proposal: Proposal) -> Applied | Refused:
-        """Send a barrier with the configuration. Nothing else happens on the loop between its end and the return."""
+        """Send a barrier with the configuration. Nothing else happens on the loop between its end and the return.
+
+        If the barrier waits for a call that hangs, this returns before its end, and says so.
+        """
         run = self._run
-        async with run.changing, run.ending_for("configuration"):
+        async with AsyncExitStack() as held:
+            if (hang := await take_turn(run, held, insists=proposal.is_way_back)) is not None:
+                return Refused((hang.sentence,))
+            await held.enter_async_context(run.ending_for("configuration"))
             if reasons := tuple(why_not_now(run.config, run.lifecycle.state)):
                 return Refused(reasons)
-            met = await run.send_barrier(config=proposal.config)
-        if met is None:
+            sent = run.send_barrier(config=proposal.config)
+            if (hang := await met_unless_hanging(run, held, sent)) is not None:
+                return Applied(run.core.epoch, (f"some nodes take it only when this is over: {hang.sentence}",))
+        if (met := sent.result()) is None:
             how = "ended" if run.failure is None else "failed"
             return Refused((f"the run {how} before every node had met epoch {run.core.epoch}",), is_wrong=True)
         return Applied(met.epoch)
@@ -104,7 +115,9 @@ class BarrierTarget:
             for state in run.core.states
         }
         loop = run.monitor.status() if run.monitor is not None else LoopStatus()
-        return Health(nodes, tuple([reason.said for reason in why_not_ready(run, loop, run.lifecycle.state)]))
+        return Health(
+            nodes, tuple([without_item(reason.said) for reason in why_not_ready(run, loop, run.lifecycle.state)])
+        )
 
     def refusals(self) -> tuple[str, ...]:
         """Return nothing: a node that cannot work with a configuration fails."""

@@ -165,7 +165,8 @@ def test_a_store_that_a_run_still_uses_is_not_copied(call):
     assert call("run app.py:graph --checkpoint checkpoints").exit_code == 0
     with sw.FolderStore("checkpoints").hold("shop"):
         assert call("run app.py:graph --checkpoint checkpoints.db").exit_code == Exit.TRY_AGAIN
-    assert not Path("checkpoints.db").exists()
+    assert sw.SqliteStore("checkpoints.db").graphs() == ()
+    assert "from checkpoint" in call("run app.py:graph --checkpoint checkpoints.db").output
 
 
 def test_alert_rules_are_written_for_a_graph_that_is_made_from_a_required_setting(call):

@@ -346,3 +346,35 @@ def test_checkpoints_and_savepoints_name_the_call_and_work_again_after_it(tmp_pa
         await run.stop()
 
     run_virtual(main())
+
+
+def test_a_change_that_is_under_way_names_the_call_and_arrives_after_it() -> None:
+    async def main() -> None:
+        released = asyncio.Event()
+        run = priced(released).start(Settings())
+        await asyncio.sleep(1)
+        first, second = await run.configure(factor=2), await run.configure(factor=3)
+        assert (first.refused, "call hangs" in first.notes[-1]) == ((), True)
+        assert "call hangs" in second.refused[0]
+        released.set()
+        await asyncio.sleep(5)
+        assert (run["good"].items[-1], run.status().ready, run.status().awaited) == (2, True, None)
+        assert not (await run.configure(factor=4)).refused
+        await run.stop()
+
+    run_virtual(main())
+
+
+def test_a_change_that_waits_for_a_checkpoint_behind_the_call_is_refused(tmp_path: Path) -> None:
+    async def main() -> None:
+        released = asyncio.Event()
+        run = priced(released).start(Settings(), store=sw.SqliteStore(tmp_path / "a.db"), checkpoint_every=1)
+        await asyncio.sleep(3)
+        assert "call hangs" in (await run.configure(factor=2)).refused[0]
+        released.set()
+        await asyncio.sleep(1)
+        assert (await run.checkpoint()).committed
+        await run.stop()
+        assert set(run["good"].items) == {1}
+
+    run_virtual(main())

@@ -27,7 +27,7 @@ class Settings(Config):
 
 def checked(item: int, config: Settings) -> int:
     if item % 100 >= config.limit:
-        raise ValueError("above the limit")
+        raise ValueError("above the limit" if config.token is None else "above the limit of this token")
     return item
 
 
