@@ -36,8 +36,6 @@ def save(path: str, name: str, graph: str | None) -> None:
         log = present_log(store, graph)
         saved = save_newest(store, graph, name) if log is None else save_stored(log, name)
     say(f"{graph}: savepoint {name!r} holds the state of {when(saved.taken_at)} ({size(saved.bytes)})")
-    if saved.shards:
-        say("going back to it will remove no rows from files; a savepoint that is made while the workers run can")
 
 
 @click.command()

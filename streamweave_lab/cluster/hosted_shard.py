@@ -29,6 +29,7 @@ from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.engine.start import open_shard
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.state.file_errors import is_outage
+from streamweave_lab.state.savepoints import has_savepoint
 from streamweave_lab.state.store import Checkpoint
 from streamweave_lab.state.transactional_store import TransactionalStore
 from streamweave_lab.status.combined import combine
@@ -208,10 +209,18 @@ class HostedShard:
         writer = ShardWriter(self._log, graph, self.number, epoch, outgoing)
         resumed = partial(resume_of_shard, last, graph, allow_changed=self._host.job.allow_changed)
         self.run = run = open_shard(graph, self.settings.config, writer, resumed, gate=gate, observer=self._host.report)
+        if run.checkpointer is not None:
+            run.checkpointer.commits.keep_journals(self._has_savepoints)
         scheduler_of(asyncio.get_running_loop()).slice_seconds = _SLICE_SECONDS
         self._problem = self._ending = None
         run.on_end(self.changed.set)
         return _Opened(run, writer, outgoing, blocks)
+
+    def _has_savepoints(self) -> bool:
+        """Return whether the graph may have a savepoint. Sinks ask this rarely, in their threads."""
+        with suppress(StateError):
+            return has_savepoint(self._host.store, self._log.graph)
+        return True
 
     def _reaches(self) -> Reaches:
         """Return how far the shards have come. Without a coordinator, none waits for another."""

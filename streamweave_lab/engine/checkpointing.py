@@ -158,10 +158,13 @@ class CheckpointScheduler:
                 raise NodeError(STORE, error) from error
 
     async def _save_before_handovers(self) -> None:
-        """Make a savepoint's state the newest before a sink removes what other writers have added since."""
+        """Make an older state the newest before a sink removes what other writers have added since."""
         run, sinks = self._run, [sink.node for sink in self._steps.sinks]
         way = run.resume_from and run.resume_from.way_back
-        if way and self._beginning is not None and any(sink._handover for sink in sinks):
+        handovers = [sink._handover for sink in sinks if sink._handover]
+        goes_back = handovers if way else any(each.goes_back for each in handovers)
+        # The state that a shard opens is the newest already.
+        if goes_back and self._beginning is not None and run.graph.cluster_run is None:
             kept = {sink.name: run.core.kept[sink.name] for sink in sinks if sink.name in run.core.kept}
             async with self._writing:
                 _check_gone_back(way, await self._save(Cut(run.name, 0, "start", self._beginning | kept, run.config)))
@@ -405,8 +408,9 @@ class CheckpointScheduler:
             self._run.failed("", NO_ITEM, error)
 
 
-def _check_gone_back(way: WayBack, first: Checkpointed) -> None:
+def _check_gone_back(way: WayBack | None, first: Checkpointed) -> None:
     """Remove no rows unless the savepoint's state is the newest: after a crash the later state would lack them."""
     if not first.committed:
-        said = f"the run cannot go back to savepoint {way.name!r}, and has changed nothing: {first.problem}"
+        to = "an older state" if way is None else f"savepoint {way.name!r}"
+        said = f"the run cannot go back to {to}, and has changed nothing: {first.problem}"
         raise NodeError(STORE, StateError(said))

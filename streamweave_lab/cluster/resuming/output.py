@@ -16,7 +16,8 @@ from streamweave_lab.cluster.resuming.finding import newest_of
 from streamweave_lab.cluster.resuming.whole_state import WholeState, snapshots_in
 from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
-from streamweave_lab.connectors.base.driver.handover import cut_back_to, handed_over
+from streamweave_lab.connectors.base.driver.handover import cut_back_to, handed_over, taken_back, writers_in
+from streamweave_lab.connectors.base.lineage import root_of
 from streamweave_lab.engine.going_back import Effect, stuck_before
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
@@ -44,13 +45,19 @@ def with_later_output(
         since = f"the rows that it has written since {state.told}"
         removes = f"removes {since}, and writes them again; copies that others have taken stay"
         states: _States
+        saved, last = _states_in(state, sink, graph), _states_in(newest, sink, graph)
         if is_journaled and sink._removes_rows() and not stuck:
             states, said = {}, removes
         elif sink.name in state.head.output and sink._can_undo and not stuck:
             states = cut_back_to(state.head.output[sink.name], after)
             said = removes
+        elif sink._removes_rows() and not stuck and _can_take_back(sink, saved, state):
+            states = taken_back(saved, _shards_in(state, sink), after, last.values())
+            roots = set(map(root_of, writers_in(saved.values())))
+            is_other_run = not roots.issuperset(map(root_of, writers_in(last.values())))
+            said = removes + ("; so do the rows of a run that began anew, which may be there twice" * is_other_run)
         else:
-            states = _continued(sink, newest, graph, after)
+            states = _continued(sink, newest, last, after)
             said = f"keeps {since}{_fate_of_next_rows(sink, skips=not states)}"
         for shard, each in states.items():
             if (part := snapshots.get(shard, {}).get(sink.name)) is not None:
@@ -72,19 +79,33 @@ def _shards_ran_after(store: Store | None, graph: str, checkpoint: int) -> bool:
     return isinstance(store, TransactionalStore) and store._newest_ids(graph)[1] > checkpoint
 
 
-def _continued(sink: DestinationSink, newest: WholeState, graph: Graph, after: list[int]) -> _States:
+def _states_in(state: WholeState, sink: DestinationSink, graph: Graph) -> dict[int, Any]:
+    """Return by shard the states of a sink that it can read."""
+    states = {}
+    if not users_hook(sink, ("snapshot", "restore")):  # else it has state of its own, which must go back
+        for shard in state.head.layout.get(sink.name, ()):
+            with suppress(StateError, KeyError):
+                part = snapshots_in(state.parts[shard], graph, [sink.name])[sink.name]
+                if part.state is not None and (part.marks.get("kind"), part.version) == (sink.kind, sink.state_version):
+                    states[shard] = part.state
+    return states
+
+
+def _shards_in(state: WholeState, sink: DestinationSink) -> list[int]:
+    """Return the shards on which a sink ran; none for one loop."""
+    return list(state.head.layout.get(sink.name, ())) if state.head.shards else []
+
+
+def _can_take_back(sink: DestinationSink, saved: _States, state: WholeState) -> bool:
+    is_whole = len(saved) == len(state.head.layout[sink.name])
+    return is_whole and bool(writers_in(saved.values())) and not users_hook(sink, ("on_shard", "on_epoch"))
+
+
+def _continued(sink: DestinationSink, newest: WholeState, states: _States, after: list[int]) -> _States:
     """Return the states with which a sink goes on after all its rows; none if they are not known."""
-    before, states = newest.head.layout.get(sink.name, ()), {}
-    if users_hook(sink, ("snapshot", "restore")):  # it has state of its own, which must go back
+    if len(states) < len(newest.head.layout.get(sink.name, ())) or not states:
         return {}
-    for shard in before:
-        with suppress(StateError, KeyError):
-            last = snapshots_in(newest.parts[shard], graph, [sink.name])[sink.name]
-            if last.state is not None and (last.marks.get("kind"), last.version) == (sink.kind, sink.state_version):
-                states[shard] = last.state
-    if len(states) < len(before) or not states:
-        return {}
-    shards = list(before) if newest.head.shards else []
+    shards = _shards_in(newest, sink)
     return states if shards == after else handed_over(sink, states, shards, after, ())
 
 

@@ -46,7 +46,7 @@ class Head:
     """By shard: the id that its checkpoint had when it was written."""
     blocks: Sequence[StoredBlock] = ()
     output: Mapping[str, Any] = field(default_factory=dict)
-    """By sink: how much it had written, if that is known and can be returned to."""
+    """By sink: the lengths of its files, which savepoints from before the sinks' journals on shards have."""
     taken_at: float = field(default_factory=SYSTEM_CLOCK.wall)
 
     def as_checkpoint(self, graph: str) -> Checkpoint:

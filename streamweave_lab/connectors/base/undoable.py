@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from streamweave_lab.connectors.base.destination import Pending, Written
+from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack
 
 Mark = dict[str, Any]
 """Says how much a run has written. It has no key "first", by which the state of a sink on a shard is known."""
@@ -42,6 +43,18 @@ class Undoable(ABC):
 
         A crash at any step leaves enough to do it again.
         """
+
+    @abstractmethod
+    def take_back(self, given_up: GivenUp) -> TakenBack:
+        """Remove the rows from after a state, also those of shards, and let their writers add no more.
+
+        Each shard calls this instead of all others but `close`, before it writes. Others may be writing already. A
+        crash at any step leaves enough to do it again, and a second call changes nothing.
+        """
+
+    def check_taking_back(self, mark: Mark) -> None:
+        """Raise an exception if `take_back` could not return to this mark. This changes nothing."""
+        self.check(mark)
 
     @abstractmethod
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import json
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import date, datetime
 from decimal import Decimal
@@ -16,6 +16,7 @@ from uuid import UUID, uuid4
 
 from streamweave_lab.connectors.base.destination import Pending, Written, begun_anew
 from streamweave_lab.connectors.base.json_values import fields_of, values_of, with_types
+from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.plain_values import PLAIN_TYPES
 from streamweave_lab.state.transactional_store import Database
@@ -68,7 +69,9 @@ class TableDestination(ABC, Generic[D]):
     `name` is the same for all spellings of the table's name. Methods that take `db` work in its open transaction.
     """
 
-    def __init__(self, sink: TableSink, database: object, name: str) -> None:
+    def __init__(self, sink: TableSink, database: object, name: str, *, may_go_back: bool) -> None:
+        self._notes_rows = may_go_back and not sink.key
+        """Whether `write` keeps a journal of its rows."""
         self.sink, self._database, self._name = sink, database, name
         self.where = f"table {sink.table!r} of {database}"
         self.types = sink.columns
@@ -208,28 +211,63 @@ class TableDestination(ABC, Generic[D]):
     def write(self, pending: Pending) -> Written:
         """Write the rows that are not in the table yet, and count them in the same transaction."""
         with self._transaction() as db:
-            commits, writer = self._commits_of(db, pending.writer), pending.writer
-            # This locks the writer's line, so two workers with the same checkpoint take turns.
-            db.execute(
-                f"INSERT INTO {commits} VALUES (?, ?, NULL, '[]', 0) ON CONFLICT (writer) DO UPDATE SET sink = ?",
-                (writer, self._identity, self._identity),
-            )
-            query = f"SELECT written, refused, outdated FROM {commits} WHERE writer = ?"
-            count, errors, outdated = db.execute(query, (writer,)).fetchone()
-            if outdated:
-                raise begun_anew(self.sink, self.where)
-            if count is None and not pending.begun:
-                self.begin(db, writer)
-            count, numbers = count or 0, range(pending.first, pending.end)
-            refused: dict[int, Exception] = {n: ValueError(why) for n, why in json.loads(errors) if n in numbers}
-            if count > pending.end:
-                ahead = f"{self.where} has the rows of a later checkpoint already; no rows were added"
-                return Written(refused, [ahead])
-            if pending.layout is not None and (pending.rows or self.can_prepare(pending.layout)):
-                refused |= self.insert(db, self.prepare(db, pending.layout), pending, count)
-            errors = json.dumps([(n, str(error)) for n, error in refused.items()])
-            db.execute(f"UPDATE {commits} SET written = ?, refused = ? WHERE writer = ?", (pending.end, errors, writer))
+            return self._write_in(db, pending)
+
+    def _write_in(self, db: D, pending: Pending) -> Written:
+        commits, writer = self._commits_of(db, pending.writer), pending.writer
+        # This locks the writer's line, so two workers with the same checkpoint take turns.
+        db.execute(
+            f"INSERT INTO {commits} VALUES (?, ?, NULL, '[]', 0) ON CONFLICT (writer) DO UPDATE SET sink = ?",
+            (writer, self._identity, self._identity),
+        )
+        query = f"SELECT written, refused, outdated FROM {commits} WHERE writer = ?"
+        count, errors, outdated = db.execute(query, (writer,)).fetchone()
+        if outdated:
+            raise begun_anew(self.sink, self.where)
+        if count is None and not pending.begun:
+            self.begin(db, writer)
+        count, numbers = count or 0, range(pending.first, pending.end)
+        refused: dict[int, Exception] = {n: ValueError(why) for n, why in json.loads(errors) if n in numbers}
+        if count > pending.end:
+            ahead = f"{self.where} has the rows of a later checkpoint already; no rows were added"
+            return Written(refused, [ahead])
+        if pending.layout is not None and (pending.rows or self.can_prepare(pending.layout)):
+            insert = self.prepare(db, pending.layout)
+            is_noted = self._notes_rows and pending.rows and count < pending.end
+            refused |= (self._insert_noted if is_noted else self.insert)(db, insert, pending, count)
+        errors = json.dumps([(n, str(error)) for n, error in refused.items()])
+        db.execute(f"UPDATE {commits} SET written = ?, refused = ? WHERE writer = ?", (pending.end, errors, writer))
         return Written(refused, self.lacks(pending.first - count))
+
+    # --- Going back ---
+
+    def take_back(self, given_up: GivenUp) -> TakenBack:
+        """Remove the rows of the state's shards from after it, and those of all later writers, in one transaction."""
+        saved = [Pending(**state) for _, state in given_up.states if "first" in state]
+        rows, kept, refused = 0, list[str](), list[Any]()
+        with self._transaction() as db:
+            commits = self._commits_of(db, saved[0].writer if saved else "")
+            journaled = self._lock_journal(db)
+            counts = dict(db.execute(f"SELECT writer, coalesce(written, 0) FROM {commits}").fetchall())
+            ends = {pending.writer: pending.end for pending in saved}
+            for pending in saved:
+                if counts.get(pending.writer, 0) < pending.end and pending.rows:
+                    refused += self._write_owed(db, pending)
+            for writer, end in (ends | dict.fromkeys(given_up.later([*counts, *journaled]), 0)).items():
+                # First, because this waits for a stale worker that is writing.
+                fence = f"UPDATE {commits} SET outdated = 1 WHERE writer = ? RETURNING coalesce(written, 0)"
+                written = sum(count for (count,) in db.execute(fence, (writer,)).fetchall())
+                if writer not in ends or written > end:
+                    taken = self._remove_rows(db, writer, end)
+                    rows, kept = rows + taken.rows, [*kept, *taken.kept]
+                    db.execute(f"UPDATE {commits} SET written = ? WHERE writer = ?", (end, writer))
+        return TakenBack(rows, kept, refused)
+
+    def _write_owed(self, db: D, pending: Pending) -> list[Any]:
+        """Write rows that a crash has left in a checkpoint. Return the refused items, each with the reason."""
+        self.restore(pending)
+        refused = self._write_in(db, pending._replace(begun=True)).refused
+        return [[self.item(row), str(refused[number])] for number, row in pending.since(0) if number in refused]
 
     def lacks(self, rows: int) -> list[str]:
         """Return a warning if the database has counted so many `rows` less than the run."""
@@ -260,6 +298,18 @@ class TableDestination(ABC, Generic[D]):
 
     def _give_up_part(self, db: D) -> None:
         """Undo and release the savepoint `part` after an error, if the transaction may still be committed."""
+
+    @abstractmethod
+    def _insert_noted(self, db: D, insert: Insert, pending: Pending, since: int) -> dict[int, Exception]:
+        """As `insert`, and note the rows in the journal."""
+
+    @abstractmethod
+    def _lock_journal(self, db: D) -> Iterable[str]:
+        """Wait for other shards that take rows back. Return the writers that the journal knows."""
+
+    @abstractmethod
+    def _remove_rows(self, db: D, writer: str, since: int) -> TakenBack:
+        """Delete the rows of a writer from the number `since` on; with 0 all, also of a writer on one loop."""
 
     @abstractmethod
     def _cell(self, value: Any) -> Any:

@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-import csv
-import sqlite3
-from contextlib import closing
-
 import pytest
 from click.testing import CliRunner
 
@@ -13,7 +9,6 @@ import streamweave_lab as sw
 from streamweave_lab.cli.main import main
 from streamweave_lab.cluster.resuming import backups
 from streamweave_lab.cluster.resuming.whole_state import delete_copy
-from streamweave_lab.connectors import CSVFile, SQLiteTable
 from streamweave_lab.connectors.files.write.lines.lengths import cut_back, lengths_of
 from streamweave_lab.engine.checkpointing import CheckpointScheduler
 from streamweave_lab.errors import StateError
@@ -71,29 +66,6 @@ def test_workers_go_back_to_a_savepoint_of_one_loop(site):
     assert site.rows() == site.expected()
 
 
-@LONG
-@pytest.mark.parametrize("shards", [0, 2, 3])
-@pytest.mark.parametrize("kind", ["table", "csv"])
-def test_a_sink_that_cannot_remove_rows_says_so_and_skips_none(site, kind, shards):
-    def graph(*after):
-        table = SQLiteTable("out", site.folder / "out.db", "rows")
-        return site.graph(after=after, sink=table if kind == "table" else CSVFile("out", site.folder / "out.csv"))
-
-    ask(site.work(site.start(graph(), 2)), "savepoint", "before")
-    site.shift(graph(wrong()), allow_changed=True)
-    back = site.work(site.start(graph(), shards, resume="before"))
-    assert ask(back, "drain").complete
-    assert any("out keeps" in each and "twice" in each for each in said(back, "sink.going_back"))
-    if kind == "table":
-        with closing(sqlite3.connect(site.folder / "out.db")) as db:
-            rows = db.execute("SELECT word, count FROM rows").fetchall()
-    else:
-        tables = (csv.DictReader(file.read_text().splitlines()) for file in site.folder.glob("out*.csv"))
-        rows = [(row["word"], int(row["count"])) for table in tables for row in table]
-    assert sorted(row for row in rows if row[1] > 0) == site.expected()
-    assert len(rows) == len(site.words) + 10
-
-
 def test_a_file_that_was_replaced_since_the_savepoint_is_not_cut(tmp_path):
     old, new = tmp_path / "old", tmp_path / "new"
     old.write_text("a\n")
@@ -117,9 +89,8 @@ def test_a_damaged_commit_takes_all_shards_back_to_the_newest_intact_state(site,
     run = site.shift(shards=shards)
     assert "from the state that the shards had at" in (started := said(run, "run.started")[0])
     assert "is damaged" in started
-    assert "twice" in said(run, "sink.going_back")[0]
-    assert sorted(set(site.rows())) == site.expected()
-    assert len(site.rows()) == len(site.words) + 10
+    assert "out removes" in said(run, "sink.going_back")[0]
+    assert site.rows() == site.expected()
 
 
 def test_a_commit_that_is_damaged_after_a_suspend_costs_no_work(site):
@@ -175,15 +146,15 @@ def test_a_backup_is_made_only_if_something_was_committed_and_few_are_kept(site)
 
 
 @LONG
-def test_the_command_saves_the_state_of_workers_that_have_ended_and_going_back_to_it_loses_no_row(site):
+def test_the_command_saves_the_state_of_workers_that_have_ended_and_going_back_to_it_leaves_each_row_once(site):
     def command(verb):
         return CliRunner().invoke(main, ["checkpoints", verb, str(site.store.path), "before"]).output
 
     run = site.work(site.start(shards=2))
     assert "ask that run with `streamweave-lab savepoint before`" in command("save")
     ask(run, "suspend")
-    assert "will remove no rows" in command("save")
+    assert "holds the state" in command("save")
     site.shift(site.graph(after=[wrong()]), allow_changed=True)
     assert "--resume before" in command("restore")
-    assert any("there twice" in each for each in said(site.shift(resume="before"), "sink.going_back"))
-    assert [row for row in site.rows() if row[1] > 0] == site.expected()
+    assert any("out removes" in each for each in said(site.shift(resume="before"), "sink.going_back"))
+    assert site.rows() == site.expected()

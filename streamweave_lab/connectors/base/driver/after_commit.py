@@ -19,6 +19,7 @@ from streamweave_lab.connectors.base.destination import (
 from streamweave_lab.connectors.base.driver import common
 from streamweave_lab.connectors.base.driver.common import Driver
 from streamweave_lab.connectors.base.driver.waiting_rows import WriteSize
+from streamweave_lab.connectors.base.lineage import new_writer
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import how_many
 
@@ -32,6 +33,7 @@ class AfterCommit(Driver):
     def __init__(self, sink: DestinationSink, destination: Destination) -> None:
         size = WriteSize(first=1_000, most=common.MOST_KEPT // 2, seconds=1.0, growth=50)
         super().__init__(sink, destination, size, is_quick=False)
+        self._waiting.writer = new_writer(sink)
         self._snapshot_end = 0
         """The rows before this number are in a snapshot."""
         self._ask_at = inf

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from pathlib import Path
 from tempfile import mkdtemp
 
 from streamweave_lab.connectors.files.write.file_names import check_no_lines
+from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.state.system_files import patiently, sync_folder
 
 
@@ -47,6 +48,8 @@ class Counts:
             if mode == "new" and (problem := next(filter(None, map(check_no_lines, old)), "")):
                 bin_.rmdir()
                 raise FileExistsError(problem)
+            if mode != "append":
+                Ledger(self._path).move_to(bin_)
             for file in [*self._of_others(writer), *old]:
                 with suppress(FileNotFoundError):
                     patiently(file.rename, bin_ / file.name)
@@ -58,6 +61,11 @@ class Counts:
             while each.exists():
                 with suppress(FileNotFoundError):
                     shutil.rmtree(each)
+
+    def end(self, writers: Collection[str], successor: str) -> None:
+        """Let these writers write no more, if one of them is the last to have begun here."""
+        if not self.read().keys().isdisjoint(writers):
+            self.begin(successor, "append", list)
 
     def _of_others(self, writer: str) -> list[Path]:
         return [file for _, other, file in self._files() if other != writer]

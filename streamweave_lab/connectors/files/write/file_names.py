@@ -56,6 +56,12 @@ def orphans(path: Path, shard: int | None, shards: Collection[int]) -> list[Path
     return [file for file, owner in files_by_shard(path).items() if owner not in present]
 
 
+def shards_with_notes(path: Path) -> list[int]:
+    """Return the shards that have kept hidden notes next to `path`, also if they have no finished file."""
+    pattern = re.compile(rf"\.{re.escape(_stem(path))}\.shard-(\d+){re.escape(_suffix(path))}\.commits")
+    return sorted(int(match[1]) for file in path.parent.iterdir() if (match := pattern.fullmatch(file.name)))
+
+
 def check_no_lines(file: Path) -> str:
     """Return a message if a file that should be new has content, or ""."""
     size = file.stat().st_size if file.is_file() else 0

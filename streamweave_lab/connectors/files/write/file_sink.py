@@ -3,20 +3,28 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from copy import copy
 from pathlib import Path
 from typing import Self
 
 from streamweave_lab.connectors.base.checks import check_folder, folder_for
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
+from streamweave_lab.connectors.base.lineage import TakenBack
 from streamweave_lab.connectors.base.output_paths import Mode, check_mode_and_limits, local_path
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
-from streamweave_lab.connectors.files.write.file_names import check_no_lines, file_of_shard, files_by_shard, orphans
+from streamweave_lab.connectors.files.write.file_names import (
+    check_no_lines,
+    file_of_shard,
+    files_by_shard,
+    orphans,
+    shards_with_notes,
+)
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement
+from streamweave_lab.state.file_errors import explain_errors
 
 
 class FileSink(DestinationSink):
@@ -57,6 +65,17 @@ class FileSink(DestinationSink):
         whole = self.path if self._shard is None else self._whole
         former.path, former._shard = whole if shard is None else file_of_shard(whole, shard), shard
         return former
+
+    def _take_back_with(self, take_back: Callable[[Self], TakenBack]) -> TakenBack:
+        """Take back this shard's files. The first shard also does that for those on which the sink does not run now."""
+        sinks = [self]
+        with explain_errors(self._full_path(), "written"):
+            present = self._placement.shards if self._placement and self._shard is not None else ()
+            if self._shard == min(present, default=None):
+                shards = (None, *shards_with_notes(self._as_it_was_on(None)._full_path()))
+                sinks += [self._as_it_was_on(each) for each in shards if each != self._shard and each not in present]
+            results = [*map(take_back, sinks)]
+        return TakenBack(sum(each.rows for each in results), [why for each in results for why in each.kept])
 
     def _check_before_replacing(self) -> None:
         self._check_mode()

@@ -7,6 +7,7 @@ again, so no lock is needed, and no file is ever shortened or renamed.
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from pathlib import Path
 from typing import IO
 
@@ -30,8 +31,10 @@ class PieceWriter:
             raise begun_anew(self._sink, self._path)
         return counts.get(self._writer, 0) >= number
 
-    def write(self, number: int, place: Path, offset: int, data: bytes) -> bool:
-        """Write a piece durably. Return False instead if that would leave a gap or change a byte."""
+    def write(
+        self, number: int, place: Path, offset: int, data: bytes, before: Callable[[IO[bytes]], object] = bool
+    ) -> bool:
+        """Call `before`, and write a piece durably. Return False instead if that would leave a gap or change a byte."""
         with explain_errors(place, "written"):
             with _open(place) as file:
                 fits = _fits(file, offset, data)
@@ -39,6 +42,7 @@ class PieceWriter:
                     return True
                 if not fits:
                     return False
+                before(file)
                 _write_at(file, offset, data)
             if not offset:
                 sync_folder(place.parent)

@@ -14,9 +14,12 @@ from typing import Any
 
 import psycopg
 
+from streamweave_lab.connectors.base.destination import Pending
+from streamweave_lab.connectors.base.lineage import TakenBack
 from streamweave_lab.connectors.sql.destination import BOOKKEEPING, COMMITS, REPLACED, Row, TableDestination, TableSink
 from streamweave_lab.connectors.sql.postgres import cells
 from streamweave_lab.connectors.sql.postgres.fitting import fitted, loss_in
+from streamweave_lab.connectors.sql.postgres.journal import Journal
 from streamweave_lab.connectors.sql.postgres.rights import Needs, lacking, may_in_schema
 from streamweave_lab.connectors.sql.postgres.target import Target, look_up
 from streamweave_lab.connectors.sql.statements import listed, on_conflict, quote
@@ -29,6 +32,7 @@ _ROWS_AT_ONCE = 2_000
 _REFUSALS = ("21", "22", "23", "42601", "44", "54", "P0")
 """SQLSTATEs: a key twice, a value, a constraint, a value's syntax, a view's check, a size, a trigger's exception."""
 _TO_CHANGE = "SELECT, INSERT, UPDATE"
+_WRITES_BETWEEN_CLEANUPS = 100
 
 
 class PostgresDestination(TableDestination[Statements]):
@@ -40,8 +44,11 @@ class PostgresDestination(TableDestination[Statements]):
     target: Target
     """The table, as the open transaction has found it."""
 
-    def __init__(self, sink: TableSink, session: Session) -> None:
-        super().__init__(sink, session.where, sink.table.split(".", 1)[-1])
+    def __init__(self, sink: TableSink, session: Session, *, may_go_back: bool = False) -> None:
+        super().__init__(sink, session.where, sink.table.split(".", 1)[-1], may_go_back=may_go_back)
+        self._may_journal: bool | None = None
+        """Whether the role has the rights for a journal, which shards can do without."""
+        self._noted = 0
         self._session = copy(session)
         self._fitting: tuple[Target, tuple[str, ...]] | None = None
         """The table and the columns that were last found to fit."""
@@ -235,6 +242,43 @@ class PostgresDestination(TableDestination[Statements]):
             self._may_copy = False
             self._needs_kinds = True  # another process may have made the rows
             yield db
+
+    def _insert_noted(self, db: Statements, insert: Any, pending: Pending, since: int) -> dict[int, Exception]:
+        if not self._has_journal(db):
+            return self.insert(db, insert, pending, since)
+        journal = Journal(self.target, pending.writer)
+        journal.enter(db, max(since, pending.first))
+        self._noted += 1
+        if self._noted % _WRITES_BETWEEN_CLEANUPS == 0:
+            journal.forget_old_writes(db, self.sink._has_savepoints)
+
+        def insert_and_note(first: int, rows: list[Row]) -> None:
+            journal.note(db, self.target, first, first, len(rows), insert(first, rows))
+
+        return self.insert(db, insert_and_note, pending, since)
+
+    def _has_journal(self, db: Statements) -> bool:
+        """Create the journal if the role may use one, and return whether it may."""
+        if self._may_journal is None:
+            Journal.add_needs(needs := Needs(db, self.target), self.target)
+            self._may_journal = needs.are_met
+        if self._may_journal:
+            Journal.create(db, self.target)
+        return self._may_journal
+
+    def _lock_journal(self, db: Statements) -> list[str]:
+        db.execute("SELECT pg_advisory_xact_lock(hashtext(?))", (f"streamweave_lab back {self.target.sql}",))
+        return Journal(self.target, "").writers(db) if self._has_journal(db) else []
+
+    def _remove_rows(self, db: Statements, writer: str, since: int) -> TakenBack:
+        if not self._has_journal(db):
+            return TakenBack(0, [f"the role lacks the rights to delete from {self.where} and to keep a journal"])
+        journal = Journal(self.target, writer)
+        kept = [] if journal.end(db, since) else [f"the journal of {self.where} does not know them all"]
+        later = journal.go_back(db, self.target, since, keep=False)
+        if left := later.sent - later.deleted:
+            kept.append(f"other programs, a view or a trigger have changed or taken {left} of them in {self.where}")
+        return TakenBack(later.deleted, kept)
 
     def _commits_of(self, db: Statements, writer: str) -> str:
         if not self._commits:  # 769be4a counted in the first schema of the search path

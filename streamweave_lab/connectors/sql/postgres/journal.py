@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import NamedTuple
 from uuid import uuid4
 
@@ -123,6 +124,38 @@ class Journal:
             WHERE writer = ?""",
             (self._writer, 0 if keeps_all else snapshot - SNAPSHOTS_KEPT, snapshot, self._writer),
         )
+
+    # --- Shards, whose snapshots are numbered by how many rows they had written ---
+
+    def enter(self, db: Database, first: int) -> None:
+        """Note that a shard writes the rows from the number `first` on."""
+        db.execute(
+            f"INSERT INTO {self._runs} VALUES (?, '', 0, -1, ?, now()) ON CONFLICT (writer) DO UPDATE SET seen = now()",
+            (self._writer, first),
+        )
+
+    def forget_old_writes(self, db: Database, keeps_all: Callable[[], bool]) -> None:
+        """Forget all but the last writes of a shard, unless it `keeps_all`."""
+        query = f"SELECT snapshot FROM {self._writes} WHERE writer = ? ORDER BY snapshot DESC LIMIT 1 OFFSET ?"
+        oldest = db.execute(query, (self._writer, SNAPSHOTS_KEPT)).fetchone()
+        if oldest is not None and not keeps_all():
+            db.execute(f"DELETE FROM {self._writes} WHERE writer = ? AND snapshot < ?", (self._writer, *oldest))
+            db.execute(f"UPDATE {self._runs} SET oldest = ? WHERE writer = ?", (*oldest, self._writer))
+
+    def writers(self, db: Database) -> list[str]:
+        """Return the writers of all tables in the schema."""
+        return [writer for (writer,) in db.execute(f"SELECT writer FROM {self._runs}").fetchall()]
+
+    def end(self, db: Database, snapshot: int) -> bool:
+        """Let the writer's run write no more. Return whether all its rows after `snapshot` are known."""
+        query = f"UPDATE {self._runs} SET run = '' WHERE writer = ? RETURNING oldest"
+        found = db.execute(query, (self._writer,)).fetchone()
+        return not snapshot if found is None else bool(found[0] <= snapshot)
+
+    @staticmethod
+    def create(db: Database, target: Target) -> None:
+        """Create the tables of the journal, unless they exist."""
+        target.create_bookkeeping(db, _TABLES)
 
     def go_back(self, db: Database, target: Target, snapshot: int, *, keep: bool) -> Later:
         """Delete or `keep` the rows that were written after `snapshot`. This reads the whole table if there are any."""

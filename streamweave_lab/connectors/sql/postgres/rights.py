@@ -56,6 +56,11 @@ class Needs:
         for (name,) in self._db.execute(_SEQUENCES, (self._target.oid, list(columns))).fetchall():
             self._add(f"SEQUENCE {name}", ["USAGE"])
 
+    @property
+    def are_met(self) -> bool:
+        """Whether the role has all rights that were noted."""
+        return not self._lacking
+
     def check(self, sink: object, where: str) -> None:
         """Raise StateError with the GRANTs that are needed, if there are any."""
         if self._lacking:

@@ -10,6 +10,7 @@ from streamweave_lab.connectors.base.checks import check_table
 from streamweave_lab.connectors.base.destination import Destination
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.connectors.base.json_values import with_types
+from streamweave_lab.connectors.base.lineage import may_go_back, new_writer
 from streamweave_lab.extras import needing
 
 if TYPE_CHECKING:
@@ -80,7 +81,7 @@ class PostgresTable(DestinationSink):
     def _table_of_server(self) -> PostgresDestination:
         from streamweave_lab.connectors.sql.postgres.destination import PostgresDestination  # needs the extra
 
-        return PostgresDestination(self, self._session)
+        return PostgresDestination(self, self._session, may_go_back=may_go_back(self))
 
     def _check_before_replacing(self) -> None:
         if self.mode == "new":
@@ -96,7 +97,7 @@ class PostgresTable(DestinationSink):
     def _undoable(self, destination: PostgresDestination) -> Undoable:
         from streamweave_lab.connectors.sql.postgres.undoable import PostgresUndoable  # needs the extra
 
-        return PostgresUndoable(destination, can_resume=self._link is None or self._link.has_store)
+        return PostgresUndoable(destination, new_writer(self), can_resume=self._link is None or self._link.has_store)
 
 
 __all__ = ["PostgresTable"]

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
-from uuid import uuid4
 
 from streamweave_lab.connectors.base.destination import Pending, Written
+from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack
 from streamweave_lab.connectors.base.undoable import Mark, Undoable
 from streamweave_lab.connectors.sql.destination import Row
 from streamweave_lab.connectors.sql.postgres import old_journal
@@ -44,11 +44,11 @@ class PostgresUndoable(Undoable):
 
     is_quick = False
 
-    def __init__(self, destination: PostgresDestination, *, can_resume: bool) -> None:
+    def __init__(self, destination: PostgresDestination, writer: str, *, can_resume: bool) -> None:
         self._destination, self._sink = destination, destination.sink
         self._needs_journal = can_resume and not self._sink.key
         self._journal: Journal | None = None
-        self._writer, self._snapshot = uuid4().hex, 0
+        self._writer, self._snapshot = writer, 0
         self._replacement: dict[str, str] = {}
         self._doubt: _Doubt | None = None
 
@@ -97,6 +97,12 @@ class PostgresUndoable(Undoable):
             if not keep:
                 self._report_left(later, are_replaced=self._replacement.get("replaced") != mark.get("replaced"))
         return later.sent if keep else later.deleted
+
+    def take_back(self, given_up: GivenUp) -> TakenBack:
+        """See `Undoable`."""
+        rows = sum(self.go_back(state, keep=False) for _, state in given_up.states if "first" not in state)
+        taken = self._destination.take_back(given_up)
+        return taken._replace(rows=taken.rows + rows)
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
         """Write the rows that an earlier attempt has not written, in one transaction."""

@@ -11,11 +11,19 @@ from itertools import chain
 from pathlib import Path
 from typing import Any
 
+from streamweave_lab.connectors.base.destination import Pending
 from streamweave_lab.connectors.base.json_values import to_jsonable
+from streamweave_lab.connectors.base.lineage import TakenBack
 from streamweave_lab.connectors.sql.destination import BOOKKEEPING, COMMITS, Insert, Row, TableDestination, TableSink
 from streamweave_lab.connectors.sql.sqlite.checks import is_misfit, misfit_message, open_unchanged, try_columns
 from streamweave_lab.connectors.sql.sqlite.journal import Journal
-from streamweave_lab.connectors.sql.sqlite.statements import create_table, exists, has_rows, insert_statement
+from streamweave_lab.connectors.sql.sqlite.statements import (
+    create_table,
+    exists,
+    has_rows,
+    insert_statement,
+    takes_triggers,
+)
 from streamweave_lab.connectors.sql.sqlite.transactions import connect
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explain_errors
@@ -32,8 +40,8 @@ _ROW_ERRORS = (
 class SQLiteDestination(TableDestination[sqlite3.Connection]):
     """Opens the database for each write, so it holds no lock in between, and finds a file that was replaced."""
 
-    def __init__(self, sink: TableSink, path: Path) -> None:
-        super().__init__(sink, path, sink.table.lower())
+    def __init__(self, sink: TableSink, path: Path, *, may_go_back: bool = False) -> None:
+        super().__init__(sink, path, sink.table.lower(), may_go_back=may_go_back)
         self.path = path
 
     def check(self) -> None:
@@ -69,6 +77,23 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
             if not is_misfit(error):
                 raise
             raise StateError(f"{self.sink!r}: {misfit_message(self.path, self.sink.table, error)}") from None
+
+    def _insert_noted(
+        self, db: sqlite3.Connection, insert: Insert, pending: Pending, since: int
+    ) -> dict[int, Exception]:
+        if not takes_triggers(db, self.sink.table):
+            return self.insert(db, insert, pending, since)
+        journal = Journal(db, self.sink.table)
+        journal.keeps_all = self.sink._has_savepoints
+        with journal.noting(pending.writer, max(since, pending.first), pending.end):
+            return self.insert(db, insert, pending, since)
+
+    def _lock_journal(self, db: sqlite3.Connection) -> list[str]:
+        return Journal(db, self.sink.table).writers()
+
+    def _remove_rows(self, db: sqlite3.Connection, writer: str, since: int) -> TakenBack:
+        rows, are_all = Journal(db, self.sink.table).take_back(writer, since)
+        return TakenBack(rows, [] if are_all else [f"the journal of {self.where} does not know them all"])
 
     def _cell(self, value: Any) -> Any:
         if type(value) is bytes:

@@ -5,7 +5,8 @@ from __future__ import annotations
 
 import sqlite3
 from bisect import bisect_left
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from math import inf
 from operator import itemgetter
 from typing import Literal
@@ -22,10 +23,17 @@ _SNAPSHOTS_KEPT = 1_000
 """How many snapshots with new rows a run can go back to."""
 _CLEANUP_EVERY = 100
 """After how many such snapshots to stop recording deletions that no longer matter."""
+_ROWS_BETWEEN_CLEANUPS = 1_000
+"""The same for a shard, which counts rows."""
 _WRITERS_KEPT = 10
 """How many runs of a table are remembered. A resumed run does not count as another one."""
+_SHARDS_KEPT = 640
+"""How many writers on shards are remembered."""
+_ON_A_SHARD = -1
+"""The `since` of such a writer. Its snapshots are numbered by how many rows it had written."""
 _NO_ROWS = (0, -1)
 """The range of a snapshot whose rows were all deleted. It shows that the database knows the snapshot."""
+_LATER = f"FROM {JOURNAL} WHERE writer = ? AND sequence > ?"
 
 Mismatch = Literal["", "different", "older", "newer", "rebuilt"]
 """How a database differs from that of the checkpoint: it does not know the run, is an older copy, was begun after the
@@ -65,10 +73,12 @@ class Journal:
         """
         self._create_tables()
         self._db.execute(f"INSERT OR IGNORE INTO {WRITERS} VALUES (?, ?, ?)", (self.writer, self._name, since))
-        old = f"SELECT writer FROM {WRITERS} WHERE name = ? ORDER BY rowid DESC LIMIT -1 OFFSET {_WRITERS_KEPT}"
-        for (writer,) in self._db.execute(old, (self._name,)).fetchall():
+        alike = f"SELECT writer FROM {WRITERS} WHERE name = ? AND (since < 0) = ? ORDER BY rowid DESC LIMIT -1 OFFSET ?"
+        kept = _SHARDS_KEPT if since == _ON_A_SHARD else _WRITERS_KEPT
+        old = self._db.execute(alike, (self._name, since == _ON_A_SHARD, kept)).fetchall()
+        if old and not self.keeps_all():
             for table in (JOURNAL, WRITERS):
-                self._db.execute(f"DELETE FROM {table} WHERE writer = ?", (writer,))
+                self._db.executemany(f"DELETE FROM {table} WHERE writer = ?", old)
         self._ignore_old_deletions()
 
     def _create_tables(self) -> None:
@@ -151,10 +161,7 @@ class Journal:
         since = self._since(writer)
         mismatch: Mismatch = "different" if registered and since is None else self._compare(writer, sequence, since)
         self.writer, self.sequence = writer, sequence
-        later, arguments = f"FROM {JOURNAL} WHERE writer = ? AND sequence > ?", (writer, sequence)
-        ranges = merge_ranges(
-            self._db.execute(f"SELECT first, last {later} AND last >= first ORDER BY 1, 2", arguments).fetchall()
-        )
+        later, arguments, ranges = _LATER, (writer, sequence), self._ranges_after(writer, sequence)
         if keep:  # they stay in the journal, as rows from before the next snapshot
             self.sequence = self._db.execute(f"SELECT max(sequence) {later}", arguments).fetchone()[0] or sequence
             rows = sum(last - first + 1 for first, last in ranges)
@@ -166,6 +173,50 @@ class Journal:
         if sequence and mismatch:
             self._add(writer, sequence, *_NO_ROWS)  # so that the next resume finds the snapshot here
         return mismatch, rows
+
+    # --- Shards ---
+
+    @contextmanager
+    def noting(self, writer: str, first: int, end: int) -> Iterator[None]:
+        """Record the rows from the number `first` to before `end`, which a shard writes in this block."""
+        self.writer = writer
+        if not exists(self._db, WRITERS) or self._since(writer) is None:
+            self.create(since=_ON_A_SHARD)
+            self._add(writer, first, *_NO_ROWS)
+        self._deletions.start()
+        self._remove_deleted()
+        before = self._last_row()
+        yield
+        self._add(writer, end, before + 1, self._last_row())
+        self._deletions.include_from(before + 1)
+        if first // _ROWS_BETWEEN_CLEANUPS < end // _ROWS_BETWEEN_CLEANUPS:
+            self._forget_old_writes()
+
+    def _forget_old_writes(self) -> None:
+        query = f"SELECT sequence FROM {JOURNAL} WHERE writer = ? ORDER BY sequence DESC LIMIT 1 OFFSET ?"
+        oldest = self._db.execute(query, (self.writer, _SNAPSHOTS_KEPT)).fetchone()
+        if oldest is not None and not self.keeps_all():
+            self._db.execute(f"DELETE FROM {JOURNAL} WHERE writer = ? AND sequence < ?", (self.writer, *oldest))
+            self._ignore_old_deletions()
+
+    def writers(self) -> list[str]:
+        """Return the writers of the table."""
+        self._create_tables()
+        return [name for (name,) in self._db.execute(f"SELECT writer FROM {WRITERS} WHERE name = ?", (self._name,))]
+
+    def take_back(self, writer: str, sequence: int) -> tuple[int, bool]:
+        """Delete what `writer` wrote after snapshot `sequence`. Return the number, and False if rows may be left."""
+        self._remove_deleted()
+        (oldest,) = self._db.execute(f"SELECT min(sequence) FROM {JOURNAL} WHERE writer = ?", (writer,)).fetchone()
+        is_known = oldest <= sequence + (self._since(writer) != _ON_A_SHARD) if oldest is not None else not sequence
+        ranges = self._ranges_after(writer, sequence)
+        self._db.execute(f"DELETE {_LATER}", (writer, sequence))
+        rows, are_all = self._delete(ranges, deletions_recorded=True)
+        return rows, are_all and is_known
+
+    def _ranges_after(self, writer: str, sequence: int) -> list[IdRange]:
+        query = f"SELECT first, last {_LATER} AND last >= first ORDER BY 1, 2"
+        return merge_ranges(self._db.execute(query, (writer, sequence)).fetchall())
 
     def _since(self, writer: str) -> int | None:
         row = self._db.execute(f"SELECT since FROM {WRITERS} WHERE writer = ?", (writer,)).fetchone()

@@ -15,6 +15,12 @@ def exists(db: sqlite3.Connection, name: str, kind: str = "table") -> bool:
     return db.execute(query, (kind, name)).fetchone() is not None
 
 
+def takes_triggers(db: sqlite3.Connection, table: str) -> bool:
+    """Return whether a table is neither a view nor virtual."""
+    query = "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ? COLLATE NOCASE AND rootpage > 0"
+    return db.execute(query, (table,)).fetchone() is not None
+
+
 def has_rows(db: sqlite3.Connection, table: str) -> bool:
     """Return whether the table exists and is not empty."""
     return exists(db, table) and db.execute(f"SELECT 1 FROM {quote(table)} LIMIT 1").fetchone() is not None

@@ -10,6 +10,7 @@ from streamweave_lab.connectors.base.checks import check_folder, check_table, fo
 from streamweave_lab.connectors.base.destination import Destination
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.connectors.base.json_values import with_types
+from streamweave_lab.connectors.base.lineage import may_go_back, new_writer
 from streamweave_lab.connectors.base.output_paths import local_path
 from streamweave_lab.connectors.sql.destination import rows_message
 from streamweave_lab.connectors.sql.sqlite.checks import check_empty, check_fits
@@ -96,7 +97,8 @@ class SQLiteTable(DestinationSink):
     def destination(self) -> Destination:
         """Return the table, without opening its database."""
         # A worker may have another working directory.
-        return SQLiteDestination(self, self._drawn_in / self.path if self._placement else self.path)
+        path = self._drawn_in / self.path if self._placement else self.path
+        return SQLiteDestination(self, path, may_go_back=may_go_back(self))
 
     def _check_before_replacing(self) -> None:
         if self.in_the_way() or (self.mode == "new" and has_uncommitted_rows(self.path, self.table)):
@@ -110,4 +112,4 @@ class SQLiteTable(DestinationSink):
 
     def _undoable(self, destination: SQLiteDestination) -> SQLiteUndoable:
         can_resume = self._link is None or self._link.has_store
-        return SQLiteUndoable(destination, every_batch=self.commit == "batch", can_resume=can_resume)
+        return SQLiteUndoable(destination, new_writer(self), every_batch=self.commit == "batch", can_resume=can_resume)

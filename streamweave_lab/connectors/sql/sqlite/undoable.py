@@ -9,6 +9,7 @@ from typing import Any
 
 from streamweave_lab.connectors.base.destination import Pending, Written
 from streamweave_lab.connectors.base.json_values import with_types
+from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack
 from streamweave_lab.connectors.base.undoable import Mark, Undoable
 from streamweave_lab.connectors.sql.destination import Insert
 from streamweave_lab.connectors.sql.sqlite.destination import SQLiteDestination
@@ -27,7 +28,8 @@ _OF_A_STORE = "streamweave_checkpoints"
 class SQLiteUndoable(Undoable):
     """Works on the event loop, and never waits for a lock. Unless the run `can_resume`, it keeps no journal."""
 
-    def __init__(self, destination: SQLiteDestination, *, every_batch: bool, can_resume: bool) -> None:
+    def __init__(self, destination: SQLiteDestination, writer: str, *, every_batch: bool, can_resume: bool) -> None:
+        self._writer = writer
         self._destination, self._sink, self._path = destination, destination.sink, destination.path
         self._every_batch, self._can_resume = every_batch, can_resume
         self._records_rows = can_resume and not self._sink.key
@@ -77,6 +79,12 @@ class SQLiteUndoable(Undoable):
         if mismatch:
             self._destination.warn(mismatch_message(self._path, table, mismatch, moved))
         return rows
+
+    def take_back(self, given_up: GivenUp) -> TakenBack:
+        """See `Undoable`."""
+        rows = sum(self.go_back(state, keep=False) for _, state in given_up.states if "first" not in state)
+        taken = self._destination.take_back(given_up)
+        return taken._replace(rows=taken.rows + rows)
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
         """Write rows, and commit them if each batch is a transaction."""
@@ -154,6 +162,7 @@ class SQLiteUndoable(Undoable):
         if self._open is None:
             table, sink = self._sink.table, repr(self._sink)
             self._open = Transactions(self._path, table, every_batch=self._every_batch, sink=sink)
+            self._open.journal.writer = self._writer
             self._open.journal.keeps_all = self._sink._has_savepoints
         return self._open
 

@@ -5,13 +5,16 @@ from __future__ import annotations
 import json
 import os
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import IO, TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.connectors.base.destination import Pending, Written
+from streamweave_lab.connectors.base.lineage import may_go_back
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.file_names import next_number, numbered_file, spare_file
-from streamweave_lab.connectors.files.write.growing_file import check_can_create, check_free
+from streamweave_lab.connectors.files.write.growing_file import TAIL, check_can_create, check_free, digest
+from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.lines.record import Entry, Record
 from streamweave_lab.connectors.files.write.piece_writer import PieceWriter
 from streamweave_lab.errors import StateError
@@ -47,6 +50,9 @@ class LinesDestination:
         self._since: float | None = None
         """The wall time of its first line."""
         self._has_begun = False
+        self._ledger = Ledger(self.path, sink._has_savepoints)
+        self._stretch_end: tuple[int, Path, int, int] | None = None
+        """The number of the line that would continue the last one, its file, the inode of that, and its offset."""
 
     def check(self) -> None:
         """Raise an exception if the files cannot be written, are in use, or must be new and are not."""
@@ -133,11 +139,29 @@ class LinesDestination:
             return ""
         lines = b"".join(pending.rows[piece.start - pending.first : piece.end - pending.first])
         path, spare = numbered_file(self.path, piece.file), spare_file(self.path, pending.writer, piece.start)
-        fits = not spare.exists() and pieces.write(piece.end, path, piece.offset, piece.lead + lines)
-        if not (fits or pieces.write(piece.end, spare, 0, lines)):
+
+        def write(place: Path, offset: int, lead: bytes) -> bool:
+            note = partial(self._note, pending.writer, piece, place, offset, lead, lines)
+            return pieces.write(piece.end, place, offset, lead + lines, note)
+
+        fits = not spare.exists() and write(path, piece.offset, piece.lead)
+        if not (fits or write(spare, 0, b"")):
             raise StateError(f"{self._sink!r}: another program has changed {spare}; move it away, and resume the run")
         pieces.count(piece.end)
         return "" if fits else f"{path} was moved or changed by another program; the lines of one commit are in {spare}"
+
+    def _note(
+        self, writer: str, piece: _Piece, place: Path, offset: int, lead: bytes, lines: bytes, file: IO[bytes]
+    ) -> None:
+        """Note where lines are about to be written, unless they continue a stretch; see `taking_back`."""
+        inode, start = os.fstat(file.fileno()).st_ino, offset + len(lead)
+        if may_go_back(self._sink) and self._stretch_end != (piece.start, place, inode, start):
+            first = lines[: lines.find(b"\n") + 1]
+            before = file.read(offset - file.seek(max(0, offset - TAIL)))
+            mark = {"file": inode, "bytes": start + len(first), "tail": digest((before + lead + first)[-TAIL:])}
+            note = {"name": place.name, "offset": start, "mark": mark}
+            self._ledger.add(writer, piece.start, json.dumps(note).encode())
+        self._stretch_end = piece.end, place, inode, start + len(lines)
 
 
 def _end_of(path: Path) -> tuple[int, bytes]:

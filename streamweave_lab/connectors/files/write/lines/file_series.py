@@ -74,12 +74,12 @@ class FileSeries:
             self.file.close()
             raise
 
-    def begin(self, mode: str, *, on_record: bool) -> None:
+    def begin(self, run: str, mode: str, *, on_record: bool) -> None:
         """Begin a run that is not resumed: after the lines that are there, or with "replace" in an empty file.
 
         With `on_record` the run enters its start even in an empty record, so that runs can tell their lines apart.
         """
-        on_record = on_record or bool(self._record.entries)
+        self.run, on_record = run, on_record or bool(self._record.entries)
         full_files = []
         if mode == "replace":
             full_files = [entry["before"] for entry in self._record.entries if entry["own"]]

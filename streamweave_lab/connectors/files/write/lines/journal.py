@@ -6,10 +6,13 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from streamweave_lab.connectors.base.destination import Pending, Written
+from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack, new_writer
 from streamweave_lab.connectors.base.undoable import Mark, Undoable
 from streamweave_lab.connectors.files.write.counts import Counts
+from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.lines.file_series import FileSeries
 from streamweave_lab.connectors.files.write.lines.record import Record
+from streamweave_lab.connectors.files.write.lines.taking_back import LinesTakingBack
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explain_errors
 
@@ -45,7 +48,10 @@ class LinesJournal(Undoable):
         files = self._open()
         sink._check_mode()  # again, now that no other writer can add lines
         with explain_errors(self._path, "written"):
-            files.begin(sink.mode, on_record=has_existed or (sink._link is not None and sink._link.has_store))
+            has_store = sink._link is not None and sink._link.has_store
+            if sink.mode != "append":
+                Ledger(self._path).clear()
+            files.begin(new_writer(sink), sink.mode, on_record=has_existed or has_store)
             if sink.mode == "replace":
                 if (counts := Counts(self._path)).read():  # so that a run on shards finds out when it resumes
                     counts.begin(files.run, "append", list)
@@ -58,6 +64,10 @@ class LinesJournal(Undoable):
         files = self._open()
         with explain_errors(self._path, "written"):
             return files.resume(mark, keep=keep)
+
+    def take_back(self, given_up: GivenUp) -> TakenBack:
+        """See `Undoable`."""
+        return self._sink._take_back_with(lambda sink: LinesTakingBack(sink, given_up).run())
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
         """Write lines."""

@@ -1,4 +1,4 @@
-"""Take files of lines back to a savepoint of workers, whose shards keep no journal."""
+"""Take files of lines back to a savepoint of workers from before the ledger, which has their lengths."""
 
 from __future__ import annotations
 

@@ -44,7 +44,7 @@ def find_file(path: Path, mark: dict[str, Any], folders: set[Path], since: float
 def count_lines(place: Path, start: int, end: int | None = None) -> tuple[int, int]:
     """Return how many whole lines lie from `start` to `end` (None: to the end of the file), and where they end."""
     lines, position, last = 0, start, start
-    with _open(place, "rb") as file:
+    with open_file(place, "rb") as file:
         file.seek(start)
         while block := file.read(_BLOCK if end is None else max(0, min(_BLOCK, end - position))):
             if found := block.count(b"\n"):
@@ -55,7 +55,7 @@ def count_lines(place: Path, start: int, end: int | None = None) -> tuple[int, i
 
 def mark_in(place: Path, size: int) -> dict[str, Any]:
     """Return the mark that a file had when it had `size` bytes."""
-    with _open(place, "rb") as file:
+    with open_file(place, "rb") as file:
         start = file.seek(max(0, size - TAIL))
         return {"file": place.stat().st_ino, "bytes": size, "tail": digest(file.read(size - start))}
 
@@ -75,7 +75,7 @@ def remove_bytes(place: Path, start: int, end: int | None = None) -> bool:
             file.flush()
             os.fsync(file.fileno())
         return True
-    with _open(place, "rb") as file:
+    with open_file(place, "rb") as file:
         file.seek(start)
         if not file.read(1):
             return False
@@ -89,7 +89,7 @@ def _fits(place: Path, mark: dict[str, Any]) -> bool:
     try:
         if not size and head is None:  # it had no line yet that could identify it
             return place.suffix not in _COMPRESSED and place.stat().st_ino == mark["file"]
-        with _open(place, "rb") as file:
+        with open_file(place, "rb") as file:
             if not size:
                 return bool(digest(file.read(mark["head_bytes"])) == head)
             start = file.seek(max(0, size - TAIL))
@@ -100,7 +100,7 @@ def _fits(place: Path, mark: dict[str, Any]) -> bool:
 
 def _compress_again(place: Path, start: int, end: int | None) -> None:
     new = place.with_name(f".{place.name}.new")
-    with _open(place, "rb") as file, _open(new, "wb", place.suffix) as target:
+    with open_file(place, "rb") as file, open_file(new, "wb", place.suffix) as target:
         while start and (piece := file.read(min(start, _BLOCK))):
             target.write(piece)
             start -= len(piece)
@@ -115,7 +115,8 @@ def _read_from(file: IO[bytes], start: int) -> bytes:
     return file.read()
 
 
-def _open(place: Path, mode: str, suffix: str | None = None) -> IO[bytes]:
+def open_file(place: Path, mode: str, suffix: str | None = None) -> IO[bytes]:
+    """Open a file, which may be compressed."""
     return cast("IO[bytes]", _COMPRESSED.get(suffix or place.suffix, open)(place, mode))
 
 

@@ -20,7 +20,7 @@ from streamweave_lab.connectors.files.write.file_names import files_by_shard
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.lines.destination import LinesDestination
 from streamweave_lab.connectors.files.write.lines.journal import LinesJournal
-from streamweave_lab.connectors.files.write.lines.lengths import cut_back, lengths_of
+from streamweave_lab.connectors.files.write.lines.lengths import cut_back
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.plain_values import PLAIN_TYPES
@@ -103,9 +103,6 @@ class JSONLinesFile(FileSink):
             return [f"{text}\n".encode() for text in map(encode, items)]
         except ValueError:  # NaN, a lone surrogate, or an integer with too many digits
             return None
-
-    def _lengths(self) -> dict[str, Any] | None:
-        return lengths_of(self._old_files())
 
     def _cut_back(self, lengths: Mapping[str, Any]) -> None:
         files = self._old_files() if self._placement else [*files_by_shard(self._full_path())]

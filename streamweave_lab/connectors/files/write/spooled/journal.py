@@ -5,16 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import asdict
 from typing import Any
-from uuid import uuid4
 from zlib import crc32
 
 from streamweave_lab.connectors.base.destination import Pending, Written
+from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack, new_writer
 from streamweave_lab.connectors.base.undoable import Mark, Undoable
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.growing_file import GrowingFile
 from streamweave_lab.connectors.files.write.spooled.destination import SpoolDestination
 from streamweave_lab.connectors.files.write.spooled.recovery import Recovery
 from streamweave_lab.connectors.files.write.spooled.spools import Part, Spools
+from streamweave_lab.connectors.files.write.spooled.taking_back import take_back_files
 from streamweave_lab.state.file_errors import explain_errors
 
 
@@ -23,7 +24,7 @@ class SpoolJournal(Undoable):
 
     def __init__(self, sink: FileSink, spools: Spools) -> None:
         self._sink, self._spools = sink, spools
-        self._writer, self._part = uuid4().hex, Part(0)
+        self._writer, self._part = new_writer(sink), Part(0)
         self._lock: GrowingFile | None = None
         self._file: GrowingFile | None = None
         self._schema: Any = None
@@ -58,6 +59,14 @@ class SpoolJournal(Undoable):
         self._writer, self._part, self._has_begun = mark["writer"], recovery.part, True
         self._watch_age()
         return rows
+
+    def take_back(self, given_up: GivenUp) -> TakenBack:
+        """See `Undoable`."""
+        return self._sink._take_back_with(lambda sink: take_back_files(sink, given_up))
+
+    def check_taking_back(self, mark: Mark) -> None:
+        """Raise StateError if the sink has other columns now."""
+        self._spools.restore_schema(mark["schema"])
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
         """Write the rows that fit into the present file. The chore that finishes it writes the others."""
@@ -134,7 +143,7 @@ class SpoolJournal(Undoable):
         end, is_full = part.take(rows, start, self._spools.limits, self._sink.clock.wall())
         data = b"".join(rows[start:end])
         self._spool().append(data)
-        part.checksum = crc32(data, part.checksum)
+        part.checksum = crc32(data, part.checksum or 0)
         self._part, self._is_full = part, is_full
         self._watch_age()
         return end

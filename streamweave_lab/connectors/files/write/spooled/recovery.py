@@ -30,14 +30,15 @@ class Recovery:
     Raises: StateError if the sink has other columns now, or a later run has begun to write here.
     """
 
-    def __init__(self, sink: Node, spools: Spools, mark: Mark) -> None:
+    def __init__(self, sink: Node, spools: Spools, mark: Mark, *, last_file: int | None = None) -> None:
+        """With the number of its `last_file`, the writer need not be the last one to have begun here."""
         self._sink, self._spools, self._writer = sink, spools, mark["writer"]
         self.part = Part(**mark["part"])
         """The file with which the run continues."""
         spools.restore_schema(mark["schema"])
-        if spools.counts.is_taken_from(self._writer):
+        if last_file is None and spools.counts.is_taken_from(self._writer):
             raise begun_anew(sink, spools.path)
-        self._last_file = spools.counts.read().get(self._writer, -1)
+        self._last_file = spools.counts.read().get(self._writer, -1) if last_file is None else last_file
         self._last_schema = spools.saved_schema(self._writer) or spools.format.schema
 
     def check(self) -> None:
@@ -129,7 +130,7 @@ class Recovery:
             checksum = zlib.crc32(block[:left], checksum)
             left -= len(block)
             if left <= 0:
-                return checksum == self.part.checksum
+                return self.part.checksum in (None, checksum)
         return False
 
     def _changed(self) -> StateError:
@@ -152,7 +153,7 @@ class Recovery:
                 part.size, part.rows, part.checksum = (
                     part.size + len(row),
                     part.rows + 1,
-                    zlib.crc32(row, part.checksum),
+                    zlib.crc32(row, part.checksum or 0),
                 )
         if path.stat().st_size > part.size:
             _cut(path, part.size)

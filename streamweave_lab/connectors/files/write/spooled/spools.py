@@ -16,9 +16,12 @@ from uuid import uuid4
 
 from msgspec import msgpack
 
+from streamweave_lab.connectors.base.lineage import may_go_back
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.file_names import next_number, numbered_file
+from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.growing_file import check_can_create, check_free, replace_durably
+from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explain_errors
 from streamweave_lab.state.system_files import patiently, sync_folder
@@ -69,7 +72,8 @@ class Part:
     rows: int = 0
     since: float = 0.0
     """The wall time of its first row."""
-    checksum: int = 0
+    checksum: int | None = 0
+    """Of the rows on one loop. None if it is not known."""
 
     def take(self, rows: list[bytes], start: int, limits: Limits, now: float) -> tuple[int, bool]:
         """Count the rows from `start` that fit. Return where they end, and whether the file is full."""
@@ -86,13 +90,11 @@ class Part:
 
 
 class Spools:
-    """The spools and finished files of one sink on one shard. `old_files` returns those to which `mode` applies."""
+    """The spools and finished files of one sink on one shard."""
 
-    def __init__(
-        self, path: Path, row_format: RowFormat, limits: Limits, mode: str, old_files: Callable[[], list[Path]]
-    ) -> None:
-        self.path, self.format, self.limits, self.mode, self._old_files = path, row_format, limits, mode, old_files
-        self.counts = Counts(path)
+    def __init__(self, sink: FileSink, row_format: RowFormat, limits: Limits) -> None:
+        self.path, self.format, self.limits, self.mode = sink._full_path(), row_format, limits, sink.mode
+        self._sink, self.counts, self.ledger = sink, Counts(self.path), Ledger(self.path, sink._has_savepoints)
         self.lock = self.counts.folder / "lock"
         """The file that a run on one loop holds."""
 
@@ -125,7 +127,7 @@ class Spools:
         """Do with the files of earlier runs what `mode` says, and remove their spools."""
         left = [*self._of_others(writer, "*.spool"), *self._of_others(writer, "*.schema")]
         self.check_no_rows_left(writer)
-        self.counts.begin(writer, self.mode, self._old_files)
+        self.counts.begin(writer, self.mode, self._sink._old_files)
         for file in left:
             file.unlink(missing_ok=True)
 
@@ -151,6 +153,8 @@ class Spools:
                     file.flush()
                     os.fsync(file.fileno())
                 if not is_done():  # a worker that hangs here finds its draft removed by `discard`
+                    if may_go_back(self._sink):
+                        self.ledger.add(writer, number)
                     patiently(draft.replace, target)
                     sync_folder(target.parent)
             except FileNotFoundError:

@@ -38,7 +38,7 @@ class TableFile(FileSink):
     def destination(self) -> Destination:
         """Return the files of one run. Nothing is opened yet."""
         limits = Limits(self.max_bytes, self.max_rows, self.max_seconds)
-        return SpoolDestination(self, Spools(self._full_path(), self._format(), limits, self.mode, self._old_files))
+        return SpoolDestination(self, Spools(self, self._format(), limits))
 
     def on_epoch(self, shard: int, epoch: int) -> TableFile:
         """Return this sink as it runs on a shard, where a file is finished after a commit."""
