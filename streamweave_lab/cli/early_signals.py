@@ -11,6 +11,7 @@ import os
 import signal
 import sys
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
 from types import FrameType
@@ -54,6 +55,18 @@ class EarlySignals:
         self._first_at: float | None = None
         self._kept: list[signal.Signals] = []
         self._keeps_all = self._over = False
+        self.listener: Callable[[int], None] | None = None
+        """After `hand_over`, is called in a thread with each signal, even while the main thread is blocked."""
+
+    @property
+    def runs_a_graph(self) -> bool:
+        """Whether this process is a command that runs a graph."""
+        return self._exit_code is not None
+
+    @property
+    def must_reach_end(self) -> bool:
+        """Whether that command succeeds only if the sources end."""
+        return self._exit_code == TRY_AGAIN
 
     def install(self, exit_code: int | None = None, *, keep_all: bool = False) -> None:
         """Handle signals from now on. Call this on the main thread.
@@ -108,6 +121,9 @@ class EarlySignals:
         """End the process if the main thread does not."""
         while arrived := reading.recv(1):
             number = arrived[0]
+            if self.listener is not None:
+                self.listener(number)
+                continue
             if number not in self._installed or number == SIGHUP or self._keeps_all:
                 continue
             threading.Event().wait(UNWIND_SECONDS)

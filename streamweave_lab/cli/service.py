@@ -52,7 +52,7 @@ _PRINTED_EVENTS = ("config.", "server.", "tls.", "token.", "scheduler.", "shard.
 """Events whose names begin like this are printed."""
 _ALWAYS_PRINTED = (
     "checkpoint.failed", "record.failed", "run.drain_late", "store.continued", "sink.continued", "sink.rows_removed",
-    "run.drains_on_term",
+    "run.drains_on_term", "node.hanging", "node.continued",
 )  # fmt: skip
 """These are printed even if a signal has caused them."""
 _PREFIXES = {"config.rejected": "configuration refused: ", "config.differs": "warning: "}

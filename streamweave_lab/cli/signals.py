@@ -2,6 +2,7 @@
 
 SIGINT and SIGTERM drain the run; with `--on-term suspend` SIGTERM suspends it. A second signal stops the run. SIGHUP
 reloads its configuration. Two SIGTERMs within half a second count as one, because `timeout` and others send two.
+If the user's code keeps the run from ending in time, `last_resort.py` ends the command.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from typing import Literal
 
 from streamweave_lab.actor import acting
 from streamweave_lab.cli.early_signals import EARLY, SAME_SECONDS
+from streamweave_lab.cli.last_resort import LastResort
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import files_of
 from streamweave_lab.engine.loop import in_kernel
@@ -52,22 +54,25 @@ def handle_signals(
     actions: dict[int, Act] = dict.fromkeys(ENDING, _Ending(run, drain_timeout, say, on_term))
     if hasattr(signal, "SIGHUP"):
         actions[signal.SIGHUP] = lambda *_: _reload(run, say, verify)
-    loop = asyncio.get_running_loop()
+    loop, last_resort = asyncio.get_running_loop(), LastResort(run, drain_timeout, say)
 
     def arrives(number: int, _: object) -> None:
         # loop.add_signal_handler would not say when a signal came, or that it came at all while the loop is blocked.
         came = signal.Signals(number)
         if came in ENDING:
             note_signal(run, came.name)
+            last_resort.hear(came)
         loop.call_soon_threadsafe(actions[number], came, SYSTEM_CLOCK.now())
         waiting = threading.Timer(UNHEARD_SECONDS, _unheard, (run, came, say))
         waiting.daemon = True
         waiting.start()
 
     with contextlib.ExitStack() as undo:
+        undo.enter_context(last_resort.watching())
         for number in actions:
             undo.callback(signal.signal, number, signal.signal(number, arrives) or signal.SIG_DFL)
         for early in EARLY.hand_over():
+            last_resort.hear(early)
             loop.call_soon(actions[early], early, SYSTEM_CLOCK.now())
         yield
 
@@ -76,7 +81,8 @@ def _unheard(run: OwnRun, number: signal.Signals, say: Say) -> None:
     """Say why a signal has no effect yet, if the event loop is blocked."""
     loop = run.status().loop
     if loop.stalled_seconds:
-        say(f"{number.name} must wait: the event loop is blocked by {loop.blocked_by or 'something'}")
+        place = f" at {loop.blocked_in}" if loop.blocked_in else ""
+        say(f"{number.name} must wait: the event loop is blocked by {loop.blocked_by or 'something'}{place}")
 
 
 class _Ending:

@@ -10,7 +10,7 @@ import asyncio
 import signal
 import threading
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import copy_context
 from types import FrameType
@@ -20,17 +20,25 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core import clean_ups
 from streamweave_lab.engine.loop import Scheduler, use
 from streamweave_lab.engine.virtual_time import LONGEST_SLEEP, VirtualLoop
+from streamweave_lab.graph.node import Node
 
 T = TypeVar("T")
 
 _LOOP_MODULES = ("asyncio.base_events", "asyncio.events")
 
 
-def run_here(main: Callable[[], Coroutine[Any, Any, T]], stop: Callable[[], None], *, is_virtual: bool) -> T:
+def run_here(
+    main: Callable[[], Coroutine[Any, Any, T]],
+    stop: Callable[[], None],
+    *,
+    is_virtual: bool,
+    nodes: Iterable[Node] = (),
+) -> T:
     """Run `main` on a loop of its own, and return its result.
 
     After an interrupt, `stop` is called on that loop and must make `main` return. The interrupt is raised when the
-    tasks have cleaned up, or have had their time for it.
+    tasks have cleaned up, or have had their time for it. If one of `nodes` has a timeout, this does not wait for calls
+    that have outlived it.
     """
     with interruptible(), _running_loop_set_aside():
         runner = asyncio.Runner(loop_factory=VirtualLoop if is_virtual else _real_loop)
@@ -46,7 +54,11 @@ def run_here(main: Callable[[], Coroutine[Any, Any, T]], stop: Callable[[], None
             finally:
                 loop.close()  # `runner.close` would wait for threads and tasks that may never end
             raise
-        runner.close()
+        if any(node._call_timeout for node in nodes):
+            _wind_down(task, lambda: None, None)
+            loop.close()
+        else:
+            runner.close()
         return task.result()
 
 
@@ -135,7 +147,7 @@ def _run_until_done(task: asyncio.Task[Any]) -> None:
         loop.run_forever()
 
 
-def _wind_down(main: asyncio.Task[Any], stop: Callable[[], None], interrupt: BaseException) -> None:
+def _wind_down(main: asyncio.Task[Any], stop: Callable[[], None], interrupt: BaseException | None) -> None:
     loop = main.get_loop()
     loop.call_soon(stop)
     # `stop` goes first, because another task that is due may be about to call the function that never returns.

@@ -60,6 +60,9 @@ class Stored(Protocol):
 class Ending(Protocol):
     """A drain or a suspend under way."""
 
+    began: float
+    timeout: float
+
     def finish(self) -> None:
         """Make the report. The execution calls this when no node gets another turn."""
 
@@ -67,8 +70,6 @@ class Ending(Protocol):
 class Draining(Ending, Protocol):
     """A drain under way."""
 
-    began: float
-    timeout: float
     report: Drained | None
 
     def phase(self) -> str:

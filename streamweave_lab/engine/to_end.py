@@ -83,7 +83,7 @@ def _run_on_a_loop_of_its_own(asked: Asked, deterministic: bool) -> LocalRun:
         for run in begun:
             run.execution.stop()
 
-    return run_here(live, stop, is_virtual=deterministic)
+    return run_here(live, stop, is_virtual=deterministic, nodes=asked.graph)
 
 
 def raise_failure(run: LocalRun) -> None:

@@ -6,6 +6,7 @@ import atexit
 import json
 import os
 from collections.abc import Mapping
+from contextlib import suppress
 from threading import Lock
 from typing import Self
 
@@ -64,6 +65,15 @@ def log_to(
     return Log(sink, level, profile=profile, items=items, room=room)
 
 
+_OPEN: list[Log] = []
+
+
+def flush_logs(seconds: float) -> None:
+    """Wait at most so long for each open log to write what it has, because the process is about to be cut off."""
+    for log in tuple(_OPEN):
+        log.flush(seconds)
+
+
 class Log:
     """Writes events to one sink until it is closed. A context manager; calling the log closes it too.
 
@@ -91,6 +101,7 @@ class Log:
         )
         self._stop_observing = observe_all(self._on_event)
         atexit.register(self.close)
+        _OPEN.append(self)
 
     def __enter__(self) -> Self:
         return self
@@ -133,6 +144,8 @@ class Log:
         """
         timeout = seconds_if_duration("close", "timeout", timeout)
         atexit.unregister(self.close)
+        with suppress(ValueError):
+            _OPEN.remove(self)
         self._closed = True
         self._stop_observing()
         with self._lock:

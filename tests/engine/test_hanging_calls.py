@@ -156,9 +156,23 @@ def test_a_worker_that_times_out_is_replaced_and_no_item_is_called_twice(on: Any
 def test_the_timeout_of_a_map_holds_in_virtual_time() -> None:
     released = threading.Event()
     node = sw.Map("call", lambda n: released.wait() if n == 5 else 20 // n, workers=1, on="threads", timeout=0.3)
-    run = around(node, [4, 5, 0]).run_to_end()
+    path = sw.Replay("numbers", [4, 5, 0]) >> node >> sw.Map("fusable", abs) >> sw.Collect("good")
+    run = sw.Graph("g", path, node.error >> sw.Collect("bad")).run_to_end()
     released.set()
     assert (run["good"].items, failures(run)) == ([5], [(5, CallTimeoutError), (0, ZeroDivisionError)])
+
+
+def test_run_to_end_does_not_wait_for_a_thread_whose_call_has_timed_out() -> None:
+    released = threading.Event()
+
+    async def call(n: int) -> bool:
+        return await asyncio.to_thread(released.wait)
+
+    try:
+        run = around(sw.MapAsync("call", call, concurrency=1, timeout=0.1), [5]).run_to_end()
+    finally:
+        released.set()
+    assert failures(run) == [(5, CallTimeoutError)]
 
 
 @pytest.mark.parametrize("has_store", [False, True])
