@@ -11,6 +11,7 @@ from threading import get_ident
 from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
+from streamweave_lab.connectors.base.splits.holding import HoldingWatch
 from streamweave_lab.connectors.base.splits.in_splits import InSplits, part_of
 from streamweave_lab.connectors.base.splits.place import Place
 from streamweave_lab.connectors.base.splits.reach import Reach
@@ -114,6 +115,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             self._calls.close()
         splits = self._new_splits(seconds_if_duration(self, "max_lead", self.max_lead))
         self._places: dict[str, Place] = {}
+        self._holding = HoldingWatch(self.lag)
         self._listened, self._is_away, self._is_done, self.position = 0.0, False, False, 0
         self._counting: Future[dict[str, int]] | None = None
         self._count_at = self._retry_at = -inf
@@ -283,6 +285,8 @@ class SplitSource(InSplits[T], Committing, Divisible):
             coming = self._ask(calls) if has_news and now < listed_at + self._list_seconds else None
             splits.looked(heard, self._listened, has_arrivals=has_arrivals)
             yield from splits.merged()
+            if self.idle_after is None and (said := self._holding.warning(splits, self._listened)):
+                self.tell("source.quiet_split", f"{self.name}: {said}", "warning")
             self._is_done = not splits.has_items and all(each.split.has_ended for each in self._places.values())
             if self._is_done and not self.follow:
                 if listed_at < began:  # the last splits may have made way for new ones
