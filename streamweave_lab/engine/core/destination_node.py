@@ -114,7 +114,7 @@ class DestinationRunner(SelectiveRunner):
             self.driver.close()
 
     def _hand_on(self, barrier: Barrier) -> None:
-        must_wait = (barrier.snapshot or barrier.last) and self.driver and not self.driver.is_ready(ends=barrier.last)
+        must_wait = (barrier.snapshot or barrier.last) and self.driver and not self.driver.lets_pass(ends=barrier.last)
         self._held = barrier if must_wait else None
         if not must_wait:
             super()._hand_on(barrier)
@@ -135,7 +135,8 @@ class DestinationRunner(SelectiveRunner):
     def _owes_barrier(self) -> bool:
         """Return whether the sink must meet a barrier by itself: its inputs have ended, and its rows need a commit."""
         core, held = self.core, self._held
-        waits_for_commit = held is not None and held.last and isinstance(self.driver, AfterCommit)
+        is_after_commit = isinstance(self.driver, AfterCommit) and not self.driver.holds_items
+        waits_for_commit = held is not None and held.last and is_after_commit
         return waits_for_commit and self.index in core.missing and self._met != core.awaited.epoch
 
     def _would_take(self, channel: Channel) -> bool:

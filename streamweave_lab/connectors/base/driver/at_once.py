@@ -148,7 +148,7 @@ class AtOnce(Driver):
     @property
     def is_busy(self) -> bool:
         """Whether rows or jobs are left."""
-        return bool(self._waiting.rows or self._job or self._again or self._last_jobs)
+        return bool(self._waiting.rows or self.holds_items or self._job or self._again or self._last_jobs)
 
     @property
     def room_needed(self) -> int | None:
@@ -210,7 +210,7 @@ class AtOnce(Driver):
             return partial(self._write, waiting.pending(self._size.rows, with_layout=undoable is None))
         if undoable is not None and undoable.due is not None:
             self._wake_at(undoable.due)
-        return self._last_jobs.popleft() if self._last_jobs else None
+        return self._last_jobs.popleft() if self._last_jobs and not self.holds_items else None
 
     def _begin_job(self, job: Job) -> None:
         if self.is_apart or (job is self._chore and not self._is_virtual):

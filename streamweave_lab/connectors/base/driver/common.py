@@ -21,7 +21,7 @@ from streamweave_lab.connectors.base.destination import (
 )
 from streamweave_lab.connectors.base.driver.waiting_rows import WaitingRows, WriteSize
 from streamweave_lab.connectors.base.own_thread import OwnThread
-from streamweave_lab.errors import StateError
+from streamweave_lab.errors import AwayError, StateError
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.outages import Outage, may_pass
 from streamweave_lab.state.outcome import outcome_of
@@ -66,6 +66,7 @@ class Driver(ABC):
         self.closing: Future[None] | None = None
         """Done when the sink's thread has ended its last write and closed the destination."""
         self._alarm = self._working_since = inf
+        self._add_held_at = -inf
         self._seconds = 0.0
         self.is_resumed = self._is_started = self._is_closed = False
 
@@ -124,7 +125,7 @@ class Driver(ABC):
         """Keep the rows of a batch, and write what can be written."""
         self._start_alone()
         before = self._waiting.end
-        self._waiting.add(batch)
+        self._add(partial(self._waiting.add, batch))
         try:
             self._after_batch()
         except BaseException:  # the run counts the items of a failed turn as lost
@@ -132,11 +133,33 @@ class Driver(ABC):
             self._count()
             raise
 
+    def _add(self, add: Callable[[], None]) -> None:
+        """Make rows. If that needs a server which is away, such as a schema registry, try again later."""
+        try:
+            add()
+        except AwayError as error:
+            if self._link is None:
+                self._insist(self._waiting.add_held)
+                return
+            now = self._sink.clock.now()
+            self._add_held_at = now + self._outage.failed(error, now, is_virtual=self._is_virtual)
+            self._wake_at(self._add_held_at)
+
+    def _add_held(self, now: float) -> None:
+        if now < self._add_held_at:
+            self._wake_at(self._add_held_at)
+            return
+        self._add(self._waiting.add_held)
+        if not self.holds_items:
+            self._outage.passed(now)
+
     def woken(self, now: float) -> None:
         """Go on, because a timer is due or another thread has news."""
         if self._alarm <= now:
             self._alarm = inf
         self._start_alone()
+        if self.holds_items:
+            self._add_held(now)
         self.work()
 
     @abstractmethod
@@ -193,11 +216,20 @@ class Driver(ABC):
         """Return whether to try again after this error."""
         return may_pass(error)
 
-    # --- What the engine asks. From any thread, except the first. ---
+    # --- What the engine asks. From any thread, except the first two. ---
+
+    def lets_pass(self, *, ends: bool) -> bool:
+        """Return whether the barrier of a checkpoint may pass; or the last one, if the sink `ends`."""
+        return not self.holds_items and self.is_ready(ends=ends)
 
     @abstractmethod
     def is_ready(self, *, ends: bool) -> bool:
-        """Return whether the barrier of a checkpoint may pass; or the last one, if the sink `ends`."""
+        """Return whether the rows allow that."""
+
+    @property
+    def holds_items(self) -> bool:
+        """Whether some items cannot become rows yet. No snapshot would have them."""
+        return bool(self._waiting.held)
 
     @property
     @abstractmethod
@@ -212,12 +244,12 @@ class Driver(ABC):
     @property
     def unwritten(self) -> int:
         """How many rows wait, or are being written."""
-        return len(self._waiting.rows)
+        return len(self._waiting.rows) + len(self._waiting.held)
 
     @property
     def has_room(self) -> bool:
         """Whether the sink takes more items."""
-        return len(self._waiting.rows) < MOST_KEPT
+        return len(self._waiting.rows) < MOST_KEPT and not self.holds_items
 
     @property
     def writing_since(self) -> float:
@@ -263,7 +295,7 @@ class Driver(ABC):
     def _count(self) -> None:
         with self._counting:
             waiting = self._waiting
-            self._sink.holds = max(0, waiting.end - max(waiting.first, self._safe_end))
+            self._sink.holds = max(0, waiting.end - max(waiting.first, self._safe_end)) + len(waiting.held)
 
     def _take_results(self) -> None:
         while self._told:

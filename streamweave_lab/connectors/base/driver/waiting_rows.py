@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import zip_longest
 from math import inf
 from typing import Any
 from uuid import uuid4
 
 from streamweave_lab.connectors.base.destination import Destination, Pending, optional_method
-from streamweave_lab.errors import user_failure
+from streamweave_lab.errors import AwayError, ServerError, user_failure
 from streamweave_lab.graph.batch import Batch
 
 Reject = Callable[[Any, BaseException, float | None], None]
@@ -27,6 +28,8 @@ class WaitingRows:
         self.rows: list[Any] = []
         self._items: list[Any] = []
         self._times: list[float | None] = []
+        self.held: list[tuple[Any, float | None]] = []
+        """Items and their times that cannot become rows yet, because `row` needs a server that is away."""
         self._all_rows = optional_method(destination, "rows")
 
     @property
@@ -35,12 +38,25 @@ class WaitingRows:
         return self.first + len(self.rows)
 
     def add(self, batch: Batch) -> None:
-        """Keep the items that can be rows, and reject the others."""
-        items = batch.items
-        times: Sequence[float | None] = batch.times or (None,) * (len(items) * self.can_refuse)
-        rows = self._all_rows(items) if self._all_rows else None
+        """Keep the items that can be rows, and reject the others. Raises: AwayError, and the rest is `held`."""
+        if self.held:
+            self.held += zip_longest(batch.items, batch.times or ())
+        else:
+            self._add(batch.items, batch.times or (None,) * (len(batch.items) * self.can_refuse))
+
+    def add_held(self) -> None:
+        """Try again to make rows of the items that are held. Raises: AwayError."""
+        held, self.held = self.held, []
+        self._add([item for item, _ in held], [time for _, time in held])
+
+    def _add(self, items: list[Any], times: Sequence[float | None]) -> None:
+        rows, away = self._all_rows(items) if self._all_rows else None, None
         if rows is None:
-            rows, refused = self._rows_of(items, times)
+            rows, refused, away = self._rows_of(items, times)
+            if away is not None:
+                done = len(rows) + len(refused)
+                self.held = list(zip_longest(items[done:], times[done:]))
+                items, times = items[:done], times[:done]
             if refused:
                 items = [item for place, item in enumerate(items) if place not in refused]
                 times = [time for place, time in enumerate(times) if place not in refused]
@@ -48,8 +64,10 @@ class WaitingRows:
         if self.can_refuse:
             self._items += items
             self._times += times
+        if away is not None:
+            raise away
 
-    def _rows_of(self, items: list[Any], times: Sequence[float | None]) -> tuple[list[Any], set[int]]:
+    def _rows_of(self, items: list[Any], times: Sequence[float | None]) -> tuple[list[Any], set[int], AwayError | None]:
         rows: list[Any] = []
         refused, row_for = set[int](), self._destination.row
         for item in items:
@@ -57,10 +75,14 @@ class WaitingRows:
                 if (row := row_for(item)) is None:
                     raise TypeError(f"{type(self._destination).__name__}.row must return the row, not None")
                 rows.append(row)
+            except AwayError as error:
+                return rows, refused, error
+            except ServerError:
+                raise
             except user_failure() as error:
                 refused.add(place := len(rows) + len(refused))
                 self._reject(item, error, times[place] if times else None)
-        return rows, refused
+        return rows, refused, None
 
     def pending(self, most: int | None = None, *, with_layout: bool = True) -> Pending:
         """Return the oldest rows, by default all."""
