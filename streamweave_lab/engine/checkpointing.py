@@ -15,6 +15,7 @@ from streamweave_lab.engine.commits import STORE, Commits, NodeError
 from streamweave_lab.engine.core.interfaces import NO_ITEM, NodeSnapshot
 from streamweave_lab.engine.core.node_snapshot import log_changes
 from streamweave_lab.engine.core.opening import first_snapshot, take_first_snapshots
+from streamweave_lab.engine.earlier_runs import show_earlier_runs
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.going_back import WayBack
 from streamweave_lab.engine.lifecycle import State
@@ -182,6 +183,9 @@ class CheckpointScheduler:
                 earlier = await self.commits.insist(STORE, read, is_locked_or_away)
                 if warning := left_behind(run.graph, earlier):
                     run.events.add("run.began_anew", warning, level="warning")
+                if (store := getattr(self._writer, "store", None)) is not None:
+                    show = partial(show_earlier_runs, store, run.name, [each.node for each in run.core.sources])
+                    await self.commits.insist(STORE, partial(self.commits.in_store, show), is_locked_or_away)
             report = await self._commit(Cut(run.name, 0, "start", snapshots, run.config), run.core.clock.now())
             if run.resume_from is not None and run.resume_from.way_back is not None:
                 await self._note_return(run.resume_from.way_back, report)

@@ -56,6 +56,8 @@ FIRST_NAMES: Final = {
     "connectors.log_sources:Logfmt": "streamweave_lab.connectors.files.read.log_sources:Logfmt",
     "connectors.log_sources:Syslog": "streamweave_lab.connectors.files.read.log_sources:Syslog",
     "connectors.messages.message:Message": "streamweave_lab.connectors.messages.message:Message",
+    "connectors.messages.message:NullMessage": "streamweave_lab.connectors.messages.message:NullMessage",
+    "connectors.messages.message:RepeatedHeaders": "streamweave_lab.connectors.messages.message:RepeatedHeaders",
     "connectors.mqtt.server:MQTTServer": "streamweave_lab.connectors.mqtt.server:MQTTServer",
     "connectors.mqtt.sink:MQTTTopic": "streamweave_lab.connectors.mqtt.sink:MQTTTopic",
     "connectors.mqtt.source:MQTT": "streamweave_lab.connectors.mqtt.source:MQTT",

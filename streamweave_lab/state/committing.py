@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -64,6 +64,12 @@ class Committing:
         """Ask the run to take a checkpoint as soon as it can. Works from any thread, and does nothing outside a run."""
         if self._link is not None:
             self._link.ask()
+
+    def _follow_earlier_runs(self, states: Iterator[Any]) -> None:
+        """Learn what earlier runs have left in a server, from this source's states in the store, the newest first.
+
+        A run that does not resume calls this in a thread, before the first item. A state is read only if needed.
+        """
 
     def _has_savepoints(self) -> bool:
         """Return whether a later run may go back to a savepoint, however old. From any thread."""

@@ -66,9 +66,22 @@ class Cluster:
             raise self._clients.away()
         return found
 
-    def commit(self, group: str, offsets: Mapping[Key, int]) -> str | None:
-        """Set the offsets of a group without members. Return why that was refused, if it was."""
-        request = ConsumerGroupTopicPartitions(group, [TopicPartition(*key, at) for key, at in offsets.items()])
+    def marks(self, group: str) -> dict[Key, str]:
+        """Return the metadata of each offset that a group has."""
+        request = ConsumerGroupTopicPartitions(group)
+        asked = self._admin.list_consumer_group_offsets([request], request_timeout=_COMMIT_PATIENCE)
+        found = self._clients.result(self._admin, asked[group]).topic_partitions or ()
+        return {(each.topic, each.partition): each.metadata or "" for each in found if each.offset >= 0}
+
+    def members(self, group: str) -> int | None:
+        """Return how many members a group has; None if no consumer has ever joined it."""
+        asked = self._admin.describe_consumer_groups([group], request_timeout=_COMMIT_PATIENCE)
+        found = self._clients.result(self._admin, asked[group])
+        return None if found.is_simple_consumer_group else len(found.members)
+
+    def commit(self, group: str, offsets: Mapping[Key, int], mark: str) -> str | None:
+        """Set the offsets of a group without members, with metadata. Return why that was refused, if it was."""
+        request = ConsumerGroupTopicPartitions(group, [TopicPartition(*key, at, mark) for key, at in offsets.items()])
         asked = self._admin.alter_consumer_group_offsets([request], request_timeout=_COMMIT_PATIENCE)
         for each in self._clients.result(self._admin, asked[group]).topic_partitions:
             if each.error is not None:

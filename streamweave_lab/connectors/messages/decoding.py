@@ -12,7 +12,7 @@ from streamweave_lab.connectors.base.splits.split import Refused
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.connectors.messages.formats import Format, takes_context, trouble_of_server
-from streamweave_lab.connectors.messages.message import Message, Origin
+from streamweave_lab.connectors.messages.message import Message, NullMessage, Origin
 from streamweave_lab.errors import user_failure
 
 Payload = bytes | str | None
@@ -66,7 +66,9 @@ class Decoder:
 
     def wrapped(self, values: list[Any], origin: OriginOf) -> list[Any]:
         """Return the items for values that are final."""
-        return [Message(value, *origin(place)) for place, value in enumerate(values)] if self._envelope else values
+        if not self._envelope:
+            return values
+        return [(NullMessage if value is None else Message)(value, *origin(n)) for n, value in enumerate(values)]
 
     def _at_once(self, payloads: Sequence[Any]) -> list[Any] | None:
         """Return the values the fast way; None if some payload needs a closer look."""
@@ -95,8 +97,9 @@ class Decoder:
                 said = ValueError(f"the message of {(where := origin(place))}: {error or type(error).__name__}")
                 said.__cause__ = error
                 items.append(self.refused(raw, said, where))
-            else:
-                items.append(Message(value, *origin(place)) if self._envelope else value)
+                continue
+            kind = NullMessage if value is None and raw is not None and self._how == "json" else Message
+            items.append(kind(value, *origin(place)) if self._envelope else value)
         self.is_held_up = self.is_held_up and not items
         return items
 

@@ -12,10 +12,11 @@ import msgspec
 from streamweave_lab.config.model import Config
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.connectors.base.json_values import to_json_line
-from streamweave_lab.connectors.messages.formats import Format, check_format, takes_context
-from streamweave_lab.connectors.messages.message import Message
+from streamweave_lab.connectors.messages.formats import Format, check_format, takes_context, trouble_of_server
+from streamweave_lab.connectors.messages.message import Message, is_tombstone
 from streamweave_lab.connectors.messages.server import S, Served, ServerArgument
 from streamweave_lab.graph.plain_values import PLAIN_TYPES
+from streamweave_lab.graph.values.doubts import doubt
 
 _encode = msgspec.json.Encoder().encode
 
@@ -30,6 +31,8 @@ class MessageSink(Served[S], DestinationSink):
     guarantee = "at least once"
 
     _checks_each_start = True
+    _has_place_for: tuple[str, ...] = ()
+    """Which of "keys", "headers" and "tombstones" its system has."""
 
     def __init__(
         self,
@@ -60,14 +63,36 @@ class MessageSink(Served[S], DestinationSink):
         """Return the second argument for a `format` function that takes one."""
         return None
 
+    def _value_of(self, item: Any) -> Any:
+        """Return an item, or the value of a Message. Warn once of each part that its copy will lack."""
+        if not isinstance(item, Message):
+            return item
+        # A key that is not bytes was picked from the value, and so it is not lost.
+        has = {"keys": type(item.key) is bytes, "headers": item.headers, "tombstones": is_tombstone(item)}
+        for part, is_there in has.items():
+            if is_there and part not in self._has_place_for:
+                self._warn_of_left_out(f"{self.kind} cannot write the {part} of messages")
+        return item.value
+
+    def _warn_of_left_out(self, sentence: str) -> None:
+        doubt("sink.left_out", f"{sentence}; draw a Map before it that puts what you need into the value")
+
     def _payload(self, item: Any) -> bytes:
-        """Return the content of an item's message; of a Message, that is its value. Raises: ValueError; TypeError."""
-        how, value = self.format, item.value if type(item) is Message else item
+        """Return the content of an item's message.
+
+        Raises: ValueError or TypeError for the item; AwayError or ServerError for the server of a user's function.
+        """
+        how, value = self.format, self._value_of(item)
         if how == "json":
             base64 = type(value) is not dict and (is_dataclass(value) or isinstance(value, msgspec.Struct))
             return to_json_line(value, base64=base64).encode(errors="backslashreplace")
         if callable(how):
-            value = how(value, self._context(item)) if self._takes_context else how(value)
+            try:
+                value = how(value, self._context(item)) if self._takes_context else how(value)
+            except Exception as error:
+                if (trouble := trouble_of_server(error)) is None:
+                    raise
+                raise trouble from error
         if isinstance(value, str) and how != "bytes":
             return value.encode()
         if isinstance(value, bytes | bytearray | memoryview) and how != "text":

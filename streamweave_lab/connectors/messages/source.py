@@ -90,7 +90,7 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
         """Close the reader, and report the messages that were received in vain."""
         is_open = self._steps is not None
         super().closed()
-        if is_open and not self._goes_back() and self._outbox is not None:
+        if is_open and self._outbox is not None and self._loses_unread():
             splits = (place.split for place in self._places.values())
             if left := sum(len(split.items) + (split.backlog or 0) for split in splits):
                 said = f"{how_many(left, 'message')} had arrived and not entered the graph when the run ended"
@@ -146,6 +146,10 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
 
     def _may_refuse(self) -> bool:
         return self._decoder.has_refused
+
+    def _loses_unread(self) -> bool:
+        """Return whether the messages that have arrived are gone if the run ends now."""
+        return not self._goes_back()
 
     def _goes_back(self) -> bool:
         return self.guarantee != "at most once"

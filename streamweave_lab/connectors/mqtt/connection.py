@@ -24,6 +24,7 @@ from paho.mqtt.properties import Properties
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.mqtt.server import MQTTServer
+from streamweave_lab.connectors.mqtt.takeovers import Takeovers
 from streamweave_lab.errors import AwayError, ServerError
 
 WINDOW = 65_535
@@ -36,8 +37,9 @@ PATIENCE = 10.0
 _PING, _PING_EVERY = b"\xc0\x00", 3.0
 _BLOCK = 2**16
 _UNKNOWN_VERSION = 0x84
-_PASSING = {0x80, 0x88, 0x89, 0x97, 0x9F}
-"""Why a broker may refuse for a while: no reason given, unavailable, busy, over a quota, too many connections."""
+_PASSING = {0x80, 0x88, 0x89, 0x97, 0x9C, 0x9F}
+"""Why a broker may refuse for a while: no reason, unavailable, busy, over a quota, moved for now, too many clients."""
+OVER_QUOTA = 0x97
 _Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)  # epoll needs more system calls
 _WOULD_WAIT = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
@@ -87,6 +89,8 @@ class Connection:
         """Connect. With `must_expire`, no session is kept by a broker that would keep it for ever."""
         self.server, self.client_id, self.lock = server, client_id, RLock()
         self.is_version_5 = server.version == "5"
+        self.was_cut = False
+        """Whether the broker has ended the connection."""
         while (reason := self._connect(keep_for if self.is_version_5 or not must_expire else 0)).is_failure:
             self._socket.close()
             said = f"the broker {server} refuses the connection: {reason}"
@@ -178,6 +182,7 @@ class Connection:
         except OSError as error:
             with self.lock:
                 self._socket.close()
+            self.was_cut = isinstance(error, ConnectionError | ssl.SSLEOFError)
             raise self._explained(error) from error
 
     def flush(self) -> None:
@@ -231,7 +236,23 @@ class Connection:
                 Connection(self.server, self.client_id).close()
 
 
-def _properties(packet: int, **values: int) -> Properties:
+def connect(takeovers: Takeovers, server: MQTTServer, client_id: str, **options: Any) -> Connection:
+    """Return a new Connection, and tell `takeovers` how that went."""
+    try:
+        connection = Connection(server, client_id, **options)
+    except AwayError:
+        takeovers.note_away()
+        raise
+    takeovers.note_connected(client_id)
+    return connection
+
+
+def with_headers(pairs: list[Any]) -> Properties:
+    """Return the properties of a message that has these names and values."""
+    return _properties(PacketTypes.PUBLISH, UserProperty=list(map(tuple, pairs)))
+
+
+def _properties(packet: int, **values: Any) -> Properties:
     properties = Properties(packet)  # type: ignore[no-untyped-call]  # paho has no types here
     for name, value in values.items():
         setattr(properties, name, value)

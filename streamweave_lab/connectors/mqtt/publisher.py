@@ -4,22 +4,26 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.destination import Pending, Written
-from streamweave_lab.connectors.mqtt.connection import Connection, new_client_id
-from streamweave_lab.connectors.mqtt.server import check_topic
+from streamweave_lab.connectors.messages.message import Message, pairs_of
+from streamweave_lab.connectors.mqtt.connection import OVER_QUOTA, Connection, connect, new_client_id, with_headers
+from streamweave_lab.connectors.mqtt.server import as_text, check_topic
+from streamweave_lab.connectors.mqtt.takeovers import Takeovers
 from streamweave_lab.errors import AwayError, ServerError
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
+    from paho.mqtt.properties import Properties
+
     from streamweave_lab.connectors.mqtt.sink import MQTTTopic
 
 _LARGEST_PACKET = 2**28 - 1
 _WINDOW = 100
 """How many messages may be on their way, unless the broker allows fewer."""
-_OVER_QUOTA = 0x97
 _STRIKES = 3
 """After how many connections that one message alone has ended it counts as refused."""
 _FRESH = 30.0
@@ -27,12 +31,13 @@ _FRESH = 30.0
 
 
 class Publisher:
-    """A row is a topic and a payload. A `write` that is tried again sends only what was not acknowledged."""
+    """A row is a topic, a payload and any headers. A repeated `write` sends only what was not acknowledged."""
 
     def __init__(self, sink: MQTTTopic) -> None:
         self._sink, self._client_id = sink, sink.client_id or new_client_id()
         self._connection: Connection | None = None
-        self._writer = ""
+        self._takeovers = Takeovers(partial(self._warn, "sink.client_id_shared"))
+        self._writer, self._has_left_out = "", False
         self._answers: dict[int, Exception | None] = {}
         """The rows of the last `write` that are done, each with the reason if it was refused."""
         self._on_their_way: dict[int, tuple[int, str]] = {}
@@ -41,9 +46,15 @@ class Publisher:
         """For the rows that were on their way when a connection ended: how often that was."""
 
     def row(self, item: Any) -> list[Any]:
-        """Return the topic and the payload of an item."""
+        """Return the row of an item."""
         topic = self._sink.topic
-        return [topic if isinstance(topic, str) else check_topic(topic(item)), self._sink._payload(item)]
+        row = [topic if isinstance(topic, str) else check_topic(topic(item)), self._sink._payload(item)]
+        if isinstance(item, Message) and item.headers:
+            pairs = [(as_text(name), as_text(value)) for name, value in pairs_of(item.headers)]
+            row += [pair for pair in pairs if None not in pair]
+            if len(row) - 2 < len(pairs):
+                self._sink._warn_of_left_out("MQTT cannot carry headers that are not printable text")
+        return row
 
     def item(self, row: list[Any]) -> Any:
         """Return the payload of a row."""
@@ -71,6 +82,8 @@ class Publisher:
         connection, self._connection = self._connection, None
         self._on_their_way.clear()
         if connection is not None:
+            if connection.was_cut and self._sink.client_id:
+                self._takeovers.note_cut()
             connection.close()
 
     def _connected(self) -> Connection:
@@ -80,7 +93,7 @@ class Publisher:
                 return old
         self.close()
         server = self._sink.server
-        self._connection = connection = Connection(server, self._client_id)
+        self._connection = connection = connect(self._takeovers, server, self._client_id)
         connection.client.on_publish = self._on_answer
         if getattr(connection.limits, "MaximumQoS", 1) < 1:
             self.close()
@@ -95,11 +108,14 @@ class Publisher:
         while rows or on_their_way:
             is_alone = False
             while rows and len(on_their_way) < window and not is_alone:
-                number, (topic, payload) = rows.popleft()
-                if problem := self._problem(connection, number, topic, payload):
+                number, (topic, payload, *headers) = rows.popleft()
+                properties = self._properties(connection, headers) if headers else None
+                size = len(payload) + (len(properties.pack()) - 1 if properties else 0)  # type: ignore[no-untyped-call]  # paho has no types here
+                if problem := self._problem(connection, number, topic, size):
                     self._answers[number] = self._refusal(topic, problem)
                     continue
-                on_their_way[connection.client.publish(topic, payload, 1, self._sink.retain).mid] = number, topic
+                sent = connection.client.publish(topic, payload, 1, self._sink.retain, properties)
+                on_their_way[sent.mid] = number, topic
                 is_alone = number in self._suspects
             try:
                 most = window - 1 if rows and not is_alone else 0
@@ -109,9 +125,20 @@ class Publisher:
                     self._suspects.update(number for number, _ in on_their_way.values())
                 raise
 
-    def _problem(self, connection: Connection, number: int, topic: str, payload: bytes) -> str | None:
+    def _properties(self, connection: Connection, headers: list[Any]) -> Properties | None:
+        if connection.is_version_5:
+            return with_headers(headers)
+        if not self._has_left_out:
+            self._has_left_out = True
+            self._warn("sink.left_out", "MQTT 3.1.1 has no headers; use version 5, or put them into the value")
+        return None
+
+    def _warn(self, event: str, sentence: str) -> None:
+        self._sink.tell(event, f"{self._sink.name}: {sentence}", "warning")
+
+    def _problem(self, connection: Connection, number: int, topic: str, content: int) -> str | None:
         largest = getattr(connection.limits, "MaximumPacketSize", _LARGEST_PACKET)
-        size = len(payload) + len(topic.encode()) + 5
+        size = content + len(topic.encode()) + 5
         if (size := size + 1 + (size.bit_length() + 6) // 7) > largest:
             return f"it needs {size:,} bytes, and the limit is {largest:,}"
         if self._suspects[number] > _STRIKES:  # MQTT 3.1.1 has no other way to refuse
@@ -120,7 +147,7 @@ class Publisher:
 
     def _on_answer(self, _: Any, __: Any, packet_id: int, reason: Any, ___: Any) -> None:
         number, topic = self._on_their_way.pop(packet_id)
-        if reason.value == _OVER_QUOTA:
+        if reason.value == OVER_QUOTA:
             raise TimeoutError(f"it takes no more messages now ({reason})")  # the connection makes it an AwayError
         self._answers[number] = self._refusal(topic, reason) if reason.is_failure else None
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import cached_property, partial
 from math import ceil, inf
 from secrets import token_hex
@@ -22,10 +23,18 @@ from paho.mqtt.subscribeoptions import SubscribeOptions
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
-from streamweave_lab.connectors.messages.message import Origin
-from streamweave_lab.connectors.mqtt.connection import WINDOW, Connection, is_mosquitto, new_client_id
+from streamweave_lab.connectors.messages.message import Origin, headers_of
+from streamweave_lab.connectors.mqtt.connection import (
+    OVER_QUOTA,
+    WINDOW,
+    Connection,
+    connect,
+    is_mosquitto,
+    new_client_id,
+)
 from streamweave_lab.connectors.mqtt.inbox import Arrival, Inbox
-from streamweave_lab.errors import ServerError
+from streamweave_lab.connectors.mqtt.server import is_shared
+from streamweave_lab.errors import AwayError, ServerError
 from streamweave_lab.showing import how_many
 
 if TYPE_CHECKING:
@@ -60,20 +69,52 @@ class SessionReader(SplitReader):
         """Connect to the session of a position, or begin one."""
         source, self._split, self._given = self._source, split, position
         if position is None or position["kept"] != self._is_kept:
-            client = source.client_id or new_client_id()
-            if source.client_id and not self._is_kept:
-                client += f"-{token_hex(4)}"
-            count = position["count"] if position else 0
-            position = {"client": client, "kept": self._is_kept, "topics": [], "count": count, "packet": None}
+            position = self._new_position(position["count"] if position else 0)
         keep_for = ceil(source.keep_session) if self._is_kept else _LOOK_SECONDS
-        self._connection = Connection(self._server, position["client"], keep_for, must_expire=not self._is_kept)
+        self._connection = connect(
+            source._takeovers, self._server, position["client"], keep_for=keep_for, must_expire=not self._is_kept
+        )
         self._position = position
+        if not source._has_connected:
+            source._has_connected = True
+            self._report_other_readers()
         if not self._connection.has_session:
             self._position, source._is_session_new = position | {"topics": [], "packet": 0}, True
             if position is self._given:
                 self._report_lost_session()
         self._inbox = Inbox(self._connection, self._report_full)
         self._keep_subscribed()
+
+    def _new_position(self, count: int) -> Position:
+        """Begin a session. That of an earlier run must not stay in a shared subscription, and take its share."""
+        source, earlier = self._source, self._source._earlier
+        client = source.client_id or new_client_id()
+        if source.client_id and not self._is_kept:
+            client += f"-{token_hex(4)}"
+        if earlier is not None:
+            is_alike = source.client_id is None and set(earlier["topics"]) == set(source.topics)
+            if is_alike or earlier["client"] == client:
+                source._is_session_new = True
+                return earlier | {"count": count, "packet": None}
+            with suppress(ServerError):  # the broker allows only the present client id
+                Connection(self._server, earlier["client"]).close()
+            source._earlier = None
+        return {"client": client, "kept": self._is_kept, "topics": [], "count": count, "packet": None}
+
+    def _report_other_readers(self) -> None:
+        source = self._source
+        if not self._is_kept and (shared := next(filter(is_shared, source.topics), None)):
+            source._warn(
+                "source.shared_subscription",
+                f"this run has no store, and takes its share of {shared!r} away from the other members of that group; "
+                f'to only look, leave out "$share/NAME/"',
+            )
+        if self._connection.has_session and self._given is None and source._earlier is None:
+            source._warn(
+                "source.client_id_shared",
+                f"the broker has a session for the client id {self._position['client']!r} that the store does not "
+                f"know; this run takes its messages, so if it is another reader's, give another client_id=, or none",
+            )
 
     def _report_lost_session(self) -> None:
         if self._source.on_gap == "fail":  # or the next start would find this new session, and say nothing
@@ -93,6 +134,8 @@ class SessionReader(SplitReader):
         if self._granted is not None:
             granted, self._granted = self._granted, None
             for topic, reason in zip(self._asked_for, granted, strict=True):
+                if reason.value == OVER_QUOTA:
+                    raise AwayError(f"the broker {self._server} takes no more subscriptions now", backoff=True)
                 if reason.value != 1:
                     why = reason if reason.is_failure else "it grants only QoS 0, and would lose messages"
                     raise ServerError(f"the broker {self._server} refuses the subscription to {topic!r}: {why}")
@@ -103,8 +146,9 @@ class SessionReader(SplitReader):
         # MQTT 3.1.1 sends the retained messages for each repeated subscription too.
         repeats = connection.is_version_5 or source._is_session_new
         self._asked_for = [topic for topic in source.topics if repeats or topic not in had]
-        only_if_new = SubscribeOptions(1, retainHandling=SubscribeOptions.RETAIN_SEND_IF_NEW_SUB)
-        options: Any = only_if_new if connection.is_version_5 else 1
+        always, if_new = SubscribeOptions.RETAIN_SEND_ON_SUBSCRIBE, SubscribeOptions.RETAIN_SEND_IF_NEW_SUB
+        retained = always if source._is_session_new else if_new
+        options: Any = SubscribeOptions(1, retainHandling=retained) if connection.is_version_5 else 1
         with connection.lock:
             connection.client.on_subscribe = lambda _, __, ___, reasons, ____: setattr(self, "_granted", reasons)
             if dropped := [topic for topic in had if topic not in source.topics]:
@@ -121,6 +165,8 @@ class SessionReader(SplitReader):
         if (inbox := self._inbox) is None:
             return
         inbox.close()
+        if self._connection.was_cut:
+            self._source._takeovers.note_cut()
         is_last = self._source._steps is None
         self._connection.close(ends_session=is_last and not self._has_store)
         if not is_last and (lost := sum(not each.packet_id for each in inbox.waiting)):
@@ -154,9 +200,14 @@ class SessionReader(SplitReader):
 
         def origin(index: int) -> Origin:
             each = arrivals[index]
-            return Origin(each.topic, headers=dict(each.headers or ()), time=each.time)
+            return Origin(each.topic, headers=headers_of(each.headers), time=each.time)
 
-        items = source._items([each.payload for each in arrivals], origin)
+        try:
+            items = source._items([each.payload for each in arrivals], origin)
+        except AwayError:  # the server of a function in format= is away; `close` reports those that do not come again
+            assert self._inbox is not None  # noqa: S101 - the split was added
+            self._inbox.waiting.extendleft(reversed(arrivals))
+            raise
         packets = [each.packet_id for each in arrivals]
         self._unacknowledged.extend(pair for pair in enumerate(packets, before["count"]) if pair[1])
         if self._has_store and not all(packets):

@@ -60,6 +60,19 @@ def check_topic(topic: object, *, is_filter: bool = False) -> str:
     return topic
 
 
+def is_shared(topic: str) -> bool:
+    """Return whether a filter divides its messages among a group of sessions. "$queue/" is EMQX's own."""
+    return topic.startswith(("$share/", "$queue/"))
+
+
+def as_text(value: object) -> str | None:
+    """Return the name or value of a header as MQTT can carry it; None if it cannot."""
+    text = value.decode(errors="surrogateescape") if isinstance(value, bytes) else value
+    if not isinstance(text, str) or _FORBIDDEN.search(text) or len(text.encode()) > 65_535:
+        return None
+    return text
+
+
 def check_client_id(node: object, client_id: object) -> None:
     """Raise GraphError unless this is a client id, or None."""
     if client_id is not None and not (isinstance(client_id, str) and client_id and client_id.isprintable()):

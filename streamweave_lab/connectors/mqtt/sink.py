@@ -21,12 +21,12 @@ class MQTTTopic(MessageSink[MQTTServer]):
     """Publishes each item at least once, with QoS 1. `topic` is a topic, or a function that returns that of an item.
 
     With `retain=True` the broker keeps the last message of each topic for later subscribers. An item that the broker
-    refuses leaves by the port `error`.
+    refuses leaves by the port `error`. The headers of a `Message` become user properties.
 
     Give `client_id` only if the broker demands a certain one. Two runs must never share it.
     """
 
-    _server_type = MQTTServer
+    _server_type, _has_place_for = MQTTServer, ("headers",)
 
     def __init__(
         self,

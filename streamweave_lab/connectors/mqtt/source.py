@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
+from functools import partial
 from typing import Any, TypeVar
 
 from streamweave_lab.config.model import Config
@@ -11,7 +12,8 @@ from streamweave_lab.connectors.base.splits.reader import SplitReader
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.server import ServerArgument
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
-from streamweave_lab.connectors.mqtt.server import MQTTServer, check_client_id, check_topic
+from streamweave_lab.connectors.mqtt.server import MQTTServer, check_client_id, check_topic, is_shared
+from streamweave_lab.connectors.mqtt.takeovers import Takeovers
 from streamweave_lab.durations import Duration, seconds_from_zero
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
@@ -41,7 +43,9 @@ class MQTT(MessageSource[T, MQTTServer]):
 
     _saved_client: str | None = None
     """The client id that the last durable checkpoint has."""
-    _is_session_new = _has_warned = False
+    _earlier: dict[str, Any] | None = None
+    """The position of an earlier run that was not resumed, if its session matters to this one."""
+    _is_session_new = _has_warned = _has_connected = False
 
     def __init__(
         self,
@@ -92,14 +96,38 @@ class MQTT(MessageSource[T, MQTTServer]):
 
         return SessionReader(self)
 
+    def opened(self) -> None:
+        """Begin without a connection."""
+        self._takeovers = Takeovers(partial(self._warn, "source.client_id_shared"))
+        super().opened()
+
     def committed(self, state: dict[str, Any]) -> None:
         """Acknowledge the messages of a durable checkpoint."""
         if (saved := state["splits"].get(_SPLIT)) and saved[0]:
             self._saved_client = saved[0]["client"]
         super().committed(state)
 
+    def _follow_earlier_runs(self, states: Iterator[Any]) -> None:
+        part, parts = self._part or (0, 1)
+        if self.shard_of(_SPLIT, parts) != part:
+            return
+        places = (state.get("splits", {}).get(_SPLIT) for state in states)
+        last = next((place[0] for place in places if place and place[0]), None)
+        if last is None or not last["kept"]:
+            return
+        # The earlier run may have ended after it subscribed, and before it saved its topics.
+        if last["client"] == self.client_id or any(map(is_shared, last["topics"] or self.topics)):
+            self._earlier = last
+
+    def _warn(self, event: str, sentence: str) -> None:
+        self.tell(event, f"{self.name}: {sentence}", "warning")
+
     def _why_no_hand_over(self) -> str:
         return "the broker ends the session of a run without a store; give both runs the same store="
+
+    def _loses_unread(self) -> bool:
+        is_wanted = getattr(self._outbox, "_is_needed", True)  # not after a Take has had enough
+        return is_wanted and self._link is not None and not self._link.has_store
 
     def _goes_far_back(self) -> bool:
         return False

@@ -7,7 +7,6 @@ from typing import Any
 from streamweave_lab.config.model import Config
 from streamweave_lab.connectors.base.destination import Destination
 from streamweave_lab.connectors.messages.formats import Format
-from streamweave_lab.connectors.messages.message import Message
 from streamweave_lab.connectors.messages.server import ServerArgument
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import OnGap
@@ -65,7 +64,7 @@ class RedisStream(MessageSink[RedisServer]):
     def _entry(self, item: Any) -> Fields:
         if self.field is not None:
             return [self.field.encode(), self._payload(item)]
-        return entry_of(item.value if type(item) is Message else item)
+        return entry_of(self._value_of(item))
 
 
 __all__ = ["RedisStream"]

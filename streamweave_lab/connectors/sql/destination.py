@@ -18,6 +18,7 @@ from streamweave_lab.connectors.base.destination import Pending, Written, begun_
 from streamweave_lab.connectors.base.json_values import fields_of, values_of, with_types
 from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.names.fields import doubt_hidden_fields
 from streamweave_lab.graph.plain_values import PLAIN_TYPES
 from streamweave_lab.state.transactional_store import Database
 
@@ -82,6 +83,8 @@ class TableDestination(ABC, Generic[D]):
     def row(self, item: Any) -> Row:
         """Return the values of the columns. Raises: ValueError or TypeError if the item cannot be a row."""
         fields, sink = fields_of(item), self.sink
+        if sink.columns is not None:
+            doubt_hidden_fields(item, sink.columns)
         types = self.types or with_types([*map(str, fields)])
         if not types:
             raise ValueError("the item has no fields")

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 from datetime import date, datetime
 from difflib import get_close_matches
 from functools import lru_cache
@@ -11,28 +12,35 @@ from types import BuiltinMethodType, MethodType
 from typing import Any
 
 from streamweave_lab.errors import NoSuchFieldError
-from streamweave_lab.graph.values.doubts import doubts_at_work
+from streamweave_lab.graph.values.doubts import doubt, doubts_at_work
 from streamweave_lab.graph.values.equality import settled
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.showing import show
 
 _NEVER_MISSING = frozenset((str, int, bool, date, bytes, type(None)))
 _MOST_SEARCHED, _MOST_LISTED = 1000, 12
+ENVELOPE_NAMES = ("value", "topic", "position", "key", "headers", "time", "partition")
+"""The fields of a Message. Each hides a field of its value with the same name."""
 
 
-def field_reader(name: str, *, settle: bool = True, is_nested: bool = False) -> Callable[[Any], Any]:
+def field_reader(
+    name: str, *, settle: bool = True, is_nested: bool = False, is_outer: bool = False
+) -> Callable[[Any], Any]:
     """Return a function that reads a key of a mapping, or an attribute of any other item.
 
     It returns None for NaN, NaT and pandas' NA, and for a key that a row lacks if the working node excuses that. Else
     it raises NoSuchFieldError if the item has no such field. With `settle`, times come as `settled` returns them.
+    `is_outer` says that a nested field follows, so that "value" is sure to mean that of an envelope.
     """
     found = False
+    may_hide = name in ENVELOPE_NAMES and not (is_outer and name == "value")
+    field = _field_that_may_hide if may_hide else _field
     as_they_are = _NEVER_MISSING if settle else _NEVER_MISSING | {datetime}
 
     def read(item: Any) -> Any:
         nonlocal found
         try:
-            value = item[name] if type(item) is dict else _field(item, name)
+            value = item[name] if type(item) is dict else field(item, name)
         except KeyError:
             if not _is_excused(item, name, was_found, is_nested=is_nested):
                 raise _no_field(item, name) from None
@@ -95,6 +103,26 @@ def _field(item: Any, name: str) -> Any:
     if type(value) is BuiltinMethodType or type(value) is MethodType:  # such as "count" of a tuple
         return _field_within(item, name)
     return value
+
+
+def _field_that_may_hide(item: Any, name: str) -> Any:
+    doubt_hidden_fields(item, (name,))
+    return _field(item, name)
+
+
+def doubt_hidden_fields(item: Any, names: Iterable[str] = ENVELOPE_NAMES) -> None:
+    """Warn once if an item is an envelope, and its value has something else under one of these names of its own."""
+    if not _is_envelope(item):
+        return
+    for name in names:
+        with suppress(KeyError, TypeError, ValueError):  # it has no such field, or one that cannot be compared
+            if name in ENVELOPE_NAMES and _field(item._inner(), name) != getattr(item, name):
+                doubt(
+                    "data.hidden_field",
+                    f'"{name}" means the {name} of the envelope, although its value has a field "{name}" too; for '
+                    f'that field write sw.col("value")["{name}"] or leave out envelope=True, and for the envelope\'s '
+                    f"write lambda message: message.{name}",
+                )
 
 
 def _field_within(item: Any, name: str) -> Any:

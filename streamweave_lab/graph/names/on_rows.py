@@ -67,7 +67,10 @@ def function_of(expression: Expression, *, settle: bool = True) -> Function:
         return _comparison(expression)
     if symbol in ARITHMETIC:
         return _calculation(expression)
-    read = function_of(operands[0], settle=False)
+    if symbol == "part" and operands[0].symbol == "field":
+        read = field_reader(operands[0].operands[0], settle=False, is_outer=True)
+    else:
+        read = function_of(operands[0], settle=False)
     if symbol == "is_null":
         return lambda item: read(item) is None
     if symbol == "part":

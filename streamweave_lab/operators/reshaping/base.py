@@ -8,6 +8,7 @@ from typing import Any
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.item_fields import fields_or_none
+from streamweave_lab.graph.names.fields import doubt_hidden_fields
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 
@@ -60,6 +61,7 @@ def row_of(item: Any) -> Row:
             f"such as {{'value': item}}"
         )
     if isinstance(item, tuple) and hasattr(item, "_inner"):
+        doubt_hidden_fields(item)
         return (_fields(item._inner()) or {}) | row
     return row
 

@@ -47,4 +47,4 @@ def followed(graph, count, **options):
 
 
 def said(run, event):
-    return [each.message for each in run.events if each.event == event]
+    return [each.message for each in run.status().events if each.event == event]

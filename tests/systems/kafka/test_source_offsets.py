@@ -2,11 +2,14 @@
 
 import asyncio
 from datetime import UTC, datetime
+from warnings import catch_warnings
 
 import pytest
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
 
 import streamweave_lab as sw
+from streamweave_lab import connectors as c
+from streamweave_lab.connectors.kafka.reading import group
 from streamweave_lab.errors import GapError, RunFailedError
 from streamweave_lab.testing.loop import run_virtual
 from tests.systems.kafka.reading import followed, graph_of, has_caught_up, read, said, source_of, spread
@@ -211,6 +214,51 @@ def test_the_offsets_of_a_group_that_has_members_are_left_alone(kafka, store):
         assert offsets_of(kafka, topic) == {0: 1}
     (warning,) = said(run, "source.commit_failed")
     assert "it has members" in warning
+
+
+def commit_as_another(kafka, group, topic, offset, partition=0):
+    with Consumer(kafka.settings(group_id=group, enable_auto_commit=False)) as other:
+        other.committed([TopicPartition(topic, partition)], 60)  # waits until there is a coordinator
+        other.commit(offsets=[TopicPartition(topic, partition, offset)], asynchronous=False)
+
+
+def refusals(kafka, topic, **options):
+    """Read the topic to its end, in a group of the same name."""
+    graph = graph_of(kafka, topic, group=topic, follow=False)
+    with catch_warnings(action="ignore"):
+        return said(graph.run_to_end(**options), "source.commit_failed")
+
+
+def test_the_offsets_of_a_reader_that_is_down_are_left_alone_in_all_partitions_also_by_a_resume(kafka, store):
+    topic = spread(kafka, range(6), 2)
+    commit_as_another(kafka, topic, topic, 1)
+    for options in ({"store": store}, {"store": store, "resume": True}, {"store": store}, {"shards": 2}):
+        assert f"group {topic!r}: another reader would continue" in refusals(kafka, topic, **options)[0]
+        assert offsets_of(kafka, topic) == {0: 1}
+
+
+def test_our_own_group_is_no_alarm_in_a_later_run_until_another_reader_uses_it(kafka, store):
+    topic = spread(kafka, range(4), 2)
+    commit_as_another(kafka, topic, other := kafka.create_topic(), 0)  # offsets of other topics do not matter
+    for number, options in enumerate([{"store": store}, {"shards": 2}, {"store": store}], 3):
+        kafka.produce(topic, [other], partition=1)
+        assert (refusals(kafka, topic, **options), offsets_of(kafka, topic)[1]) == ([], number)
+    commit_as_another(kafka, topic, topic, 1, partition=1)
+    assert (len(refusals(kafka, topic, store=store, resume=True)), offsets_of(kafka, topic)[1]) == (1, 1)
+
+
+@pytest.mark.parametrize("resume", [True, False])
+def test_a_group_that_an_earlier_release_has_written_is_ours(kafka, store, monkeypatch, resume):
+    topic, snapshot = spread(kafka, range(4), 2), c.Kafka.snapshot
+    with monkeypatch.context() as earlier:
+        earlier.setattr(group, "_MARK", "")
+        earlier.setattr(c.Kafka, "snapshot", lambda self: dict(list(snapshot(self).items())[:-1]))
+        followed(graph_of(kafka, topic, group=topic), 4, store=store)
+    kafka.produce(topic, [4], partition=1)
+    with catch_warnings(action="ignore"):
+        run = followed(graph_of(kafka, topic, group=topic), 5, store=store, resume=resume)
+    assert (said(run, "source.commit_failed"), offsets_of(kafka, topic)) == ([], {0: 2, 1: 3})
+    assert refusals(kafka, topic) == []
 
 
 def test_a_log_that_has_lost_its_end_is_a_gap(kafka):

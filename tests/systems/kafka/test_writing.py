@@ -114,6 +114,28 @@ def test_a_message_keeps_its_key_and_headers_and_may_be_a_tombstone(kafka, store
     assert found == [(b'{"n":1}', b"k", [("h", b"1")]), (None, b"k", None), (b"null", None, None)]
 
 
+@pytest.mark.one_case_in(2)
+@both
+def test_a_copy_keeps_times_repeated_headers_empty_keys_and_null(kafka, store, guarantee):
+    topic, copies = kafka.create_topic(), kafka.create_topic()
+    hops = [("via", b"edge"), ("id", b"\xff\0"), ("via", b"hub"), ("none", None)]
+    kafka.produce(topic, [b'{"n":1}', b"null", None, b"null"], key=b"", timestamp=1_700_000_000_123, headers=hops)
+    source = c.Kafka("in", kafka.address, topic, follow=False, envelope=True)
+    sink = c.KafkaTopic("out", kafka.address, copies, guarantee=guarantee)
+    sw.Graph("copy", source >> sink).run_to_end(store=store)
+    wanted, found = (
+        [(each.value(), each.key(), each.headers(), each.timestamp()) for each in kafka.messages(name)]
+        for name in (topic, copies)
+    )
+    assert (found, found[0][2]) == (wanted, hops)
+
+
+def test_a_message_whose_time_is_not_one_leaves_by_error(kafka):
+    topic = kafka.create_topic()
+    run = graph_of([c.Message(n, "in", time=at) for n, at in enumerate([-1, 0])], kafka.address, topic).run_to_end()
+    assert ([each.timestamp()[1] for each in kafka.messages(topic)], len(run["bad"].items)) == ([1], 1)
+
+
 def test_a_serializer_gets_the_context_that_a_schema_registry_needs(kafka):
     topic = kafka.create_topic()
     graph_of([1], kafka.address, topic, format=lambda n, ctx: f"{ctx.topic} {ctx.field.value} {n}").run_to_end()

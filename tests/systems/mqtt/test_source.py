@@ -177,3 +177,16 @@ def test_a_subscription_that_would_lose_messages_fails():
 def test_wrong_arguments_are_refused_when_the_node_is_drawn(server, topics, options, problem):
     with pytest.raises(GraphError, match=problem):
         c.MQTT("in", server, topics, **options)
+
+
+@pytest.mark.filterwarnings("ignore:.*(had arrived|may have lost input):RuntimeWarning")
+def test_a_run_without_a_store_reports_the_messages_that_had_arrived_when_it_ended(broker, topic):
+    with running(reading(broker.address, topic)) as run:
+        broker.wait_for_subscriber(topic)
+        broker.publish(topic, [0])
+        got(run, 1)
+        do(run, "pause")
+        broker.publish(topic, range(5))
+        until(run, lambda: run.status().node("in").backlog == 5)
+        do(run, "stop")
+    assert "5 messages had arrived and not entered the graph" in events(run, "source.gap")[0]

@@ -12,8 +12,8 @@ from confluent_kafka.schema_registry.error import SchemaRegistryError
 import streamweave_lab as sw
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.state import outages
-from tests.systems.shared.board import Board, FromBoard, numbers, until
-from tests.systems.shared.test_formats import read
+from tests.systems.shared.board import Board, FromBoard, ToBoard, numbers, until
+from tests.systems.shared.test_formats import read, write
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*(waits|continues):RuntimeWarning")
 
@@ -92,3 +92,42 @@ def test_a_source_stays_not_ready_although_its_own_server_answers():
         return sorted(each.event for each in run.events if each.event.startswith("source."))
 
     assert asyncio.run(main()) == ["source.continued", "source.waiting"]
+
+
+class ToBoardOnce(ToBoard):
+    guarantee = "effectively once"
+
+
+def test_a_sink_waits_for_what_may_pass_and_then_refuses_only_the_item_that_is_to_blame():
+    assert write(range(3), format=Registry(of_registry(503), ConnectionRefusedError())) == (numbers(3), [])
+    written, (bad,) = write(range(3), format=Registry(of_registry(503), of_registry(422)))
+    assert (written, bad.item) == ([b"0", b"2"], 1)
+    with pytest.raises(RunFailedError, match="format= is refused by its server"):
+        write(range(3), format=Registry(of_registry(403)))
+
+
+@pytest.mark.parametrize("options", [{}, {"shards": 2}])
+@pytest.mark.parametrize("kind", [ToBoard, ToBoardOnce])
+def test_a_sink_that_has_waited_writes_all_items_in_their_order(kind, options):
+    sink = kind(board := Board(), format=Registry(*[of_registry(503)] * 3))
+    sw.Graph("g", sw.Replay("in", range(3000)) >> sink).run_to_end(**options)
+    assert board.written == numbers(3000)
+
+
+@pytest.mark.parametrize("kind", [ToBoard, ToBoardOnce])
+def test_no_checkpoint_passes_the_items_that_a_sink_holds(kind, tmp_path):
+    registry, board, store = Registry(*[of_registry(503)] * 10_000), Board(), sw.FolderStore(tmp_path)
+    other = FromBoard(Board(ends=False))
+    graph = sw.Graph("g", sw.Replay("items", range(3)) >> kind(board, format=registry), other >> sw.Count("n"))
+
+    async def main():
+        run = graph.start(store=store, checkpoint_every=0.01)
+        await until(run, lambda: len(registry.errors) < 9_990)
+        assert "out waits: the function in format=" in str(run.status().reasons)
+        await run.stop()
+        registry.errors.clear()
+        run = graph.start(store=store, resume=True)
+        await until(run, lambda: set(board.written) == set(numbers(3)))
+        await run.stop()
+
+    asyncio.run(main())

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 from confluent_kafka import TIMESTAMP_NOT_AVAILABLE, Message
 
 from streamweave_lab.connectors.base.splits.reader import Chunk
 from streamweave_lab.connectors.kafka.cluster import Key
 from streamweave_lab.connectors.messages.decoding import OriginOf
-from streamweave_lab.connectors.messages.message import Origin
+from streamweave_lab.connectors.messages.message import Origin, headers_of
 
 _OBJECT_BYTES = 250
 """About how much memory a message takes beside its value."""
@@ -94,7 +94,8 @@ class Partition:
 
     def _origin(self, message: Message) -> Origin:
         topic, number = self.key
-        return Origin(topic, message.offset(), message.key(), dict(message.headers() or ()), _time(message), number)
+        headers = headers_of(cast("list[Any] | None", message.headers()))
+        return Origin(topic, message.offset(), message.key(), headers, _time(message), number)
 
 
 _offset: Callable[[Message], int] = Message.offset  # type: ignore[assignment]  # only an error may have no offset

@@ -14,7 +14,6 @@ from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.kafka.clients import Clients
 from streamweave_lab.connectors.kafka.cluster import Cluster, Key, Topic
 from streamweave_lab.connectors.kafka.reading.partition import Partition, key_of
-from streamweave_lab.errors import AwayError, ServerError
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.reading.source import Kafka
@@ -202,22 +201,3 @@ class KafkaReader(SplitReader):
         if partition.is_fetching:
             partition.is_fetching = False
             self._consumer.incremental_unassign([TopicPartition(*partition.key)])
-
-
-class CommittingReader(KafkaReader):
-    """Also shows the offsets of each checkpoint in a group, for tools that watch the lag."""
-
-    def __init__(self, source: Kafka[Any], group: str) -> None:
-        super().__init__(source)
-        self._group = group
-
-    def acknowledge(self, positions: Mapping[str, Any]) -> None:
-        """Commit the offsets. Nothing depends on them, so a failure is only reported."""
-        offsets, topics = {key_of(name): position[0] for name, position in positions.items()}, self._source.topics
-        try:
-            refusal = self._cluster.commit(self._group, {key: at for key, at in offsets.items() if key[0] in topics})
-        except AwayError:
-            return  # the next checkpoint tries again
-        except ServerError as error:
-            refusal = str(error)
-        self._source._note_commit(refusal)

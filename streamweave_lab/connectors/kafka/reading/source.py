@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
 
 from streamweave_lab.config.model import Config
@@ -12,7 +13,7 @@ from streamweave_lab.connectors.base.splits.in_splits import part_of
 from streamweave_lab.connectors.base.splits.reader import SplitReader
 from streamweave_lab.connectors.kafka.server import KafkaServer
 from streamweave_lab.connectors.messages.formats import Format
-from streamweave_lab.connectors.messages.message import Origin
+from streamweave_lab.connectors.messages.message import Origin, pairs_of
 from streamweave_lab.connectors.messages.server import ServerArgument
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
 from streamweave_lab.durations import Duration
@@ -39,7 +40,8 @@ class Kafka(MessageSource[T, KafkaServer]):
         orders = Kafka("orders", "localhost:9092", "orders", time="at", lag=5)
 
     `start` is "earliest", "latest" or a time, and counts for the first run only. With `follow=False` the source ends
-    where the topics ended at that start. It joins no group. `group` names one in which it shows its saved offsets.
+    where the topics ended at that start. It joins no group. `group` names one in which it shows its saved offsets,
+    unless another reader uses that group.
     """
 
     guarantee = "effectively once"
@@ -85,7 +87,8 @@ class Kafka(MessageSource[T, KafkaServer]):
 
     def reader(self) -> SplitReader:
         """Return a reader with connections of its own."""
-        from streamweave_lab.connectors.kafka.reading.reader import CommittingReader, KafkaReader
+        from streamweave_lab.connectors.kafka.reading.group import CommittingReader
+        from streamweave_lab.connectors.kafka.reading.reader import KafkaReader
 
         return KafkaReader(self) if self.group is None else CommittingReader(self, self.group)
 
@@ -99,25 +102,35 @@ class Kafka(MessageSource[T, KafkaServer]):
         self._first_partitions: dict[str, int] = {}
         """How many partitions each topic had when a run first saw it."""
         self._commit_refusal: str | None = None
+        self._trusts_unmarked = False
+        """Whether the group may still have offsets from a release that did not mark them as ours."""
         super().opened()
 
     def snapshot(self) -> dict[str, Any]:
         """Return the offset of each partition after the items that were sent."""
-        return super().snapshot() | {"first_partitions": self._first_partitions.copy()}
+        own = {"first_partitions": self._first_partitions.copy(), "trusts_unmarked": self._trusts_unmarked}
+        return super().snapshot() | own
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue at the offsets of a `snapshot`."""
         super().restore(state)
         self._first_partitions = dict(state["first_partitions"])
+        self._trusts_unmarked = self.group is not None and _trusts_unmarked(state)
+
+    def _follow_earlier_runs(self, states: Iterator[Any]) -> None:
+        if self.group is not None:
+            have_read = (state for state in states if "first_partitions" in state and state["splits"])
+            self._trusts_unmarked = any(map(_trusts_unmarked, islice(have_read, 1)))
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         first = {topic: count for state in states for topic, count in state["first_partitions"].items()}
-        return {shard: state | {"first_partitions": first} for shard, state in super()._dealt(states, deal).items()}
+        own = {"first_partitions": first, "trusts_unmarked": any(map(_trusts_unmarked, states))}
+        return {shard: state | own for shard, state in super()._dealt(states, deal).items()}
 
     def _context(self, origin: Origin) -> Any:
         from confluent_kafka.serialization import MessageField, SerializationContext
 
-        return SerializationContext(origin.topic, MessageField.VALUE, list((origin.headers or {}).items()))
+        return SerializationContext(origin.topic, MessageField.VALUE, list(pairs_of(origin.headers)))
 
     def _note_commit(self, refusal: str | None) -> None:
         before, self._commit_refusal = self._commit_refusal, refusal
@@ -146,6 +159,10 @@ class Kafka(MessageSource[T, KafkaServer]):
                 f'{self!r}: start must be "earliest", "latest", a time with a zone such as "2024-03-01T12:00Z", or '
                 f"seconds since 1970, not {show(start)}"
             ) from None
+
+
+def _trusts_unmarked(state: dict[str, Any]) -> bool:
+    return bool(state.get("trusts_unmarked", True))
 
 
 __all__ = ["Kafka"]

@@ -131,12 +131,12 @@ class TopicProducer:
         produce, topic, rows, at = self._producer.produce, self._topic, self._rows, self._next
         was_empty = not len(self._producer)
         for at in range(self._next, len(rows)):
-            value, key, headers = rows[at]
+            value, key, headers = (row := rows[at])[:3]
             try:
-                if headers is None:
+                if headers is None and len(row) == 3:
                     produce(topic, value, key)
                 else:
-                    produce(topic, value, key, headers=list(headers))
+                    produce(topic, value, key, headers=list(headers or ()), timestamp=row[3] if row[3:] else 0)
             except BufferError:
                 if at > self._next or not was_empty:
                     break

@@ -7,20 +7,22 @@ from itertools import repeat
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.connectors.base.json_values import to_json_line
-from streamweave_lab.connectors.messages.message import Message
+from streamweave_lab.connectors.messages.message import Message, headers_of, is_tombstone, pairs_of
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.event_time import to_seconds
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic
 
 Headers = tuple[tuple[str, bytes | None], ...]
-Row = tuple[bytes | None, bytes | None, Headers | None]
-"""The value, the key and the headers."""
+Row = tuple[bytes | None, bytes | None, Headers | None, *tuple[int, ...]]
+"""The value, the key, the headers, and of a Message with a time its milliseconds."""
 
 _FRAMING = 100
 """At most so many bytes does Kafka put around a message that is alone in its batch."""
 _HEADER_FRAMING = 10
+_LATEST_SECONDS = 2**62 / 1000
 
 
 class Rules(NamedTuple):
@@ -39,10 +41,10 @@ class TopicRows:
 
     def row(self, item: Any) -> Row:
         """Return the row of an item. Raises: ValueError; TypeError; what the sink's functions raise."""
-        sink, is_message = self._sink, type(item) is Message
+        sink, is_message = self._sink, isinstance(item, Message)
         key = _as_bytes(sink._key(item) if sink._key else item.key if is_message else None)
         headers = _as_headers(sink._headers(item) if sink._headers else item.headers if is_message else None)
-        value = None if is_message and item.value is None else sink._payload(item)
+        value = None if is_tombstone(item) else sink._payload(item)
         size = _FRAMING + len(value or b"") + len(key or b"")
         if headers:
             size += sum(_HEADER_FRAMING + len(name.encode()) + len(each or b"") for name, each in headers)
@@ -53,6 +55,8 @@ class TopicRows:
             )
         if key is None and self._rules.needs_key:
             raise ValueError(f"topic {sink.topic!r} is compacted, so each message needs a key; give one with key=")
+        if is_message and item.time is not None:
+            return value, key, headers, _milliseconds(item.time)
         return value, key, headers
 
     def rows(self, items: list[Any]) -> list[Row] | None:
@@ -74,8 +78,9 @@ class TopicRows:
 
     def item(self, row: Row) -> Message:
         """Return what stands for a refused item that went with its process."""
-        value, key, headers = row
-        return Message(value, self._sink.topic, key=key, headers=dict(headers or ()))
+        value, key, headers, *stamp = row
+        time = stamp[0] / 1000 if stamp else None
+        return Message(value, self._sink.topic, key=key, headers=headers_of(headers), time=time)
 
     def _refusal(self, why: str) -> ValueError:
         """Return the error for a row that the broker has refused. `why` is Kafka's name for the reason."""
@@ -93,6 +98,13 @@ def _as_bytes(value: Any) -> bytes | None:
     return bytes(value) if isinstance(value, bytes | bytearray | memoryview) else to_json_line(value).encode()
 
 
+def _milliseconds(time: Any) -> int:
+    seconds = to_seconds(time)
+    if not 0 <= seconds < _LATEST_SECONDS:
+        raise ValueError(f"the time of a Message must be in seconds since 1970, or None, not {show(time)}")
+    return max(1, round(seconds * 1000))  # librdkafka takes 0 for the present
+
+
 def _as_headers(headers: Any) -> Headers | None:
     if headers is None:
         return None
@@ -101,4 +113,4 @@ def _as_headers(headers: Any) -> Headers | None:
     for name in headers:
         if not isinstance(name, str):
             raise TypeError(f"the name of a header must be text, not {show(name)}")
-    return tuple((str(name), _as_bytes(value)) for name, value in headers.items()) or None
+    return tuple((str(name), _as_bytes(value)) for name, value in pairs_of(headers)) or None

@@ -32,7 +32,7 @@ class KafkaTopic(MessageSink[KafkaServer]):
     `key` is a field name or a function. Equal keys go to the same partition, the one that Java's client chooses.
     `headers` is a dict, or a field name or function that gives one. Keys and the values of headers are written as
     they are if they are bytes or text, and else as JSON. A `Message` keeps its own key and headers unless you give
-    others; with the value None it is a tombstone.
+    others, and its time. With the value None it is a tombstone, unless its source has read JSON's null.
 
     With `guarantee="at least once"`, messages are sent at once, and some come twice after a crash. With "effectively
     once" they are sent in a transaction after their checkpoint; readers need `isolation.level=read_committed`. The
@@ -47,6 +47,7 @@ class KafkaTopic(MessageSink[KafkaServer]):
     """
 
     _server_type = KafkaServer
+    _has_place_for = ("keys", "headers", "tombstones")
     _look_at = inf
 
     def __init__(
