@@ -116,8 +116,11 @@ class Core:
         """Windows that decide by the `BehindTime` of each row whether it is late."""
         self._plain = sum(state.bit for state in self.states if type(state) is NodeRunner and len(state.ins) == 1)
         """Bits of nodes with one input that take turns only for what comes by it."""
-        self._gathering, self._gathering_until = 0, 0.0
-        """Bits of nodes that let the others go first until that time: to get more items, or to keep calls going."""
+        self._gathering, self._gathering_left = 0, 0.0
+        """Bits of nodes that let the others work first for so long: to get more items, or to keep calls going.
+
+        Only the turns of this run count, because other shards may have the event loop for much longer.
+        """
         self._patient = sum(state.bit for state in self.states if state.is_patient)
         self.patient = self.put_off = 0
         """Bits of sinks that get no turn for each watermark while others work, and of those for which one waits."""
@@ -173,7 +176,7 @@ class Core:
         try:
             while (runnable := self.runnable) and now < until and not self.paused:
                 if self._gathering:
-                    runnable = self._while_others_gather(runnable, now)
+                    runnable = runnable & ~self._gathering or runnable
                 state = states[runnable.bit_length() - 1] if runnable > sources else self._next_source(runnable)
                 self.current = state
                 began = now
@@ -186,12 +189,14 @@ class Core:
                     chain.ran(taken, seconds)
                 if self.failing:
                     self.restarts.begin_again()
+                if self._gathering:
+                    self._count_gathering(seconds)
                 if adapting and (taken >= state.limit or seconds > TURN_SECONDS) and taken:
                     state.limit = state.cost.next_limit(state.limit, taken, seconds)
                     if state.cost.fixed > max(TURN_SECONDS, seconds / 2):
-                        self._let_others_first(state, now + state.cost.fixed)
+                        self._let_others_first(state, state.cost.fixed)
                     elif state.bit & self.admission.after_calls and self._holds_calls_up(seconds):
-                        self._let_others_first(state, now + max(seconds, _TIME_FOR_CALLS))
+                        self._let_others_first(state, max(seconds, _TIME_FOR_CALLS))
                 self.update_activity(self.changed | state.bit, now)
         except BaseException as error:
             self._raised(error)
@@ -550,15 +555,14 @@ class Core:
         """Return whether a turn that took `seconds` was one of a slow node, for which sources wait."""
         return seconds > TURN_SECONDS / 2 and any(source.held_by for source in self.sources)
 
-    def _let_others_first(self, state: NodeRunner, until: float) -> None:
+    def _let_others_first(self, state: NodeRunner, seconds: float) -> None:
         self._gathering |= state.bit
-        self._gathering_until = until
+        self._gathering_left = seconds
 
-    def _while_others_gather(self, runnable: int, now: float) -> int:
-        """Leave out nodes with expensive turns while other nodes can still bring them more items."""
-        if now >= self._gathering_until:
+    def _count_gathering(self, seconds: float) -> None:
+        self._gathering_left -= seconds
+        if self._gathering_left <= 0:
             self._gathering = 0
-        return runnable & ~self._gathering or runnable
 
     def _next_source(self, runnable: int) -> NodeRunner:
         """Return the source whose turn it is. They take turns, so that none starves the others."""

@@ -394,7 +394,7 @@ def _may_follow(state: NodeRunner, *, decided: bool) -> bool:
     kinds = (Map,) if decided else (Map, Filter, Route)
     if type(state) is not NodeRunner or type(node) not in kinds or len(state.ins) != 1:
         return False
-    if isinstance(state.ins[0], ColumnsChannel):
+    if isinstance(state.ins[0], ColumnsChannel) or node._call_timeout is not None:
         return False
     return not isinstance(node, Route) or len(node.functions) <= _MOST
 
