@@ -19,7 +19,6 @@ from streamweave_lab.engine.core.core import Core
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.source import SourceRunner
-from streamweave_lab.engine.core.splits_runner import SplitsRunner
 from streamweave_lab.engine.counters import Counters, EdgeCounts, NodeCounts
 from streamweave_lab.engine.diagnosis import Diagnosis, Estimates, diagnose, waiting_for_a_source
 from streamweave_lab.engine.edits import edited_nodes
@@ -459,7 +458,7 @@ def _node_status(
         on_columns=node.name in run.core.columns.on_columns,
         columns_note=seen.columns_notes.get(node.name),
         backlog_seconds=longest_wait(splits.lags) if splits else None,
-        backlog_growth=state.backlog_growth(counts.backlog) if isinstance(state, SplitsRunner) else None,
+        backlog_growth=state.backlog_growth(counts.backlog) if isinstance(state, SourceRunner) else None,
         server=seen.servers.get(node.name),
         delivery=seen.deliveries.get(node.name),
         lateness=state.gauge and state.gauge.figures(),

@@ -195,7 +195,7 @@ class NodeStatus(_Document):
     backlog_seconds: float | None = None
     """Of a source in splits: for how long the oldest item of its `backlog` has waited; 0 if none waits."""
     backlog_growth: float | None = None
-    """Of a source in splits: by how many items a second its `backlog` has grown in about the last ten seconds."""
+    """Of a source: by how many items a second its `backlog` has grown in about the last ten seconds."""
     server: ServerStatus | None = None
     """Of a source or sink of messages."""
     delivery: Delivery | None = None

@@ -106,3 +106,18 @@ def test_old_rotations_and_an_unfinished_line_are_no_backlog(tmp_path: Path) -> 
         return backlog
 
     assert run_virtual(main()) == 0
+
+
+def test_a_queue_that_fills_up_is_explained_as_well() -> None:
+    async def main() -> list[str]:
+        queue = sw.Queue("input", size=100_000)
+        run = sw.Graph("g", queue >> sw.ForEach("slow", slowly)).start()
+        for _ in range(8):
+            for n in range(300):
+                await queue.put(n)
+            await asyncio.sleep(1)
+        found = explain(run.status()).of("lag")
+        await run.stop()
+        return [each.facts["cause"] for each in found]
+
+    assert run_virtual(main()) == ["growing lag"]

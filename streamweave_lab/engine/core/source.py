@@ -8,6 +8,7 @@ from math import inf
 from numbers import Real
 from typing import Any, cast
 
+from streamweave_lab.engine.core.backlog_trend import BacklogTrend
 from streamweave_lab.engine.core.calendar_doubts import CalendarDoubts
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Timer, Turns
@@ -79,6 +80,7 @@ class SourceRunner(NodeRunner):
         """The event time of the last item."""
         self.first_sent_at: float | None = None
         self.deliveries = 0
+        self._trend = BacklogTrend(node)
         self.waited = 0.0
         """How long an awaited source took for its last items. It is asked so much earlier for the next."""
         polled = next(cls for cls in type(node).__mro__ if "poll" in vars(cls))
@@ -97,6 +99,10 @@ class SourceRunner(NodeRunner):
             return self._waiting_at(self.held_by) >= self._plenty
         return self.finished or self.credit > self._review_below or not self.is_flowing
 
+    def backlog_growth(self, backlog: int | None) -> float | None:
+        """Return by how many items a second the backlog has lately grown to its present size. From any thread."""
+        return None if self.finished or self.core.halted else self._trend.growth(backlog, self.core.clock.now())
+
     def _waiting_at(self, edge: Channel | None) -> int:
         if edge is None:
             return 0
@@ -109,6 +115,8 @@ class SourceRunner(NodeRunner):
         if not self.deliveries:
             self.first_sent_at = self.quiet_since
         self.deliveries += 1
+        if self.quiet_since >= self._trend.due:
+            self._trend.note(self.quiet_since)
         self._use_credit(items)
 
     def _use_credit(self, items: int) -> None:

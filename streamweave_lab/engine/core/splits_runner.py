@@ -26,8 +26,6 @@ _QUIET_AFTER = 2.0
 _WATCH_EVERY = 0.25
 _ALWAYS_FRESH, _SECONDS_FOR_EACH = 200, 0.0001
 """Describing many splits takes long, so it is done less often: 10,000 once a second."""
-_TREND_SECONDS = 10
-"""Over how many seconds the growth of the backlog is measured. Half of them are enough for a first figure."""
 
 
 class SplitsRunner(SourceRunner):
@@ -42,9 +40,6 @@ class SplitsRunner(SourceRunner):
         """When which splits have sent items, in the last seconds."""
         self._seen: tuple[float, SplitsSeen] | None = None
         """The last description of the splits, and until when it is used."""
-        self._backlogs: deque[tuple[float, int]] = deque(maxlen=_TREND_SECONDS + 1)
-        """The backlog at the last moments at which it was noted, at least a second apart."""
-        self._backlog_due = -inf
 
     @property
     def _merging(self) -> Splits | None:
@@ -62,7 +57,8 @@ class SplitsRunner(SourceRunner):
         if not self.finished and not self.core.halted:
             self._call_at("watch", self.core.clock.now() + _WATCH_EVERY, self._watch)
             self.source._watch()
-            self._note_backlog()
+            if (now := self.core.clock.now()) >= self._trend.due:
+                self._trend.note(now)
 
     def reach(self) -> Reach:
         """Return what the other shards need to know. From any thread."""
@@ -89,12 +85,8 @@ class SplitsRunner(SourceRunner):
         return self._seen[1]
 
     def backlog_growth(self, backlog: int | None) -> float | None:
-        """Return by how many items a second the backlog has lately grown to its present size. From any thread."""
-        now, noted = self.core.clock.now(), tuple(self._backlogs)
-        if backlog is None or not noted or self.finished or self.core.halted or self.source._is_away:
-            return None
-        at, before = next((each for each in reversed(noted) if now - each[0] >= _TREND_SECONDS), noted[0])
-        return (backlog - before) / (now - at) if now - at >= _TREND_SECONDS / 2 else None
+        """Return None while the server is away, because the backlog is then the last known one."""
+        return None if self.source._is_away else super().backlog_growth(backlog)
 
     def deliver(self, items: list[Any]) -> None:
         """Send items, and note from which splits they are."""
@@ -105,15 +97,7 @@ class SplitsRunner(SourceRunner):
             senders.append((now, splits.merge.splits))
             while senders[0][0] < now - _QUIET_AFTER:
                 senders.popleft()
-        self._note_backlog()
         super().deliver(items)
-
-    def _note_backlog(self) -> None:
-        if (now := self.core.clock.now()) < self._backlog_due:
-            return
-        self._backlog_due = now + 1
-        if type(backlog := self.source.backlog) is int:
-            self._backlogs.append((now, backlog))
 
     def wake_now(self) -> None:
         """Poll the source soon, because its thread has something."""

@@ -71,7 +71,7 @@ class _Known:
     """Whether `coming` has a Glance, after which the file is closed."""
 
     @property
-    def records(self) -> int:
+    def records(self) -> float:
         """How many records the file says that it has, or else has had so far."""
         said = self.open.content.records if self.open is not None else None
         return max(said or 0, self.progress.taken)
