@@ -164,7 +164,8 @@ class HostedShard:
         before, last = await self._in_store(self._log.shard, self.number), first.checkpoint
         epoch = 1 if before is None else before.epoch + 2  # one for the new run, and one for the takeover
         self._gate = gate = asyncio.Event()
-        opened = self._open(epoch, last, gate)
+        confirmed_at = None if first.is_staged or before is None else before.committed_at
+        opened = self._open(epoch, last, gate, confirmed_at)
         failure, checkpointer = opened.run.failure, opened.run.checkpointer
         if last is not None and failure is not None and checkpointer and isinstance(failure.error, StateError):
             self._misfit = checkpointer.commits.shown(failure.error)
@@ -198,16 +199,20 @@ class HostedShard:
         """Run the shard in one epoch. Return whether to start it again."""
         last = await self._in_store(self._log.last_commit, taken)
         self.settings.choose(record, self._host.orders, self._host.config)
-        return await self._follow(self._open(taken.epoch, last, None))
+        return await self._follow(self._open(taken.epoch, last, None, taken.committed_at))
 
-    def _open(self, epoch: int, last: Checkpoint | None, gate: asyncio.Event | None) -> _Opened:
+    def _open(
+        self, epoch: int, last: Checkpoint | None, gate: asyncio.Event | None, confirmed_at: float | None
+    ) -> _Opened:
         outgoing, blocks = Outgoing(self._run_number), ShardBlocks(self.number)
         outgoing.assured, outgoing.reaches = lambda: self._host.orders.assured, self._reaches
         graph = graph_of_shard(self._host.job.plan, self.number, outgoing, blocks, epoch=epoch)
         assert graph is not None  # noqa: S101 - only shards with something to do are started
         graph._has_temporary_store = self._host.job.has_temporary_store
         writer = ShardWriter(self._log, graph, self.number, epoch, outgoing)
-        resumed = partial(resume_of_shard, last, graph, allow_changed=self._host.job.allow_changed)
+        resumed = partial(
+            resume_of_shard, last, graph, allow_changed=self._host.job.allow_changed, confirmed_at=confirmed_at
+        )
         self.run = run = open_shard(graph, self.settings.config, writer, resumed, gate=gate, observer=self._host.report)
         if run.checkpointer is not None:
             run.checkpointer.commits.keep_journals(self._has_savepoints)

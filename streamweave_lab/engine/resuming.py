@@ -13,6 +13,7 @@ from streamweave_lab.engine.checkpointing import CHECKPOINT_SECONDS
 from streamweave_lab.engine.commits import needs_commits
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.made_with import check_made_with
+from streamweave_lab.engine.core.standing_still import AWAKE
 from streamweave_lab.engine.going_back import check_not_given_up, restored_name, way_back
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.recorded import record_bytes
@@ -20,9 +21,10 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.graph.cut_short import cut_short_by_drain
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.keyed.standstill import WaitsForItems
 from streamweave_lab.showing import show
 from streamweave_lab.state.savepoints import check_name, read_savepoint, shards_of
-from streamweave_lab.state.store import Checkpoint, EncodedState, Store
+from streamweave_lab.state.store import Checkpoint, Store
 from streamweave_lab.state.transactional_store import TransactionalStore
 
 
@@ -196,12 +198,15 @@ def config_differs(checkpoint: Checkpoint, config: Config | None) -> str:
     return told and f"the configuration differs from that of checkpoint {checkpoint.id}: {told}"
 
 
-def decoded_snapshot(name: str, stored: EncodedState, pickled: bool) -> NodeSnapshot:
-    """Return the stored state of the node `name` as values. Raises: StateError."""
+def decoded_snapshot(checkpoint: Checkpoint, name: str, node: Node | None) -> NodeSnapshot:
+    """Return the stored state of a node, or of the end of an edge between shards, as values. Raises: StateError."""
+    stored, pickled = checkpoint.nodes[name], node is not None and node.pickled_state
     try:
         whole: dict[str, Any] = stored.value(pickled=pickled)
     except StateError as error:
         raise StateError(f"{name}: {error}") from error
+    if isinstance(node, WaitsForItems):  # earlier releases did not save this
+        whole["marks"].setdefault(AWAKE, checkpoint.taken_at)
     return NodeSnapshot(stored.version, whole["state"], whole["marks"], whole["position"], pickled)
 
 
@@ -218,11 +223,7 @@ def kept_in(checkpoint: Checkpoint, graph: Graph, *, allow_changed: bool) -> dic
             f"checkpoint {checkpoint.id} of {graph.name!r} does not fit the graph: {'; '.join(changes)}; "
             f"pass allow_changed=True to start new nodes without state and drop the state of removed ones"
         )
-    kept = {
-        name: decoded_snapshot(name, stored, graph[name].pickled_state)
-        for name, stored in checkpoint.nodes.items()
-        if name in graph.nodes
-    }
+    kept = {name: decoded_snapshot(checkpoint, name, graph[name]) for name in checkpoint.nodes if name in graph.nodes}
     check_made_with(graph, kept, allow_changed=allow_changed)
     return kept
 

@@ -6,6 +6,7 @@ import math
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from heapq import heappop, heappush
 from itertools import chain
 from operator import itemgetter
@@ -27,6 +28,8 @@ from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import WAITING, HoldingNode, do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode, dealt_ages
+from streamweave_lab.operators.keyed.rekeying import is_keyed_state, migrated_with_timers
+from streamweave_lab.operators.keyed.standstill import Standstill
 from streamweave_lab.operators.keyed.table import KeyedTable, Table
 from streamweave_lab.operators.looking.shelves import NamedShelf, Shelf
 from streamweave_lab.operators.per_key import per_key_names
@@ -174,7 +177,9 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     def after(self, seconds: Duration) -> None:
         """Call `on_timeout(now)` for this key once `seconds` have passed on the clock. A key may have several timeouts.
 
-        Time that passes while a run is suspended counts. Raises: ValueError unless `seconds` is finite and more than 0.
+        After a downtime or a pause, it waits until the items that came before it was due have had time to arrive.
+
+        Raises: ValueError unless `seconds` is finite and more than 0.
         """
         key = self.key
         if not isinstance(seconds, float | int):
@@ -329,7 +334,18 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         self._arrived = max((number for _, number, _ in self._waiting), default=0)
         self.holds = len(self._waiting)
 
+    def brought_up(self, state: Any, version: int) -> Any:
+        """Return a saved state in today's shape. If `migrate` changes the keys of the values, their timers follow."""
+        bring_up = partial(super().brought_up, version=version)
+        if version < self.state_version and is_keyed_state(state):
+            return migrated_with_timers(state, bring_up)
+        return bring_up(state)
+
     # Inside
+
+    def _put_off(self, standstill: Standstill) -> None:
+        super()._put_off(standstill)
+        self._timeouts.put_off(standstill)
 
     def _keep_values(self, values: dict[str, dict[Any, Any]]) -> None:
         self._values, self._per_key_tables = values, {name: KeyedTable(of_name) for name, of_name in values.items()}

@@ -18,6 +18,7 @@ from streamweave_lab.operators.copies import returns_copy
 from streamweave_lab.operators.function import NOT_VALUES, check_value
 from streamweave_lab.operators.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.keyed.standstill import Standstill, WaitsForItems
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable
 from streamweave_lab.operators.looking.facts import Due, Fact, Held, Item, Parts
 from streamweave_lab.operators.looking.shelves import Shelf, Shelved
@@ -131,7 +132,7 @@ _FEW = 64
 """How many outdated entries are always tolerated."""
 
 
-class Debounce(_ClockStep[T]):
+class Debounce(_ClockStep[T], WaitsForItems):
     """Sends the last item of each key once `seconds` have passed without another, and drops those before it.
 
         sw.Debounce("settled", seconds=2, key=lambda change: change.setting)
@@ -251,12 +252,19 @@ class Debounce(_ClockStep[T]):
         """Return the frontier, or the earliest event time of a held item if that is before it."""
         return min(frontier, self._earliest.time)
 
+    def _put_off(self, standstill: Standstill) -> None:
+        latest = self._time.now() + self._seconds  # the items that come next must not be due earlier
+        for key, (item, time, due) in [*self._held.items()]:
+            if due < standstill.horizon:
+                self._key_table.set(key, (item, time, min(standstill.put_off(due), latest)))
+        self._due = deque(self._held.items())
+
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         by_due = sorted((entry for state in states for entry in state.items()), key=lambda entry: entry[1][2])
         return deal.dicts([dict(by_due)])
 
     def restore(self, state: Any) -> None:
-        """Continue with these items. Those that have become due meanwhile are sent soon."""
+        """Continue with these items."""
         latest = self._time.now() + self._seconds  # the clock may have been set back, as in Throttle
         self._held = {key: (item, time, min(due, latest)) for key, (item, time, due) in state.items()}
         self._key_table, self._due = KeyedTable(self._held), deque(self._held.items())

@@ -10,6 +10,7 @@ from typing import Any, Literal
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.keyed.standstill import Standstill
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.looking.facts import Due
 from streamweave_lab.operators.looking.shelves import TimerShelf
@@ -83,6 +84,17 @@ class Timers:
         if not own:
             del self._of[key]
         return instant, key
+
+    def put_off(self, standstill: Standstill) -> None:
+        """Put off the timers of a clock, which items may cancel that the run could not take."""
+        early = []
+        while self.next() < standstill.horizon:
+            early.append(self.pop())
+        for instant, key in early:
+            later = standstill.put_off(instant)
+            while later in self._of.get(key, ()):  # a key has only one timer for each instant
+                later = math.nextafter(later, math.inf)
+            self.set(later, key)
 
     def shelf(self, what: str, by: Literal["event time", "clock"]) -> TimerShelf:
         """Return the timers by key, to look at."""

@@ -9,6 +9,7 @@ from typing import Any
 from streamweave_lab.engine.core.code_marks import CODE
 from streamweave_lab.engine.core.made_with import MARK
 from streamweave_lab.engine.core.node_snapshot import UNREAD
+from streamweave_lab.engine.core.standing_still import AWAKE
 from streamweave_lab.status.combined import RECEIVE
 
 Marks = dict[str, Any]
@@ -21,6 +22,8 @@ def merged_marks(parts: Sequence[Marks], shards: int) -> Marks:
     """
     is_whole = len(parts) == shards
     merged = {name: parts[0][name] for name in ("kind", MARK, CODE) if parts and name in parts[0]}
+    if awake := [each[AWAKE] for each in parts if AWAKE in each]:  # a shard at rest has not saved for a while
+        merged[AWAKE] = max(awake)
     times, counting = ["frontier", "promised"], parts
     if parts and "newest" in parts[0]:  # the parts of a source that were idle or had ended held nothing back
         times.append("newest")

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from streamweave_lab.cluster.keys import shard_finder
-from streamweave_lab.cluster.moving.saved import layout_of
+from streamweave_lab.cluster.moving.saved import has_keys, layout_of
 from streamweave_lab.cluster.shards import exchange_name
 from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.graph.graph import Graph
@@ -49,8 +49,8 @@ class NextRun:
     def deal(self, node: Node) -> Deal:
         """Return how to divide the state of a node: by its keys, or for a node without keys by the items it holds."""
         places = self.places(node.name)
-        has_keys = bool(node.inputs) and all(map(node.key_for, node.inputs))
-        key = _itself if has_keys else None if self.plan is None else self.plan.divided.get(node.name)
+        divided = None if self.plan is None else self.plan.divided.get(node.name)
+        key = _itself if has_keys(node) else divided
         if key is None or len(places) == 1:
             return Deal(places, lambda _: places[0])
         shards_of = shard_finder(comparable if isinstance(node, JoiningNode) else key, self.shards)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from streamweave_lab.cluster.moving.marks import merged_marks
 from streamweave_lab.cluster.moving.next_run import NextRun
-from streamweave_lab.cluster.moving.saved import BY_VALUE, SavedRun
+from streamweave_lab.cluster.moving.saved import BY_VALUE, SavedRun, has_keys
 from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.connectors.base.driver.handover import handed_over
 from streamweave_lab.connectors.base.splits.in_splits import InSplits
@@ -19,7 +21,9 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.keyed.dealing import Divisible
+from streamweave_lab.operators.copies import copy_state
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.keyed.rekeying import is_keyed_state, keys_in
 from streamweave_lab.operators.waiting import PostponingStep
 from streamweave_lab.showing import how_many, show_error
 
@@ -29,6 +33,9 @@ def stays(node: Node, saved: SavedRun, to: NextRun) -> bool:
     if saved.places(node.name) != to.places(node.name) or _changes_driver(node, saved, to):
         return False
     if (note := BY_VALUE.format(node.name)) in (to.layout or ()) and note not in (saved.layout or ()):
+        return not _can_divide(node)
+    is_migrated = any(part.version != node.state_version for part in saved.parts(node.name).values())
+    if saved.has_other_key_function(node) or (is_migrated and has_keys(node) and to.places(node.name)[1:]):
         return not _can_divide(node)
     if isinstance(node, PostponingStep) and to.plan is not None and node.name in to.plan.divided:
         # A new node before it may have divided its items by a key, on which the nodes after it now rely.
@@ -59,7 +66,7 @@ def refuse_indivisible(nodes: Sequence[Node], saved: SavedRun, to: NextRun) -> N
 def dealt_snapshots(node: Node, saved: SavedRun, to: NextRun) -> dict[int, NodeSnapshot]:
     """Return a snapshot for each of the node's next shards. The first gets the counts. Raises: StateError."""
     parts, places = saved.parts(node.name), to.places(node.name)
-    states = {shard: migrated(node, part) for shard, part in parts.items() if part.state is not None}
+    states = _migrated_states(node, {shard: part for shard, part in parts.items() if part.state is not None})
     dealt = _dealt(node, states, saved, to) if states else {}
     marks = merged_marks([part.marks for part in parts.values()], len(saved.places(node.name)))
     counts = [part.marks["counts"] for part in parts.values() if "counts" in part.marks]
@@ -75,6 +82,41 @@ def dealt_snapshots(node: Node, saved: SavedRun, to: NextRun) -> dict[int, NodeS
         )
         for shard in places
     }
+
+
+def _migrated_states(node: Node, parts: dict[int, NodeSnapshot]) -> dict[int, Any]:
+    """Return the states in today's shape. `migrate` sees all keys at once, as on one loop: it may merge some."""
+    versions = {part.version for part in parts.values()}
+    is_by_user = len(versions) == 1 and min(versions) < node.state_version and users_hook(node, ("migrate",))
+    if len(parts) > 1 and is_by_user and has_keys(node) and isinstance(node, Divisible):
+        first = min(parts)
+        with suppress(Exception):  # another kind of node has saved it, whose state only `migrate` understands
+            joined = node._dealt([part.state for part in parts.values()], Deal((first,), lambda _: first))
+            parts = {first: replace(parts[first], state=joined[first])}
+    states = {shard: migrated(node, _copied(part, node)) for shard, part in parts.items()}
+    keys = [keys_in(state) for state in states.values() if is_by_user and is_keyed_state(state)]
+    if sum(map(len, keys)) > len(set().union(*keys)):
+        raise StateError(
+            f"{node.name}: migrate merges keys of several shards, whose state another kind of node has saved; first "
+            f"resume the former code with shards=1 and suspend it, then start this version"
+        )
+    return states
+
+
+def _copied(part: NodeSnapshot, node: Node) -> NodeSnapshot:
+    """Return a snapshot that `migrate` may change in place."""
+    return part if part.version == node.state_version else replace(part, state=copy_state(part.state))
+
+
+def misplaced(saved: SavedRun, graph: Graph) -> list[str]:
+    """Return the nodes whose keys may belong on other shards now, and whose state cannot follow them."""
+    return [
+        node.name
+        for node in graph
+        if saved.has_other_key_function(node)
+        and not _can_divide(node)
+        and any(part.state is not None for part in saved.parts(node.name).values())
+    ]
 
 
 def _dealt(node: Node, states: dict[int, Any], saved: SavedRun, to: NextRun) -> Mapping[int, Any]:

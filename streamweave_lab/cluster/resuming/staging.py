@@ -17,6 +17,7 @@ from streamweave_lab.cluster.resuming.whole_state import (
 from streamweave_lab.cluster.shard_log import ShardLog
 from streamweave_lab.cluster.shards import graph_in, shard_name
 from streamweave_lab.engine.core.made_with import changes, check_made_with
+from streamweave_lab.engine.core.standing_still import AWAKE
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.resuming import changed_nodes, resume_from
 from streamweave_lab.errors import StateError
@@ -60,12 +61,20 @@ def first_state(log: ShardLog, run: int, shard: int, resume: bool) -> FirstState
         return FirstState(None if last is None else log.store.read_in(db, name, last), False)
 
 
-def resume_of_shard(last: Checkpoint | None, graph: Graph, *, allow_changed: bool) -> Resume | None:
-    """Return how a shard continues. New nodes have no state there until its first commit. Raises: StateError."""
+def resume_of_shard(
+    last: Checkpoint | None, graph: Graph, *, allow_changed: bool, confirmed_at: float | None = None
+) -> Resume | None:
+    """Return how a shard continues. New nodes have no state there until its first commit. Raises: StateError.
+
+    A shard at rest saves nothing. `confirmed_at` is when its checkpoint was last known to be up to date.
+    """
     if last is None:
         return None
     resume = resume_from(last, graph, allow_changed=True)
     check_made_with(graph, resume.kept, allow_changed=allow_changed)
+    rested = max(0.0, (confirmed_at or 0.0) - last.taken_at)
+    for marks in (each.marks for each in resume.kept.values() if AWAKE in each.marks):
+        marks[AWAKE] += rested
     is_migrated = any(each.version != graph[name].state_version for name, each in resume.kept.items())
     is_changed = is_migrated or changed_nodes(last, graph) or any(changes(graph, resume.kept))
     return replace(resume, secured=not is_changed)

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from streamweave_lab.cluster.blocks import Block, decode_entries
-from streamweave_lab.cluster.moving import SavedRun, moved, without_a_way
+from streamweave_lab.cluster.moving import SavedRun, misplaced, moved, without_a_way
 from streamweave_lab.cluster.resuming import output
 from streamweave_lab.cluster.resuming.whole_state import Head, WholeState, snapshots_in
 from streamweave_lab.cluster.shard_log import Layout
@@ -33,7 +33,7 @@ class Upgrade:
     way_back: WayBack | None = None
     """Set if the run goes back to a savepoint."""
     effects: tuple[Effect, ...] = ()
-    """What happens to output that was written after the state."""
+    """What happens to output that was written after the state, and to state that cannot follow its keys."""
 
     @property
     def told(self) -> str:
@@ -74,12 +74,23 @@ def upgraded(
         known = {name: each for name, each in snapshots.items() if name in graph.nodes}
         check_made_with(graph, known, allow_changed=allow_changed)
     after, effects = output.with_later_output(store, state, graph, plan, _moved(saved, graph, plan))
+    doubts = tuple(map(_doubt_of_keys, misplaced(saved, graph)))
     if store is None or state.savepoint is None:
-        return Upgrade(state, saved, after, changes, None, effects)
+        return Upgrade(state, saved, after, changes, None, effects + doubts)
     had = nodes_in(state.head.layout)
     way = way_back(store, graph, state.name, state.savepoint, allow_changed=allow_changed, had=had)
     ours = {effect.node: effect for effect in effects}
-    return Upgrade(state, saved, after, changes, replace(way, effects=tuple(ours.get(e.node, e) for e in way.effects)))
+    way = replace(way, effects=tuple(ours.get(each.node, each) for each in way.effects))
+    return Upgrade(state, saved, after, changes, way, doubts)
+
+
+def _doubt_of_keys(node: str) -> Effect:
+    said = (
+        f"{node} has another key function, and its state stays on the shards where it is, because "
+        f"only its own class knows how it is divided; a key that has changed starts without state; state that a "
+        f"KeyedStep or PerKey keeps moves with its keys"
+    )
+    return Effect(node, "node.keys_may_differ", said)
 
 
 def _moved(saved: SavedRun, graph: Graph, plan: SpreadPlan | None) -> SavedRun:

@@ -97,8 +97,7 @@ class WholeState:
 
 def snapshots_in(part: Checkpoint, graph: Graph, nodes: Iterable[str]) -> dict[str, NodeSnapshot]:
     """Return the snapshots of some nodes, or ends of edges, in a checkpoint. Raises: StateError."""
-    pickled = {node.name for node in graph if node.pickled_state}
-    return {name: decoded_snapshot(name, part.nodes[name], name in pickled) for name in nodes}
+    return {name: decoded_snapshot(part, name, graph.nodes.get(name)) for name in nodes}
 
 
 def present_head(log: ShardLog, db: Database) -> Head:

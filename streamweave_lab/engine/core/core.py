@@ -10,6 +10,7 @@ from random import Random
 from typing import Any
 
 from streamweave_lab.clock import Clock, HeldClock
+from streamweave_lab.engine.core import standing_still
 from streamweave_lab.engine.core.admission import Admission
 from streamweave_lab.engine.core.async_node import AsyncRunner
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
@@ -67,6 +68,8 @@ class Core:
         self, graph: Graph, nodes: Sequence[Node], clock: Clock, host: Host, batch_size: int | None = None
     ) -> None:
         self.graph, self.clock, self.host, self.batch_size = graph, clock, host, batch_size
+        self.paused_at: float | None = None
+        """The time of day at which the present pause began."""
         self.held_clock = HeldClock(clock)
         """For sources that notice no time while the run is paused."""
         self.runnable = self.changed = 0
@@ -155,6 +158,7 @@ class Core:
         """Let the sources bring in items, and give all nodes turns."""
         if self.halted:
             return
+        standing_still.go_on(self)
         self.sources_open, self.held_by_drill = True, 0
         for source in self.sources:
             if not source.finished:
@@ -356,10 +360,14 @@ class Core:
         """Give no more turns until `resume`."""
         self.stop_turns()
         self.held_clock.hold()
+        self.paused_at = self.clock.wall()
 
     def resume(self) -> None:
         """Continue after `pause`."""
         self.held_clock.go_on()
+        if self.sources_open:
+            standing_still.go_on(self)
+        self.paused_at = None
         self.resume_turns()
 
     def stop_turns(self) -> None:

@@ -14,6 +14,7 @@ from streamweave_lab.engine.core.made_with import marks_of
 from streamweave_lab.engine.core.older_classes import fitted_to_the_items, warn_of_mixed_classes
 from streamweave_lab.engine.core.own_state import unsaved_attributes
 from streamweave_lab.engine.core.source import SourceRunner
+from streamweave_lab.engine.core.standing_still import awake_mark
 from streamweave_lab.engine.core.state_log import StateLog
 from streamweave_lab.engine.core.watermarks import Frontier
 from streamweave_lab.errors import StateError, user_failure
@@ -64,6 +65,7 @@ def with_marks(state: NodeRunner, copied: Any) -> NodeSnapshot:
         "inputs": {channel.name: [channel.watermark, channel.idle] for channel in state.ins},
         CODE: code_at_the_start(state.core)[node.name],
         **marks_of(node),
+        **awake_mark(state),
     }
     if unsaved := unsaved_attributes(state.core.graph[node.name], node):
         marks[UNSAVED] = unsaved

@@ -25,6 +25,7 @@ from streamweave_lab.graph.number_dates import date_advice, likely_format
 from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.source import END, Source, Wait, ahead_of, written_options
+from streamweave_lab.operators.keyed.standstill import FIRST_ITEMS_SECONDS
 from streamweave_lab.showing import DATES_END, show
 
 _ITEMS = cast("tuple[type[list[Any]], ...]", (list, InColumns))
@@ -153,7 +154,10 @@ class SourceRunner(NodeRunner):
         """Begin: the run has started."""
         if self.source.time is None:
             self._mark_all(Watermark(None))
-        elif self.source.idle_after is not None:
+        elif self.source.idle_after is not None and self.source.idle_after < inf:
+            if self.idle:  # as at its checkpoint, but items may have come since, which others must not make late
+                self._cease_idling()
+                self.quiet_since -= max(0.0, self.source.idle_after - FIRST_ITEMS_SECONDS)
             self._watch_for_idleness()
         if self.source._advances_after is not None:
             self.silence = Silence(self.source._advances_after, self.core.clock.now())

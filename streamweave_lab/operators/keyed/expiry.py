@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import takewhile
 from operator import itemgetter
 from typing import Any, TypeVar
 
@@ -12,6 +13,7 @@ from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.holding import do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.keyed.standstill import Standstill, WaitsForItems
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
 from streamweave_lab.operators.looking.facts import Due, Held
 from streamweave_lab.operators.looking.shelves import Shelf, Shelved
@@ -23,7 +25,7 @@ _TELL_EVERY = 60.0
 V = TypeVar("V")
 
 
-class ExpiringNode(Node, HasTables, Divisible, Shelved):
+class ExpiringNode(Node, HasTables, Divisible, Shelved, WaitsForItems):
     """A node with a table of keys, which can forget idle keys. Without `expire_after` its items take no extra work."""
 
     expired_keys: int = 0
@@ -49,6 +51,10 @@ class ExpiringNode(Node, HasTables, Divisible, Shelved):
         if self._idle_key_seconds is not None:
             whole.expired_keys = sum(part.expired_keys for part in parts)
         return whole
+
+    def _put_off(self, standstill: Standstill) -> None:
+        if self._key_expiry:
+            self._key_expiry.put_off(standstill)
 
     def _set_key_expiry(self, expire_after: Duration | None) -> None:
         if expire_after is not None:
@@ -156,16 +162,26 @@ class IdleKeys:
             said = f"{node.name} forgot keys that were idle for {self._seconds:g} s: {self._told:,} so far"
             node.tell("node.keys_expired", said)
 
+    def put_off(self, standstill: Standstill) -> None:
+        """Keep the keys whose items may be among those that the run could not take."""
+        seconds, last = self._seconds, standstill.horizon - self._seconds
+        early = [*takewhile(lambda entry: entry[1] < last, self._used.items())]
+        now = self.alarm.now()
+        for key, used in early:
+            self._used[key] = min(standstill.put_off(used + seconds) - seconds, now)
+        self.ages.touch(key for key, _ in early)
+
     def snapshot(self) -> Any:
         """Return how many keys have expired, and when the others were last used."""
         return self._node.expired_keys, self.ages
 
     def restore(self, state: Any, keys: Iterable[Any]) -> None:
-        """Continue from a snapshot. Without one, `keys` count as used now."""
+        """Continue from a snapshot. Those of `keys` that it lacks, as after a migration, count as used now."""
         now = self.alarm.now()
-        self._told, used = state or (0, [(key, now) for key in keys])
+        self._told, used = state or (0, ())
         self._node.expired_keys = self._told
         self._used = OrderedDict((key, min(at, now)) for key, at in used)  # the clock may have been set back
+        self._used.update([(key, now) for key in keys if key not in self._used])
         self.ages = KeyedTable(self._used, "items")
         self._set_alarm()
 
