@@ -38,7 +38,6 @@ from streamweave_lab.engine.lifecycle import Lifecycle, State
 from streamweave_lab.engine.parts import Reloads
 from streamweave_lab.engine.recorded import Recording
 from streamweave_lab.engine.snapshot import config_status
-from streamweave_lab.engine.start_steps import left_behind
 from streamweave_lab.errors import RemoteError, StateError, StreamweaveError, UnreachableError
 from streamweave_lab.showing import how_many, show_error
 from streamweave_lab.state.file_errors import InUseError
@@ -180,9 +179,11 @@ class Coordinator:
         if shards != self.plan.shards:
             self._adopt(replace(self._unpacked, plan=plan_spread(self.plan.graph, shards)))
 
-    async def try_out(self) -> None:
-        """Raise StateError if the state cannot be moved, so that an earlier run is not ended in vain."""
-        await self._when_free(self._beginning.try_out, self.plan, is_slow=True)
+    async def try_out(self, *, is_on_workers_machine: bool, shares_store: bool) -> None:
+        """Raise what would refuse this run, so that an earlier run is not ended in vain."""
+        if not shares_store and (held := await self._when_free(self.log.store.held, self.name)) is not None:
+            raise held
+        await self._when_free(self._beginning.try_out, self.plan, self.config, is_on_workers_machine, is_slow=True)
 
     async def _connect(self) -> None:
         """Check the workers before anything in the store is changed."""
@@ -230,8 +231,8 @@ class Coordinator:
     async def _begin(self) -> None:
         """Make way in the store and open the gates, now that all shards are prepared."""
         beginning = self._beginning
-        earlier = None if beginning.resume else await self.in_store(self.log.newest)
-        if warning := left_behind(self.plan.graph, earlier):  # first, because this process may die in the next step
+        # First, because this process may die in the next step.
+        if warning := await self._when_free(beginning.leave_behind, self.plan.graph):
             self.events.add("run.began_anew", warning, level="warning")
         for event, said, level, node in beginning.warnings():
             self.events.add(event, said, level=level, node=node)

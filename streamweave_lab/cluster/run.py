@@ -302,7 +302,8 @@ class ClusterRun(OwnRun):
     async def _make_room(self) -> None:
         for earlier in self._all_earlier():
             if not earlier.settled and earlier.loop is not None and not earlier.loop.is_closed():
-                await self._cluster.try_out()
+                shares_store = any(_store_of(each) == _store_of(self) for each in self._all_earlier())
+                await self._cluster.try_out(is_on_workers_machine=not self._outlives_process, shares_store=shares_store)
                 lost = losses_text(await earlier._give_way(), "0 items dropped")
                 self._cluster.events.add("run.replaced", f"replaced an earlier run of this name; {lost}")
         self._earlier = None
@@ -327,6 +328,12 @@ class ClusterRun(OwnRun):
     async def _until_no_shard_is(self, state: str) -> None:
         shards = self._cluster.roster.shards.values()
         await self._cluster.until(lambda: all(shard.state != state for shard in shards), MARGIN_SECONDS)
+
+
+def _store_of(run: OwnRun) -> str:
+    """Return a text that is the same for two objects that stand for one store."""
+    writer = run._cluster.log if isinstance(run, ClusterRun) else getattr(run, "checkpoints", None)
+    return repr(getattr(writer, "store", None))
 
 
 __all__ = ["ClusterRun"]

@@ -160,7 +160,7 @@ class Replacing:
             with without_waiting():
                 resume = self.keeping.resumed(self.graph, self.config)
         except user_failure() as error:
-            if _may_be_in_use(error):
+            if may_be_in_use(error):
                 raise NotKnownYetError from error
             raise
         if resume is not None:
@@ -192,7 +192,7 @@ class Replacing:
         try:
             open_early(run.core, self.config if self.keeping.resume is False else None)
         except user_failure() as error:
-            if not _may_be_in_use(error):
+            if not may_be_in_use(error):
                 raise
             close_early(run.core)
         if self._is_tried:
@@ -311,7 +311,7 @@ def _still_working(newest: object) -> list[OwnRun]:
     return working
 
 
-def _may_be_in_use(error: BaseException) -> bool:
+def may_be_in_use(error: BaseException) -> bool:
     """Return whether the earlier run may hold what could not be opened, such as a port. Then it has to end first."""
     in_use = (errno.EADDRINUSE, errno.EAGAIN, errno.EBUSY, errno.EACCES, errno.ETXTBSY)
     is_busy = isinstance(error, StoreHeldError) or is_locked_or_away(error)

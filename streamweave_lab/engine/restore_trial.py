@@ -34,7 +34,7 @@ def check_restorable(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> None:
         if each.state is None and not each.position:
             continue
         try:
-            _try(drawn, each)
+            try_node(drawn, each)
         except StateError:
             raise
         except user_failure():  # it cannot be opened: the run reports that, or opens it when the earlier one has ended
@@ -48,16 +48,19 @@ def check_configurable(graph: Graph, config: Config | None) -> None:
             drawn._check_config(config)
 
 
-def _try(drawn: Node, kept: NodeSnapshot) -> None:
+def try_node(drawn: Node, kept: NodeSnapshot | None, config: Config | None = None) -> None:
+    """Raise what a node would when it is opened, restored and configured, as far as a copy can be tried."""
     if _may_be_opened_twice(drawn):
         with opened_copy(drawn, SYSTEM_CLOCK.wall()) as node:
-            if kept.state is not None:
+            if kept is not None and kept.state is not None:
                 restore_logic(node, migrated(node, kept), kept)
-            elif isinstance(node, Source):
+            elif kept is not None and isinstance(node, Source):
                 seek_source(node, kept)
-    elif kept.state is not None:
+            if config is not None:
+                node.configure(config)
+    elif kept is not None and kept.state is not None:
         migrated(drawn, kept)
-    elif isinstance(drawn, Source) and not drawn._goes_back():
+    elif kept is not None and isinstance(drawn, Source) and not drawn._goes_back():
         seek_source(copy.copy(drawn), kept)
 
 

@@ -32,6 +32,9 @@ _OF_WORKERS = cast("Reason", "workers")
 _DELETED = cast("Reason", "deleted")
 """The reason of an empty checkpoint that replaces a savepoint, because a Store cannot delete its newest one."""
 
+LEFT_BEHIND = "before-beginning-anew"
+"""The savepoint that workers make of the last state which they have not resumed. No sink keeps a journal for it."""
+
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 
 _changing = RLock()
@@ -120,8 +123,13 @@ def write_of_workers(
     _check_free_in(store, db, graph, check_name(name))
     for shard, part in parts.items():
         store.write_in(db, _copy(part, stored_name(graph, name, shard)))
-    store.write_in(db, replace(_copy(head, stored_name(graph, name)), reason=_OF_WORKERS, epoch=shards))
+    store.write_in(db, as_head_of_workers(_copy(head, stored_name(graph, name)), shards))
     return Savepoint(graph, name, head.taken_at, head.bytes + sum(part.bytes for part in parts.values()), shards)
+
+
+def as_head_of_workers(head: Checkpoint, shards: int) -> Checkpoint:
+    """Return a checkpoint as the head of a savepoint that is divided among so many shards."""
+    return replace(head, reason=_OF_WORKERS, epoch=shards)
 
 
 def _copy(checkpoint: Checkpoint, stored_as: str) -> Checkpoint:
@@ -186,8 +194,9 @@ def list_savepoints(store: StoreOrPlace, graph: str) -> tuple[Savepoint, ...]:
 
 
 def has_savepoint(store: Store, graph: str, name: str | None = None) -> bool:
-    """Return whether a graph has the savepoint `name`, or any. Raises: StateError."""
-    names = [each for each in _names_in(_stored_names(store, graph), graph) if name in (None, each)]
+    """Return whether a graph has the savepoint `name`, or any that a user has made. Raises: StateError."""
+    stored = _names_in(_stored_names(store, graph), graph)
+    names = [each for each in stored if each == name or (name is None and each != LEFT_BEHIND)]
     return any(isinstance(store, TransactionalStore) or _head(store, graph, each) for each in names)
 
 

@@ -9,14 +9,18 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.moving import UnsettledError, layout_of
 from streamweave_lab.cluster.resuming import backups, staging
 from streamweave_lab.cluster.resuming.finding import Wish, find, outline, present_log
+from streamweave_lab.cluster.resuming.trial import try_nodes
 from streamweave_lab.cluster.resuming.upgrade import Upgrade, check_nodes, upgraded
+from streamweave_lab.cluster.resuming.whole_state import copy_present, delete_copy
 from streamweave_lab.cluster.shard_log import ShardLog
 from streamweave_lab.cluster.spread import DEFAULT_SHARDS, SpreadPlan
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.going_back import Effect, WayBack
 from streamweave_lab.engine.resuming import config_differs
+from streamweave_lab.engine.start_steps import left_behind
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.returns import note_return
+from streamweave_lab.state.savepoints import LEFT_BEHIND
 from streamweave_lab.state.store import Store
 from streamweave_lab.state.transactional_store import Database
 
@@ -54,11 +58,11 @@ class Beginning:
         head = outline(self.log.store, self.log.graph, True)
         return head is not None and (head.shards, head.layout) == (plan.shards, layout_of(plan))
 
-    def try_out(self, plan: SpreadPlan) -> None:
-        """Raise what `move` would, as far as that is known while an earlier run still works."""
+    def try_out(self, plan: SpreadPlan, config: Config | None, is_on_workers_machine: bool) -> None:
+        """Raise what the start would, as far as that is known while an earlier run still works."""
         with suppress(UnsettledError):
-            if not self.fits(plan):
-                self._upgrade(plan)
+            upgrade = self._upgrade(plan)
+            try_nodes(plan, upgrade and upgrade.after, config, is_on_workers_machine=is_on_workers_machine)
 
     def keep_in_place(self) -> None:
         """Have the shards open their last commits."""
@@ -72,6 +76,18 @@ class Beginning:
         staging.stage(self.log, None if upgrade is None else upgrade.encoded())
         if upgrade is not None:
             self.told, self._way_back, self._effects = upgrade.told, upgrade.way_back, upgrade.effects
+
+    def leave_behind(self, graph: Graph) -> str:
+        """If the run begins anew and may have been meant to resume, keep the state of the shards. Return a warning."""
+        warning = "" if self.resume else left_behind(graph, self.log.newest())
+        if not warning or present_log(self.log.store, graph.name) is None:
+            return warning
+        with self.log.store.transaction() as db:
+            if not self.log.commits_in(db):
+                return warning
+            delete_copy(self.log, db, LEFT_BEHIND)
+            copy_present(self.log, db, LEFT_BEHIND, as_savepoint=True)
+        return f"{warning}; to go back, start again with resume={LEFT_BEHIND!r}"
 
     def warnings(self) -> Iterator[tuple[str, str, str, str | None]]:
         """Yield the name, message, level and node of each event that must come before anything is changed."""

@@ -94,13 +94,17 @@ def _doubt_of_keys(node: str) -> Effect:
 
 
 def _moved(saved: SavedRun, graph: Graph, plan: SpreadPlan | None) -> SavedRun:
-    """Move a state. The error of a user's code may quote an item, so the graph's `redact` applies to it."""
     try:
         return moved(saved, graph, plan)
     except StateError as error:
-        if (cause := error.__cause__) is None:
-            raise
-        raise StateError(str(error).replace(show_error(cause), graph.error_shown(cause))) from cause
+        raise redacted(error, graph) from error.__cause__
+
+
+def redacted(error: StateError, graph: Graph) -> StateError:
+    """Apply the graph's `redact` to the error of a user's code that has caused this one, which may quote an item."""
+    if (cause := error.__cause__) is None:
+        return error
+    return StateError(str(error).replace(show_error(cause), graph.error_shown(cause)))
 
 
 def decoded(state: WholeState, graph: Graph) -> SavedRun:

@@ -17,7 +17,7 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.resuming import decoded_snapshot
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.state.savepoints import stored_name
+from streamweave_lab.state.savepoints import as_head_of_workers, stored_name
 from streamweave_lab.state.store import Checkpoint, EncodedState, Reason
 from streamweave_lab.state.transactional_store import Database
 
@@ -126,12 +126,13 @@ def write_copy(log: ShardLog, db: Database, name: str, state: WholeState) -> Non
     log.store.write_in(db, state.head.as_checkpoint(stored_name(log.graph, name)))
 
 
-def copy_present(log: ShardLog, db: Database, name: str) -> None:
+def copy_present(log: ShardLog, db: Database, name: str, *, as_savepoint: bool = False) -> None:
     """Keep the state that the shards have committed under a name that is free. No shard may commit meanwhile."""
     head = present_head(log, db)
     for shard, id_ in head.commits.items():
         log.store.copy_in(db, shard_name(log.graph, shard), id_, stored_name(log.graph, name, shard))
-    log.store.write_in(db, head.as_checkpoint(stored_name(log.graph, name)))
+    stored = head.as_checkpoint(stored_name(log.graph, name))
+    log.store.write_in(db, as_head_of_workers(stored, head.shards) if as_savepoint else stored)
 
 
 def id_of_copy(log: ShardLog, db: Database, name: str, shard: int | None = None) -> int | None:

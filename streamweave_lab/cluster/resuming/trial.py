@@ -1,0 +1,55 @@
+"""Find out whether a run on workers would be refused, before it ends the earlier run of its name."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+
+from streamweave_lab.cluster.moving import SavedRun
+from streamweave_lab.cluster.resuming.upgrade import redacted
+from streamweave_lab.cluster.spread import SpreadPlan
+from streamweave_lab.config.model import Config
+from streamweave_lab.connectors.base.destination_sink import DestinationSink
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.replacing import may_be_in_use
+from streamweave_lab.engine.restore_trial import check_configurable, try_node
+from streamweave_lab.errors import RunFailedError, StateError, user_failure
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.placement import Placement, placed
+from streamweave_lab.state.file_errors import is_outage
+
+
+def try_nodes(plan: SpreadPlan, state: SavedRun | None, config: Config | None, *, is_on_workers_machine: bool) -> None:
+    """Open, restore and configure a copy of each node, and ask the sinks that begin anew. Nothing outside changes.
+
+    On another machine than the workers, a node may lack its files or packages, so only a misfit counts.
+
+    Raises: StateError and ConfigError for what does not fit; RunFailedError for a node that cannot begin.
+    """
+    graph = plan.graph
+    check_configurable(graph, config)
+    for drawn in graph:
+        kept: Mapping[int, NodeSnapshot] = {} if state is None else state.parts(drawn.name)
+        shards = plan.places[drawn.name]
+        for shard in sorted(shards):
+            node = plan.parts[drawn.name][shard] if drawn.name in plan.parts else drawn
+            if isinstance(node, DestinationSink) and not kept:
+                with _refusing(graph, node, FileExistsError, StateError):
+                    placed(node, Placement(shard, shards, 0))._check_before_replacing()
+            elif shard in kept or shard == min(shards):
+                with _refusing(graph, node, BaseException if is_on_workers_machine else StateError):
+                    try_node(placed(node, Placement(shard, shards, 0)), kept.get(shard), config)
+
+
+@contextmanager
+def _refusing(graph: Graph, node: Node, *kinds: type[BaseException]) -> Iterator[None]:
+    """Raise errors of these kinds, unless the earlier run or an outage may be their cause."""
+    try:
+        yield
+    except user_failure() as error:
+        if not isinstance(error, kinds) or may_be_in_use(error) or is_outage(error):
+            return
+        if isinstance(error, StateError) and not isinstance(node, DestinationSink):
+            raise redacted(error, graph) from error.__cause__
+        raise RunFailedError(graph.name, node.name, None, error, error_shown=graph.error_shown(error)) from error
