@@ -62,7 +62,7 @@ def diagnose(
     else:
         say(as_cli_options(str(found)))
         if found.runbook:
-            given = {"--url": url, "--token-file": token_file, "--ca": ca, "--store": store}
+            given = {"--url": url, "--token-file": token_file, "--ca": ca, "--store": store, "--graph": name}
             options = [str(word) for pair in given.items() if pair[1] for word in pair]
             say(f"\nOpen the runbook with: {shlex.join(['streamweave-lab', 'runbook', found.runbook, *options])}")
     if found.cause == diagnosis.Cause.UNKNOWN:

@@ -6,7 +6,7 @@ import asyncio
 import re
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from contextlib import closing, suppress
 from contextvars import Context
 from dataclasses import replace
@@ -121,6 +121,12 @@ class Recording:
         if self._recorder is not None:
             self._recorder.signal = name
 
+    def end_by_force(self, said: str) -> None:
+        """Record that the process exits because its run cannot end, and wait briefly for the write. From any thread."""
+        if self._recorder is not None and self._writer is not None:
+            self._recorder.end_by_force(said)
+            wait([self._writer.done], FIRST_SECONDS / 2)
+
     def end(self) -> None:
         """Record how the run ended."""
         if self._recorder is not None:
@@ -219,6 +225,12 @@ def note_signal(run: object, name: str) -> None:
     """Note in the record of a run that a signal has asked it to end, even if its loop is blocked."""
     if (recording := _recording_of(run)) is not None:
         recording.note_signal(name)
+
+
+def note_forced_end(run: object, said: str) -> None:
+    """Note in the record of a run that its process exits now, although its loop is blocked."""
+    if (recording := _recording_of(run)) is not None:
+        recording.end_by_force(said)
 
 
 def past_of(run: object) -> Record | None:

@@ -97,6 +97,18 @@ class Recorder:
         if self.writer is not None:
             self.writer.close()
 
+    def end_by_force(self, said: str) -> None:
+        """Record that the process is about to exit although its run could not end in time."""
+        with self._lock:
+            if self.is_over or self._pulse.how != "running":
+                return
+            self.is_over, now = True, SYSTEM_CLOCK.wall()
+            self._write(
+                replace(self._pulse, how="timed_out", heard_at=now, signal=self.signal, summary=f"timed out: {said}")
+            )
+        if self.writer is not None:
+            self.writer.close()
+
     def recent(self) -> list[Entry]:
         """Return the entries of the last ten minutes up to now, and a pulse."""
         self.look()
@@ -204,4 +216,5 @@ def _activity(status: Status) -> object:
         for n in status.nodes
     ]
     kept, shards = status.checkpoint, [shard.state for shard in status.shards]
-    return status.state, status.causes, status.loop.stalled_seconds, kept and kept.problem, nodes, shards
+    away = [node.name for node in status.nodes if node.is_away]
+    return status.state, status.causes, status.loop.stalled_seconds, kept and kept.problem, nodes, shards, away

@@ -121,7 +121,8 @@ def _knows_more(recorded: RunEnd, logged: RunEnd) -> bool:
     if logged.heard_at is None or recorded.heard_at is None or recorded.how == "unknown":
         return False
     if logged.how in ("killed", "running"):  # the log may have too high a level to show an end
-        return recorded.how == "running" or recorded.heard_at + recorded.silent_seconds >= logged.heard_at
+        unheard = recorded.silent_seconds if recorded.how == "killed" else 0.0
+        return recorded.how == "running" or recorded.heard_at + unheard >= logged.heard_at
     return (recorded.started_at or 0.0) > logged.heard_at
 
 

@@ -25,7 +25,12 @@ End = Literal["finished", "drained", "timed_out", "suspended", "not_suspended", 
 KILLED = "run.killed"
 """The event that is added to the last Status of a killed run when that is shown."""
 
-_BY_EVENT: dict[str, End] = {"run.failed": "failed", "run.drained": "drained", "run.drain_timed_out": "timed_out"}
+_BY_EVENT: dict[str, End] = {
+    "run.failed": "failed",
+    "run.drained": "drained",
+    "run.drain_timed_out": "timed_out",
+    "run.ended_by_force": "timed_out",
+}
 _BY_CAUSE: dict[str, End] = {"finished": "finished", "suspended": "suspended", "not_suspended": "not_suspended"}
 _END_EVENTS = frozenset({"run.stopped", *_BY_EVENT})
 _PLACE = re.compile(r'File "([^"]+)", line (\d+), in (.+)')

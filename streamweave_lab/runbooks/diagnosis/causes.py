@@ -31,12 +31,12 @@ class Cause(StrEnum):
     FROZEN = "frozen process", "not_ready"
 
     # The store and the workers
+    SCHEDULER_LOST = "scheduler lost", "a_shard_is_missing"
+    WORKER_HANGS = "worker hangs", "a_shard_is_missing"
     STORE_LOST = "store lock lost", "the_checkpoint_is_too_old_or_fails"
     STORE_AWAY = "store away", "the_checkpoint_is_too_old_or_fails"
-    SCHEDULER_LOST = "scheduler lost", "a_shard_is_missing"
     SHARD_CRASHES = "shard crashes", "a_shard_is_missing"
     NO_WORKER = "no worker", "a_shard_is_missing"
-    WORKER_HANGS = "worker hangs", "a_shard_is_missing"
     SHARD_MISSING = "missing shard", "a_shard_is_missing"
 
     # What keeps items from moving

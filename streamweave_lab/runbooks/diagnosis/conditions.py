@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
+from math import inf
 from typing import NamedTuple
 
 from streamweave_lab.runbooks import shards
@@ -18,10 +20,9 @@ from streamweave_lab.status.lag import falls_behind, is_behind, lag_sentence
 from streamweave_lab.status.shards import shard_troubles
 
 _TROUBLES = {"server away": Cause.SERVER_AWAY, "hanging item": Cause.HANGING_ITEM}
-_REASONS = {"stuck": Cause.STUCK, "lost_store": Cause.STORE_LOST}
 _STANDSTILLS = {"time in the future": Cause.FUTURE_TIME, "same time": Cause.SAME_TIME}
-_LONG = 6
-"""Event time may stand still in a healthy run for much longer than anything else."""
+LONG = 6
+"""So many times the patience is long: event time may stand still, and items may wait, in a healthy run."""
 
 
 class Condition(NamedTuple):
@@ -34,6 +35,10 @@ class Condition(NamedTuple):
     """For how many times `Sight.patience` it must last to count."""
     is_hint: bool = False
     workers: tuple[str, ...] = ()
+    size: float | None = None
+    """A figure that must have grown while it lasted. A source that reads in rounds has a lag that comes and goes."""
+    age: float = inf
+    """For how many seconds items have waited. It counts only if that is long."""
 
 
 def conditions_of(status: Status) -> Iterator[Condition]:
@@ -54,8 +59,7 @@ def _state(status: Status) -> Iterator[Condition]:
     if status.loop.stalled_seconds:
         by, line = status.loop.blocked_by, status.loop.blocked_in
         said = f"{by or 'something'} has blocked the event loop for {duration(status.loop.stalled_seconds)}"
-        node = by if by in {node.name for node in status.nodes} else None
-        yield Condition(Cause.BLOCKED_LOOP, node, (f"{said}, at {line}" if line else said,))
+        yield Condition(Cause.BLOCKED_LOOP, blocking_node(status, by or ""), (f"{said}, at {line}" if line else said,))
     if status.state == "paused":
         yield Condition(Cause.PAUSED, None, ("the run is paused, and no items flow", *status.reasons[1:]))
     elif status.state in ("draining", "suspending"):
@@ -65,15 +69,22 @@ def _state(status: Status) -> Iterator[Condition]:
         yield Condition(Cause.STARTING, None, status.reasons)
 
 
+def blocking_node(status: Status, said: str) -> str | None:
+    """Return the node in a text that begins with who has blocked the loop, such as "node parse"."""
+    return next((node.name for node in status.nodes if f"node {node.name} " in f"{said} "), None)
+
+
 def _reasons(status: Status) -> Iterator[Condition]:
     names = {node.name for node in status.nodes}
     for cause, reason in zip(status.causes, status.reasons, strict=False):
-        if cause in _REASONS:
-            yield Condition(_REASONS[cause], None, (reason,))
+        if cause == "stuck":
+            yield Condition(Cause.STUCK, None, (reason,))
+        elif cause == "lost_store" and status.cluster is None:  # on workers, the problem of the commits says more
+            yield Condition(Cause.STORE_LOST, None, (reason,))
         elif cause == "stalled_loop" and not status.loop.stalled_seconds:
-            yield Condition(Cause.BLOCKED_LOOP, None, (reason,))
+            yield Condition(Cause.BLOCKED_LOOP, blocking_node(status, reason), (reason,))
         elif cause == "outage":
-            who = reason.partition(" waits: ")[0]
+            who = re.sub(r"^shard \d+: ", "", reason.partition(" waits: ")[0])
             node = who if who in names else None
             away = Cause.STORE_AWAY if node is None else Cause.SERVER_AWAY
             yield Condition(Cause.DISK_FULL if lacks_space(reason) else away, node, (reason,))
@@ -131,12 +142,12 @@ def _shards(status: Status) -> Iterator[Condition]:
 def _event_time(status: Status) -> Iterator[Condition]:
     found, held = status.standstill, status.frontier_split
     if held is not None and _is_held_by_quiet_split(status.node(held.source)):
-        yield Condition(Cause.QUIET_SPLIT, held.source, (held.sentence,), _LONG / 2)
+        yield Condition(Cause.QUIET_SPLIT, held.source, (held.sentence,), LONG / 2)
     elif found is not None and found.cause == "silent source" and (ahead := _ahead_of(status, found.source)):
         said = f"it holds back the results, although {', '.join(ahead)} has newer items; see idle_after="
-        yield Condition(Cause.SILENT_SOURCE, found.source, (found.sentence, said), _LONG)
+        yield Condition(Cause.SILENT_SOURCE, found.source, (found.sentence, said), LONG)
     if found is not None and found.cause in _STANDSTILLS:
-        patiences = _LONG if found.cause == "same time" else 0
+        patiences = LONG if found.cause == "same time" else 0
         yield Condition(_STANDSTILLS[found.cause], found.source, (found.sentence,), patiences)
 
 
@@ -167,11 +178,22 @@ def _pace(status: Status) -> Iterator[Condition]:
     sources = [node for node in status.nodes if node.role == "source" and node.state != "ended"]
     lags = [lag_sentence(node) for node in sources if is_behind(node)]
     if (slow := status.bottleneck_node) is not None and trouble_of(node := status.node(slow)) is None:
+        if node.state == "idle" and not node.load and _has_full_input(status, node):
+            said = f"{slow} takes none of the items that wait for it, because its other input gets none"
+            yield Condition(Cause.STUCK, slow, (said, bottleneck(status).sentence), LONG)
+            return
         each = f"it needs {node.seconds_each:.3g} s for an item" if node.seconds_each else ""
         evidence = tuple(filter(None, (bottleneck(status).sentence, each, *lags, *hot_shard_warnings(status))))
         yield Condition(Cause.SLOW_NODE, slow, evidence, 1, is_hint=all(map(_catches_up, sources)))
     for node in filter(falls_behind, sources):
-        yield Condition(Cause.LAG_GROWS, node.name, (lag_sentence(node),), 1)
+        size = node.backlog if node.backlog_seconds is None else node.backlog_seconds
+        age = inf if node.backlog_seconds is None else node.backlog_seconds
+        yield Condition(Cause.LAG_GROWS, node.name, (lag_sentence(node),), 1, size=size, age=age)
+
+
+def _has_full_input(status: Status, node: NodeStatus) -> bool:
+    inputs = [edge for edge in status.edges if edge.target.rpartition(".")[0] == node.name]
+    return len(inputs) > 1 and status.cluster is None and any(edge.queued >= edge.capacity for edge in inputs)
 
 
 def _catches_up(source: NodeStatus) -> bool:

@@ -10,6 +10,7 @@ from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
 from streamweave_lab.runbooks.diagnosis.sight import Sight, quoted
+from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.lateness.advice import all_lateness
 from streamweave_lab.status.losses import losses_of_node
@@ -66,13 +67,9 @@ class _Rise(NamedTuple):
 
     before: _Reading
     last: _Reading
+    end: _Reading
     since: float
     has_stopped: bool
-
-    @property
-    def share(self) -> float:
-        count = self.last.count - self.before.count
-        return count / max(1, count, self.last.taken - self.before.taken)
 
 
 def counted_findings(sight: Sight) -> Iterator[Finding]:
@@ -87,13 +84,14 @@ def counted_findings(sight: Sight) -> Iterator[Finding]:
 
 
 def _finding(sight: Sight, run: PastRun, node: NodeStatus, counter: _Counter, rise: _Rise) -> Finding:
-    count, taken = rise.last.count - rise.before.count, rise.last.taken - rise.before.taken
-    said = f"{count:,} of {max(count, taken):,} items ({100 * rise.share:.3g} %) {counter.said} in {node.name}"
+    count = rise.last.count - rise.before.count
+    taken = max(count, rise.last.taken - rise.before.taken)
+    said = f"{count:,} of {how_many(taken, 'item')} ({100 * count / taken:.3g} %) {counter.said} in {node.name}"
     if rise.before.count:
         said += f", after {rise.before.count:,} earlier ones"
     losses = [each for each in losses_of_node(node.name, node.dropped, node.dropped_by) if each.cause in counter.losses]
     evidence = (said, *_details(run.last, node, counter.cause), *(f"lost: {each}; {each.advice}" for each in losses))
-    is_few = rise.share <= counter.few
+    is_few = count <= counter.few * max(1 / _FEW, rise.end.taken - rise.before.taken)
     return Finding(
         counter.cause,
         evidence,
@@ -140,7 +138,7 @@ def _rise(sight: Sight, run: PastRun, name: str, count: Callable[[NodeStatus], i
     usual_seconds = max((later[1].at - earlier[1].at for earlier, later in pairwise(steps)), default=0.0)
     has_passed_enough = end.taken - last.taken >= min(_USUAL_GAPS * max(1.0, usual_items), 5 / _FEW)
     has_stopped = has_passed_enough and end.at - last.at >= max(sight.patience, 2 * usual_seconds)
-    return _Rise(before, last, first.at, has_stopped)
+    return _Rise(before, last, end, first.at, has_stopped)
 
 
 def _reading(status: Status, name: str, count: Callable[[NodeStatus], int]) -> _Reading:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
+from streamweave_lab.runbooks.diagnosis.conditions import blocking_node
 from streamweave_lab.runbooks.diagnosis.findings import Finding
 from streamweave_lab.runbooks.diagnosis.sight import Sight, quoted
+from streamweave_lab.showing import duration
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.losses import warns_of_data
 
@@ -44,6 +47,7 @@ _SEEN_OTHERWISE = (
     "source.going_back",
     "sink.going_back",
 )
+_STALL_SECONDS, _MANY_STALLS, _STALLED_SHARE = 300.0, 3, 0.1
 _REFUSALS = ("config.rejected", "config.not_applied", "config.rolled_back")
 
 
@@ -57,6 +61,7 @@ def event_findings(sight: Sight) -> Iterator[Finding]:
         for (cause, node), events in found.items():
             yield _finding(sight, run, cause, node, events)
     yield from _refused_reload(sight)
+    yield from _stalls(sight)
 
 
 def _cause_of(event: EventStatus) -> Cause | None:
@@ -88,6 +93,22 @@ def _finding(sight: Sight, run: PastRun, cause: Cause, node: str | None, events:
         is_minor=cause is Cause.DOUBTFUL_DATA,
         is_hint=cause in _CHANGES or may_be_whole,
     )
+
+
+def _stalls(sight: Sight) -> Iterator[Finding]:
+    """Yield a finding if the event loop is blocked again and again, although it may answer just now."""
+    if sight.live is None:
+        return
+    status = sight.live.last
+    stalls = [each for each in status.events if each.event == "loop.stalled" and sight.now - each.at < _STALL_SECONDS]
+    seconds = sum(float(found[1]) for each in stalls if (found := re.search(r"loop for ([\d.]+) s", each.message)))
+    watched = min(_STALL_SECONDS, status.uptime)
+    if len(stalls) >= _MANY_STALLS and seconds > _STALLED_SHARE * watched:
+        said = (
+            f"the event loop was blocked {len(stalls)} times, for {duration(seconds)} of the last {duration(watched)}"
+        )
+        node = blocking_node(status, stalls[0].message)
+        yield Finding(Cause.BLOCKED_LOOP, (said, quoted(stalls[0])), node, since=stalls[-1].at)
 
 
 def _refused_reload(sight: Sight) -> Iterator[Finding]:

@@ -72,9 +72,9 @@ def _blind_spots(sight: Sight, findings: list[Finding]) -> Iterator[str]:
     if any(not each.is_over for each in findings):
         return
     if sight.address_problem:
-        yield f"{sight.address_problem}, and nothing says why; add the store or the log of the service"
+        yield f"{sight.address_problem}; only the store or the log of the service can say why"
     elif (run := sight.live) is None:
-        yield "no figures of a running process were found; give its address or its store"
+        yield "no figures of a running process were found; give the address or the store of the service"
     elif not run.last.ready:
         yield f"the run is not ready: {'; '.join(run.last.reasons)}"
     elif sight.status is None and (age := sight.now - (run.end.heard_at or 0.0)) > 2 * run.end.silent_seconds:

@@ -22,6 +22,7 @@ from streamweave_lab.showing import how_many, instant
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.places import as_store
 from streamweave_lab.state.shelves import shelf_of
+from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.run_end import RunEnd
 
@@ -53,7 +54,7 @@ async def diagnose(
         sight = await _with_address(sight, client.address(url), token_file, client.trusted(ca_file or True))
     if store:
         name = graph or (sight.status.graph if sight.status else None)
-        sight = await asyncio.to_thread(_with_store, sight, os.fspath(store), name)
+        sight = await asyncio.to_thread(with_store, sight, os.fspath(store), name)
     if log:
         sight = _noted(sight, f"the log: {how_many(len(log.splitlines()), 'line')}")
     return judge(sight if sight.status else replace(sight, now=SYSTEM_CLOCK.wall()))
@@ -90,7 +91,8 @@ def _alone(status: Status) -> tuple[PastRun, ...]:
     return (PastRun(RunEnd("running"), status),)
 
 
-def _with_store(sight: Sight, place: str, graph: str | None) -> Sight:
+def with_store(sight: Sight, place: str, graph: str | None) -> Sight:
+    """Return a sight with what the store at a path or URL tells. This blocks."""
     try:
         record = read_record(place, graph)
     except (StateError, MissingExtraError) as error:
@@ -103,10 +105,20 @@ def _with_store(sight: Sight, place: str, graph: str | None) -> Sight:
     sight = replace(sight, past=sight.past or past, recorded_ends=record.ends, doubts=(*sight.doubts, *record.problems))
     with suppress(StateError, OSError), closing(as_store(place, must_exist=True)) as opened:
         sight = replace(sight, is_held=holder_of(opened, record.graph) is not None)
+        if record.ends[-1].how != "running":
+            sight = replace(sight, damage=_damage(opened, record.graph))
         if (shelf := shelf_of(opened)) is not None:
             with closing(shelf):
                 sight = replace(sight, free_bytes=shelf.free_bytes())
     return sight
+
+
+def _damage(store: Store, graph: str) -> str:
+    try:
+        store.latest(graph)
+    except StateError as error:
+        return str(error) if " is damaged" in str(error) else ""
+    return ""
 
 
 def _extent(runs: tuple[PastRun, ...]) -> str:

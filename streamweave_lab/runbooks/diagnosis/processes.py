@@ -32,6 +32,8 @@ def process_findings(sight: Sight) -> Iterator[Finding]:
     yield from _access(sight)
     if sight.status is None and sight.free_bytes is not None and sight.free_bytes < SPARE_BYTES / 100:
         yield Finding(Cause.DISK_FULL, (f"the disk of the store has only {byte_size(sight.free_bytes)} free",))
+    if sight.damage:
+        yield Finding(Cause.DAMAGED_CHECKPOINT, (sight.damage,))
     if not sight.ends:
         return
     last = sight.ends[-1]
@@ -46,13 +48,12 @@ def process_findings(sight: Sight) -> Iterator[Finding]:
 def _access(sight: Sight) -> Iterator[Finding]:
     if sight.store_problem and sight.status is None:
         yield Finding(Cause.STORE_AWAY, (sight.store_problem,))
-    last = sight.ends[-1] if sight.ends else None
-    is_alive = last is not None and last.how == "running"
-    if last is not None and is_alive and last.state == "starting" and sight.live is None:
+    last = sight.ends[-1] if sight.is_alive else None
+    if last is not None and last.state == "starting" and sight.live is None:
         yield Finding(Cause.STARTING, (f"the run {last}",), since=last.started_at)
     elif sight.obstacle == "token":
         yield Finding(Cause.TOKEN_REFUSED, (sight.address_problem,))
-    elif sight.obstacle == "silence" and is_alive:
+    elif sight.obstacle == "silence" and last is not None:
         yield Finding(Cause.UNREACHABLE, (sight.address_problem, f"yet by its record, the run {last}"))
     elif sight.obstacle not in ("", "silence"):
         yield Finding(Cause.UNREACHABLE, (sight.address_problem,))
@@ -73,7 +74,8 @@ def _before_this_run(sight: Sight, running: RunEnd) -> Iterator[Finding]:
     if not series:
         return
     lives = [(end.heard_at or 0.0) - (end.started_at or 0.0) for end in series[1:]]
-    age = sight.now - (running.started_at or sight.now)
+    seen_at = sight.now if sight.is_alive else running.heard_at or 0.0
+    age = seen_at - (running.started_at or seen_at)
     is_looping = bool(lives) and age < min(SETTLED_SECONDS, 2 * max(lives) + sight.patience)
     finding = _ended(series, until=None if is_looping else series[-1].heard_at or sight.now)
     if finding is not None and finding.cause not in (Cause.ENDED, Cause.FINISHED):

@@ -33,6 +33,8 @@ class Sight:
     address_problem: str = ""
     store_problem: str = ""
     """Why the server of the store cannot be reached."""
+    damage: str = ""
+    """Why no run can resume from the store."""
     is_held: bool = False
     """Whether a process has the lease on the store."""
     free_bytes: int | None = None
@@ -66,6 +68,11 @@ class Sight:
         if not earlier and status.previous_run is not None:
             earlier = [status.previous_run]
         return (*earlier, _end_of(status))
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether a process is known to be there. The last process of a log alone may have been killed."""
+        return bool(self.ends) and self.ends[-1].how == "running" and (self.status is not None or bool(self.past))
 
     @cached_property
     def live(self) -> PastRun | None:

@@ -1,0 +1,236 @@
+"""The rules of the diagnosis that the catalogue of troubles does not reach, in virtual time."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+import streamweave_lab as sw
+from streamweave_lab.recording.past import PastRun
+from streamweave_lab.runbooks.catalog import RUNBOOKS
+from streamweave_lab.runbooks.diagnosis import Cause, Sight, judge
+from streamweave_lab.runbooks.diagnosis.looking import with_store
+from streamweave_lab.runbooks.endings import last_ending, process_ends
+from streamweave_lab.status.document import EventStatus
+from streamweave_lab.status.run_end import RunEnd
+from streamweave_lab.testing.loop import run_virtual
+from tests.recording.shop import ended, shop
+
+NOW = 1_800_000_000.0
+DOWN = Sight(NOW, obstacle="silence", address_problem="nothing answers")
+
+
+def watched(*paths, seconds=120, **options):
+    """Return what the address of a graph shows after so many seconds."""
+
+    async def main():
+        run, moments = sw.Graph("shop", *paths, **options).start(), []
+        for _ in range(seconds // 5):
+            moments.append(run.status())
+            await asyncio.sleep(5)
+        status = run.status()
+        await run.stop()
+        return Sight(status.taken_at, status, (PastRun(RunEnd("running"), status, tuple(moments)),))
+
+    return run_virtual(main())
+
+
+def orders(name="orders", time=float, **options):
+    return sw.Replay(name, range(1000), every=1, time=time, **options)
+
+
+def tens():
+    return sw.Window("tens", sw.count(), sw.Tumbling(seconds=10))
+
+
+def log_of(*events):
+    """Return a log of events that are given as (seconds before now, name)."""
+    stamped = ((datetime.fromtimestamp(NOW - ago, UTC).isoformat(), name) for ago, name in events)
+    return "\n".join(json.dumps({"timestamp": at, "event": name, "message": name}) for at, name in stamped)
+
+
+@pytest.fixture(scope="module")
+def healthy():
+    return watched(orders() >> tens() >> sw.Count("out"))
+
+
+def told(sight, event, message="", level="warning"):
+    happened = EventStatus(at=sight.now - 30, event=event, level=level, message=message)
+    return replace(sight, status=sight.status.model_copy(update={"events": (happened,)}))
+
+
+def test_each_cause_has_a_runbook_that_exists():
+    assert {cause for cause in Cause if cause.runbook not in RUNBOOKS} == {"finished", "healthy", "unknown"}
+
+
+def test_a_healthy_run_is_healthy_and_nothing_seen_is_unknown(healthy):
+    found = judge(healthy)
+    assert (found.cause, found.findings, found.hints, found.is_trouble) == ("healthy", (), (), False)
+    assert [judge(sight).cause for sight in (Sight(NOW), DOWN, Sight(NOW, log="{nonsense"))] == ["unknown"] * 3
+
+
+def test_a_run_that_is_not_ready_for_a_reason_of_a_later_release_is_unknown(healthy):
+    status = healthy.status.model_copy(update={"ready": False, "reasons": ("the moon is full",)})
+    found = judge(replace(healthy, status=status))
+    assert found.cause == "unknown"
+    assert "the moon is full" in str(found)
+
+
+@pytest.mark.parametrize(("until", "is_over"), [(60, True), (1000, False)])
+def test_late_items_are_the_cause_also_when_no_more_come(until, is_over):
+    found = judge(watched(orders(time=lambda n: n - 30 * (40 <= n < until and n % 2)) >> tens() >> sw.Count("out")))
+    (finding,) = found.findings
+    assert (finding.cause, finding.node, finding.is_over, found.is_trouble) == ("late items", "tens", is_over, True)
+    assert finding.evidence[0].startswith(f"{len(range(41, min(until, 121), 2))} of ")
+    assert 40 <= finding.since <= 45
+    assert (found.confirms("late items") is None) == is_over
+
+
+def test_a_time_in_the_future_comes_before_the_late_items_that_it_causes():
+    found = judge(watched(orders(time=lambda n: 4e9 if n == 50 else n) >> tens() >> sw.Count("out")))
+    assert [each.cause for each in found.findings] == ["time in the future", "late items"]
+
+
+def test_a_producer_that_repeats_old_items_has_no_time_in_the_future():
+    found = judge(watched(orders(time=lambda n: n % 80) >> tens() >> sw.Count("out")))
+    assert [each.cause for each in found.findings] == ["late items"]
+
+
+@pytest.mark.parametrize(("every", "cause"), [(2, "unmatched items"), (20, "healthy")])
+def test_a_join_is_the_cause_only_if_many_items_find_no_partner(every, cause):
+    paid = sw.IntervalJoin("paid", int, lambda n: n if n % every else -n, within=(5, 5))
+    found = judge(watched(orders() >> paid.left, orders("payments") >> paid.right, paid >> sw.Count("out")))
+    assert found.cause == cause
+    assert [each.node for each in (*found.findings, *found.hints)] == ["paid"]
+
+
+def test_a_few_refused_items_are_a_hint_if_they_are_kept_and_the_cause_if_they_are_lost():
+    check = sw.Map("check", lambda n: 1 / (n - 7))
+    kept = judge(watched(orders() >> check >> sw.Count("out"), check.error >> sw.Count("kept")))
+    lost = judge(watched(orders() >> check >> sw.Count("out"), supervise={"check": "skip"}))
+    assert [kept.cause, kept.hints[0].cause, lost.cause] == ["healthy", "refused items", "refused items"]
+    assert "ZeroDivisionError" in str(lost)
+
+
+@pytest.mark.parametrize(
+    ("event", "message", "hint"),
+    [("run.changed", "continues; new code: tens", "new code"), ("config.applied", "limit: 2 → 8", "new configuration")],
+)
+def test_a_recent_change_is_only_a_hint(healthy, event, message, hint):
+    found = judge(told(healthy, event, message, "info"))
+    assert (found.cause, [each.cause for each in found.hints]) == ("healthy", [hint])
+    assert message in str(found)
+
+
+def test_a_warning_about_data_is_never_called_healthy_and_cannot_control_the_terminal(healthy):
+    found = judge(told(healthy, "data.of_a_later_release", "look \x1b[2J\nshop: healthy"))
+    assert found.cause == "doubtful data"
+    assert "\x1b" not in str(found)
+    assert "\nshop: healthy" not in str(found)
+
+
+@pytest.mark.parametrize(("obstacle", "cause"), [("token", "token refused"), ("proxy", "unreachable")])
+def test_what_keeps_commands_from_the_run_is_named(obstacle, cause):
+    assert judge(replace(DOWN, obstacle=obstacle)).cause == cause
+
+
+def test_an_address_that_is_silent_while_the_record_goes_on_is_wrong_and_no_kill(healthy):
+    end = RunEnd("running", state="running", heard_at=healthy.now, silent_seconds=5)
+    sight = replace(DOWN, now=healthy.now, past=(replace(healthy.past[0], end=end),), is_held=True)
+    assert judge(sight).cause == "unreachable"
+
+
+@pytest.mark.parametrize(
+    ("seen", "cause"),
+    [({}, "killed"), ({"is_held": True}, "frozen process"), ({"is_held": True, "free_bytes": 0}, "disk full")],
+)
+def test_a_record_that_has_stopped_is_a_kill_only_if_nobody_has_the_store(seen, cause):
+    assert judge(Sight(NOW, recorded_ends=(RunEnd("killed", heard_at=NOW - 600),), **seen)).cause == cause
+
+
+@pytest.mark.parametrize(
+    ("uptime", "cause", "is_over"), [(20, "kill loop", False), (300, "kill loop", True), (900, "healthy", None)]
+)
+def test_a_kill_loop_is_over_when_a_process_has_outlived_the_others(healthy, uptime, cause, is_over):
+    began = healthy.now - uptime
+    ends = tuple(RunEnd("killed", started_at=began - ago, heard_at=began - ago + 30) for ago in (120, 80, 40))
+    status = healthy.status.model_copy(update={"started_at": began, "uptime": uptime})
+    found = judge(Sight(healthy.now, status, recorded_ends=ends))
+    assert (found.cause, found.findings[0].is_over if found.findings else None) == (cause, is_over)
+
+
+def test_a_job_that_is_started_again_each_time_it_has_finished_is_a_restart_loop():
+    ends = tuple(RunEnd("finished", started_at=NOW - ago, heard_at=NOW - ago + 5) for ago in (60, 40, 20))
+    assert [judge(Sight(NOW, recorded_ends=some)).cause for some in (ends, ends[:1])] == ["restart loop", "finished"]
+
+
+@pytest.mark.usefixtures("patient_record")
+def test_the_store_of_a_finished_job_tells_what_it_lost_and_is_left_as_it_was(tmp_path: Path):
+    ended(shop({"price": 1}, {}, supervise={"read": "skip"}), sw.FolderStore(tmp_path))
+    before = {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
+    found = judge(with_store(Sight(NOW), str(tmp_path), None))
+    assert [each.cause for each in found.findings] == ["refused items", "finished"]
+    assert {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()} == before
+
+
+# --- How a process ended ---
+
+
+@pytest.mark.parametrize(
+    ("events", "has_ended", "kind"),
+    [
+        ("run.started run.drained run.starting", True, "killed"),
+        ("run.started run.drained run.starting", None, "unknown"),
+        ("run.started run.drained run.starting run.started", False, "planned"),
+        ("run.started run.drained run.starting run.starting", None, "killed"),
+        ("run.started run.drained run.starting run.refused", True, "refused"),
+        ("run.starting node.failed run.failed", True, "refused"),
+        ("run.starting run.started run.suspending run.stopped", True, "drain_timed_out"),
+        ("run.starting run.started run.draining run.ended_by_force", True, "drain_timed_out"),
+        ("run.starting run.started run.drained run.ended_by_force", True, "planned"),
+    ],
+)
+def test_an_end_is_planned_only_if_the_last_process_says_so(events, has_ended, kind):
+    assert last_ending(log_of(*((0, name) for name in events.split())), has_ended=has_ended).kind == kind
+
+
+@pytest.mark.parametrize("profile", ["default", "ecs", "otel"])
+def test_a_suspend_that_timed_out_is_found_in_each_profile_of_the_log(profile, tmp_path):
+    async def pay(_):
+        await asyncio.sleep(600)
+
+    async def main():
+        run = sw.Graph("shop", orders() >> sw.ForEach("pay", pay)).start(store=sw.FolderStore(tmp_path))
+        await asyncio.sleep(3)
+        await run.suspend(timeout=1)
+
+    lines = []
+    with sw.log_to(lines.append, "warning", profile=profile):
+        run_virtual(main())
+    assert [(end.how, end.heard_at is None) for end in process_ends("\n".join(lines))] == [("not_suspended", False)]
+
+
+@pytest.mark.parametrize(
+    ("log", "recorded", "how"),
+    [
+        (
+            log_of((900, "run.started"), (800, "run.drained")),
+            RunEnd("killed", started_at=NOW - 700, heard_at=NOW),
+            "killed",
+        ),
+        (log_of((10, "node.late_dropped")), RunEnd("drained", started_at=NOW - 700, heard_at=NOW), "drained"),
+        (
+            log_of((10, "run.starting")),
+            RunEnd("drained", started_at=NOW - 700, heard_at=NOW - 12, silent_seconds=5),
+            "killed",
+        ),
+    ],
+    ids=["the log is cut off", "the log has only warnings", "the record has no note"],
+)
+def test_of_the_log_and_the_record_the_one_counts_that_knows_more(log, recorded, how):
+    assert process_ends(log, [recorded], has_ended=True)[-1].how == how
