@@ -111,8 +111,8 @@ class MQTT(MessageSource[T, MQTTServer]):
         part, parts = self._part or (0, 1)
         if self.shard_of(_SPLIT, parts) != part:
             return
-        places = (state.get("splits", {}).get(_SPLIT) for state in states)
-        last = next((place[0] for place in places if place and place[0]), None)
+        places = (state["splits"][_SPLIT] for state in states if _SPLIT in (state.get("splits") or ()))
+        last = next((place[0] for place in places if place[0]), None)
         if last is None or not last["kept"]:
             return
         # The earlier run may have ended after it subscribed, and before it saved its topics.

@@ -30,7 +30,8 @@ class HoldingWatch:
     def warning(self, splits: Splits, now: float) -> str | None:
         """Return a sentence, once, when one split has been the reason for long enough."""
         split = None if self._has_warned else self._far_behind(splits)
-        if (holder := split and (split, split.sent)) != self._holder:
+        holder = None if split is None else (split, split.sent)
+        if holder != self._holder:
             self._holder, self._since = holder, now
         if split is None or now - self._since < PATIENCE:
             return None

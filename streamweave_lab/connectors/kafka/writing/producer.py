@@ -136,7 +136,7 @@ class TopicProducer:
                 if headers is None and len(row) == 3:
                     produce(topic, value, key)
                 else:
-                    produce(topic, value, key, headers=list(headers or ()), timestamp=row[3] if row[3:] else 0)
+                    produce(topic, value, key, headers=list(headers or ()), timestamp=next(iter(row[3:]), 0))
             except BufferError:
                 if at > self._next or not was_empty:
                     break

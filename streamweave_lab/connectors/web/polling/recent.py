@@ -45,7 +45,8 @@ class Recent(Generic[R]):
         self._is_restless: bool = saved["restless"] if saved else False
         """Whether a row has changed in two polls in a row, as it does if it has a field such as its age."""
         self._groups: dict[Any, Group] = {}
-        self._new_floor, self._lowest = self._floor, None
+        self._new_floor = self._floor
+        self._lowest: Any = None
         self._counts = Counter[Any]()
         """How many rows of this poll have each cursor in `_groups`."""
         self._rows = self._forgotten = self._added = 0
