@@ -1,26 +1,30 @@
 """Tell the senders between shards how many items they may safely have on their way, from the speed of all nodes.
 
-A sender also finds that out by itself, but only from commits, and so needs seconds to get from a dozen to thousands.
+A sender also finds that out by itself, but only from commits, and so needs seconds to get from a few to thousands.
 """
 
 from __future__ import annotations
 
 from math import inf
 
-from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS
+from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, Assured
 from streamweave_lab.cluster.shards import exchange_name
 from streamweave_lab.cluster.spread import EdgePlan, SpreadPlan
 from streamweave_lab.graph.shape import split_port
 from streamweave_lab.status.document import EdgeStatus, Status
 
-_SECONDS = 1.75
+_SECONDS = 1.5
 _MOST = 50_000
 """Items. Above this the speed of the store matters, which only commits show."""
 _TRUST_PASSED, _TRUST_UNREACHED = 1000, 30
 """How many more items one item vouches for: at a node that it has passed, and at one that none has reached yet."""
+_BUSY = 0.8
+"""With this load, the nodes after an edge set the pace."""
+_YOUNG_SECONDS = 5.0
+"""For so long after the start, loads are too low to tell."""
 
 
-def assured_items(plan: SpreadPlan, status: Status) -> dict[str, int]:
+def assured_items(plan: SpreadPlan, status: Status) -> dict[str, Assured]:
     """Return by edge between shards each sender's share of what the later nodes work off in `_SECONDS`, if known."""
     if not plan.exchanged:
         return {}
@@ -28,22 +32,37 @@ def assured_items(plan: SpreadPlan, status: Status) -> dict[str, int]:
     for edge in status.edges:
         outs.setdefault(split_port(edge.source)[0], []).append(edge)
     takes: dict[str, float] = {}
+    loads: dict[str, float] = {}
     for node in reversed(status.nodes):
+        later = [loads[split_port(edge.target)[0]] for edge in outs.get(node.name, ())]
+        loads[node.name] = (node.load or 0.0) + sum(later)
         done = sum(node.items_in.values()) - node.unfinished
         if done <= 0 or node.seconds_each is None:
             takes[node.name] = inf if node.kind in ("Count", "Collect") else 0.0
             continue
         items = min(_SECONDS / node.seconds_each if node.seconds_each else inf, _TRUST_PASSED * done)
         for edge in outs.get(node.name, ()):
-            after = takes[split_port(edge.target)[0]]
-            items = min(items, after * done / edge.sent if edge.sent else inf if after else _TRUST_UNREACHED * done)
+            items = min(items, _takes_for(edge, takes[split_port(edge.target)[0]], done))
         takes[node.name] = items
     senders = _senders(plan, status)
-    return {
-        exchange_name(edge): int(min(max(takes[edge.target.node.name], FEWEST_ITEMS), _MOST))
-        // senders[edge.source.node.name]
-        for edge in (each.edge for each in plan.exchanged)
-    }
+    found = {}
+    for edge in (each.edge for each in plan.exchanged):
+        sender, receiver = edge.source.node.name, edge.target.node.name
+        share = int(min(max(takes[receiver], FEWEST_ITEMS), _MOST)) // senders[sender]
+        node = status.node(receiver)
+        is_young = node.busy_seconds + node.idle_seconds + node.blocked_seconds < _YOUNG_SECONDS
+        may_be_busy = is_young or loads[receiver] >= _BUSY
+        found[exchange_name(edge)] = Assured(share, is_slow=may_be_busy and takes[receiver] < _MOST)
+    return found
+
+
+def _takes_for(edge: EdgeStatus, after: float, done: int) -> float:
+    """Return how many items a node may take, which has `done` so many, if its receiver on `edge` may get `after`."""
+    if edge.sent:
+        return after * done / edge.sent
+    if after or split_port(edge.source)[1] in ("error", "late"):
+        return inf
+    return _TRUST_UNREACHED * done
 
 
 def _senders(plan: SpreadPlan, status: Status) -> dict[str, int]:

@@ -101,7 +101,10 @@ class MemoryLog:
         """Return `Reading.blocks` for all senders on an edge."""
         stopped, found = self._stopped.get((self.run, edge), ()), {}
         for (name, sender), unread in self._blocks.items():
-            if name == edge and (some := [each for to, each in unread.items() if each and to not in stopped]):
+            if name != edge:
+                continue
+            some = [each for to, each in unread.items() if each and to not in stopped]
+            if any(block.items for each in some for block in each):
                 found[sender] = min(each[0].number for each in some), max(each[-1].number for each in some)
         return found
 

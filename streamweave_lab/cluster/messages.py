@@ -12,6 +12,7 @@ from functools import cache
 from typing import Any, NamedTuple
 from uuid import uuid4
 
+from streamweave_lab.cluster.exchange.flow import Assured
 from streamweave_lab.cluster.hot_keys import Summary
 from streamweave_lab.cluster.reaches import Reaches
 from streamweave_lab.cluster.shard_log import Wanted
@@ -100,7 +101,7 @@ class Orders:
     config_version: int = 0
     config: bytes = field(default=b"", repr=False)
     verify: float = 0.0
-    assured: Mapping[str, int] = field(default_factory=dict)
+    assured: Mapping[str, Assured] = field(default_factory=dict)
     """By edge between shards: how many items each sender may safely have on their way."""
     is_begun: bool = False
     """Whether every shard was prepared, and the store has made way for this run."""

@@ -108,6 +108,8 @@ def readings_from(unread: Iterable[Unread], stopped: Iterable[tuple[str, int]], 
     counts: dict[str, int] = {}
     blocks: dict[str, dict[int, tuple[int, int]]] = {}
     for edge, sender, items, oldest, newest in unread:
+        if not items:  # no sender should wait for the watermarks on an edge to an idle sink
+            continue
         blocks.setdefault(edge, {})[sender] = oldest, newest
         if sender == shard:
             counts[edge] = int(items)

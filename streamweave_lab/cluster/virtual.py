@@ -10,6 +10,7 @@ from typing import Any
 from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.blocks import encode_entries
 from streamweave_lab.cluster.exchange import Outgoing, Send, wake_receives
+from streamweave_lab.cluster.exchange.flow import Assured
 from streamweave_lab.cluster.hot_keys import hot_shards, summaries_of
 from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.moving import is_settled
@@ -161,7 +162,7 @@ class VirtualShards:
         """Also runs that were replaced and have not noticed it."""
         self._one_has_ended = asyncio.Event()
         self._is_stopped = False
-        self._assured: dict[str, int] = {}
+        self._assured: dict[str, Assured] = {}
         self.log.announce = self._announce
 
     async def run(self) -> ShardedRun:
@@ -255,7 +256,8 @@ class VirtualShards:
         committed = None
         while True:
             await host.has_worked.wait()
-            await asyncio.sleep(min(self._every, _EARLY_COMMIT_SECONDS) if outgoing.is_full else self._every)
+            is_urgent = outgoing.is_full or run.lifecycle.state is State.DRAINING
+            await asyncio.sleep(min(self._every, _EARLY_COMMIT_SECONDS) if is_urgent else self._every)
             host.has_worked.clear()
             progress = [
                 (*state.items_in.values(), *state.items_out.values(), state.promised, state.idle, state.finished)

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterator
+from math import inf
 
+from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.core import Core
+from streamweave_lab.engine.core.destination_node import DestinationRunner
 from streamweave_lab.engine.core.node import NodeRunner
 from streamweave_lab.engine.core.recent import Reading
 from streamweave_lab.engine.events import reading
@@ -43,7 +46,21 @@ def workloads(core: Core, recent: Reading, missing: Container[int] | None) -> It
 
 
 def seconds_each(state: NodeRunner, recent: Reading, now: float) -> float:
-    """Return the seconds that a node has lately needed for an item, with all its slots in use."""
+    """Return the seconds that a node has lately needed for an item, with all its slots in use and in full batches."""
+    return min(_seconds_measured(state, recent, now), _seconds_in_full_batches(state))
+
+
+def _seconds_in_full_batches(state: NodeRunner) -> float:
+    """Return at most what an item costs a node whose calls have a fixed cost; infinity for other nodes."""
+    if isinstance(state, DestinationRunner) and state.driver is not None and state.driver.is_apart:
+        size = state.driver._size
+        return size.calls.most_each(size.rows) + state.run_seconds / max(1, state.done)
+    if state.cost.fixed > TURN_SECONDS and not state.slot_count:
+        return state.cost.calls.most_each(state.limit)
+    return inf
+
+
+def _seconds_measured(state: NodeRunner, recent: Reading, now: float) -> float:
     worked, done, slots = recent.worked[state.index], recent.done[state.index], state.slot_count or 1
     if done >= 2 * slots:
         return worked / done

@@ -11,9 +11,11 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.exchange.flow import Allowance, Passage
+from streamweave_lab.cluster.shard_commit import Unread, readings_from
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
 from streamweave_lab.testing.loop import run_virtual
+from tests.bulk_sinks import Blocking
 from tests.planted import spend
 
 
@@ -52,10 +54,10 @@ def drained_after(seconds: float, graph: sw.Graph) -> tuple[int, float]:
 @pytest.mark.one_case_in(7)
 @pytest.mark.parametrize("seconds", [1, 4, 30])
 @pytest.mark.parametrize("way", WAYS)
-def test_a_drain_behind_a_step_of_five_items_a_second_takes_at_most_five_seconds(way: str, seconds: int) -> None:
+def test_a_drain_behind_a_step_of_five_items_a_second_takes_at_most_two_seconds(way: str, seconds: int) -> None:
     path = WAYS[way](sw.Replay("n", range(10**12))) >> sw.MapAsync("slow", slowly, concurrency=1) >> sw.Count("end")
     arrived, drain = drained_after(seconds, sw.Graph("slow", path))
-    assert drain <= 5
+    assert drain <= 2
     assert seconds < 30 or arrived >= 0.8 * 5 * seconds
 
 
@@ -83,7 +85,7 @@ def test_a_source_with_one_split_does_not_share_its_allowance_with_shards_that_h
         shards = VirtualShards(plan := plan_spread(sw.Graph("slow", steps >> sw.Count("end")), 8), adapts=True)
         running = asyncio.create_task(shards.run())
         await asyncio.sleep(4)
-        [items] = assured_items(plan, ShardedRun(plan, shards.runs).status()).values()
+        [(items, _)] = assured_items(plan, ShardedRun(plan, shards.runs).status()).values()
         await asyncio.gather(*(run.drain() for run in shards.runs.values()))
         await running
         return items
@@ -118,6 +120,30 @@ def test_old_items_that_are_reported_together_with_a_new_one_do_not_look_like_sp
     allowance.departed(2.4, sent=12, read=0)
     allowance.learn(3.0, read=12, seconds=3.0)
     assert allowance.items == 12
+
+
+def test_a_sender_that_may_have_one_item_on_its_way_gets_a_second_although_commits_are_slow() -> None:
+    allowance = Allowance(1, by_passage=True)
+    allowance.departed(0.0, sent=1, read=0)
+    allowance.learn(1.5, read=1, seconds=2.25, is_slow=False)
+    assert allowance.items == 2
+
+
+@pytest.mark.one_case_in(2)
+@pytest.mark.parametrize("step", [lambda: sw.MapAsync("step", slowly, concurrency=1), lambda: sw.Map("step", abs)])
+def test_an_idle_sink_on_another_shard_holds_no_items_back(step: Callable[[], Any]) -> None:
+    def arrived(*, has_idle_sink: bool) -> int:
+        last = step()
+        path = WAYS["spread evenly"](sw.Replay("n", range(50_000), time=float)) >> last >> sw.Count("end")
+        idle = [last.error >> Blocking("idle")] if has_idle_sink else []
+        return drained_after(1.6 if last.kind == "Map" else 4, sw.Graph("idle", path, *idle))[0]
+
+    assert arrived(has_idle_sink=True) >= 0.9 * arrived(has_idle_sink=False)
+
+
+def test_blocks_without_items_are_not_waited_for() -> None:
+    readings = readings_from([Unread("idle", 3, 0, 5, 9), Unread("busy", 3, 2, 7, 8)], [], shard=3)
+    assert {edge: reading.blocks for edge, reading in readings.items()} == {"busy": {3: (7, 8)}}
 
 
 def test_items_have_passed_only_when_what_came_of_them_on_later_edges_is_read_too() -> None:

@@ -4,13 +4,22 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Mapping
-from math import inf
+from math import ceil, inf
 from typing import NamedTuple
 
 MOST_IN_FLIGHT = 400_000
 """Items. This limits the memory of a sender, however fast its receivers are."""
-FEWEST_ITEMS = 12
+FEWEST_ITEMS = 8
 """The senders of an edge begin with so many items on their way, and may always have as many."""
+
+
+class Assured(NamedTuple):
+    """What the speed of all nodes says about one edge between shards."""
+
+    items: int = 0
+    """So many may each sender safely have on their way."""
+    is_slow: bool = False
+    """Whether the nodes after the edge set the pace. More items would then only make a drain longer."""
 
 
 class _Departure(NamedTuple):
@@ -49,7 +58,7 @@ class Allowance:
         """Allow at least `items` now."""
         self.items = max(self.items, items)
 
-    def learn(self, now: float, read: int, seconds: float) -> None:
+    def learn(self, now: float, read: int, seconds: float, *, is_slow: bool = True) -> None:
         """Allow as many items as the receivers read in `seconds`. `read` counts all items until now."""
         arrived = None
         while self._departures and self._departures[0].sent <= read:
@@ -57,9 +66,11 @@ class Allowance:
         if arrived is None:
             return
         took = max(now - arrived.at, seconds / 8)
-        items, self._read_at = int((read - arrived.read) * seconds / took), now
+        # Without rounding up, a sender that may have one item on its way would need twice the speed to get a second.
+        rounded = int if is_slow else ceil
+        items, self._read_at = rounded((read - arrived.read) * seconds / took), now
         if self._by_passage:  # it reports old items together with new ones, which would look like a burst of speed
-            items = min(int(items * took / max(took, now - arrived.read_at)), 2 * (arrived.sent - arrived.read))
+            items = min(rounded(items * took / max(took, now - arrived.read_at)), 2 * (arrived.sent - arrived.read))
         if took < seconds:  # the receivers keep up, and may have read little only because little was sent
             items = max(items, self.items)
         self.items = max(self._least, min(items, self._most))

@@ -9,6 +9,7 @@ from math import inf
 from typing import NamedTuple
 
 from streamweave_lab.cluster.blocks import Block, Entry, encode_entries
+from streamweave_lab.cluster.exchange.flow import Assured
 from streamweave_lab.cluster.reaches import Reaches
 
 
@@ -21,7 +22,7 @@ class Reading:
     stopped: frozenset[int] = frozenset()
     """The receivers that need no more items."""
     blocks: Mapping[int, tuple[int, int]] = field(default_factory=dict)
-    """By sender: the numbers of its oldest and newest unread block."""
+    """By sender: the numbers of its oldest and newest unread block, unless all of them have no items."""
 
 
 NOTHING_SENT = Reading()
@@ -49,7 +50,7 @@ class Outgoing:
         """The edges without a capacity. Their `readings` must have the blocks of this shard."""
         self.later_edges: set[str] = set()
         """The edges after them. Their `readings` must have the blocks of all senders."""
-        self.assured: Callable[[], Mapping[str, int]] = dict
+        self.assured: Callable[[], Mapping[str, Assured]] = dict
         """Returns by edge how many items a sender may have on their way, in view of the nodes' speed."""
         self.reaches: Callable[[], Reaches] = dict
         """Returns how far the shards have come with the splits of their sources."""

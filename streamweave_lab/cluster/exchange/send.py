@@ -7,7 +7,7 @@ from math import ceil, inf, isfinite
 from typing import Any, NamedTuple
 
 from streamweave_lab.cluster.blocks import End, Entry, Example
-from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, MOST_IN_FLIGHT, Allowance, Passage
+from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, MOST_IN_FLIGHT, Allowance, Assured, Passage
 from streamweave_lab.cluster.exchange.outgoing import NOTHING_SENT, Outgoing
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.node import Sink
@@ -25,6 +25,8 @@ _BLOCKS_IN_FLIGHT = 5
 _SMALL_BLOCK = 64
 _HOP_SHARE = 0.5
 """A Passage waits for the last receiver on each edge. For each, items may be on their way longer by this share."""
+_SLOW_HOP_SHARE = 0.05
+"""The same if a slow node sets the pace. A drain has to wait for all these items."""
 _MOST_UNPUBLISHED = 1000
 """Blocks for each receiver. This limits those that have only watermarks."""
 
@@ -81,6 +83,7 @@ class Send(Sink[Any]):
         least = ceil((route.capacity or FEWEST_ITEMS) / route.senders)
         self._allowance = Allowance(least, by_passage=route.capacity is None)
         self._passage = Passage(route.later_hops) if route.capacity is None else None
+        self._assured = Assured()
         self._learned_from: tuple[object, float] | None = None
         self._entries: dict[int, list[Entry]] = {receiver: [] for receiver in self._receivers}
         # The batch that is being joined for each receiver, and the watermark that will follow it.
@@ -205,7 +208,10 @@ class Send(Sink[Any]):
 
     def _flight_seconds(self) -> float:
         seconds = max(_FLIGHT_SECONDS, _FLIGHT_COMMITS * self._outgoing.commit_seconds)
-        return seconds if self._passage is None else seconds * (1 + _HOP_SHARE * (1 + self._route.later_hops))
+        if self._passage is None:
+            return seconds
+        share = _SLOW_HOP_SHARE if self._assured.is_slow else _HOP_SHARE
+        return seconds * (1 + share * (1 + self._route.later_hops))
 
     def _unread(self) -> int:
         # In this order, a commit in between makes items count twice, and never not at all.
@@ -236,9 +242,10 @@ class Send(Sink[Any]):
 
     def _look(self) -> None:
         outgoing, now, in_flight = self._outgoing, self.clock.now(), self._in_flight()
-        self._allowance.learn(now, self._sent - in_flight, self._flight_seconds())
         if self._route.capacity is None:
-            self._allowance.assure(outgoing.assured().get(self.edge, 0))
+            self._assured = outgoing.assured().get(self.edge, self._assured)
+        self._allowance.learn(now, self._sent - in_flight, self._flight_seconds(), is_slow=self._assured.is_slow)
+        self._allowance.assure(self._assured.items)
         is_too_much = (
             self._unread() >= max(MOST_IN_FLIGHT, self._route.capacity or 0)
             or outgoing.unpublished(self.edge) >= _MOST_UNPUBLISHED

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from math import sqrt
 
+from streamweave_lab.status.call_times import CallTimes
+
 LARGEST_BATCH = 4096
 LARGEST_OF_COLUMNS = 32_768
 TURN_SECONDS = 0.001
@@ -33,7 +35,7 @@ class TurnCost:
     least squares line through the latest turns.
     """
 
-    __slots__ = ("_each", "_surprised", "_turns", "_x", "_xx", "_xy", "_y", "_yy", "fixed", "largest")
+    __slots__ = ("_each", "_surprised", "_turns", "_x", "_xx", "_xy", "_y", "_yy", "calls", "fixed", "largest")
 
     def __init__(self, largest: int = LARGEST_BATCH) -> None:
         self.largest = largest
@@ -41,6 +43,7 @@ class TurnCost:
         """Seconds for an item; None until turns of different sizes were seen."""
         self.fixed = 0.0
         """Seconds that a turn costs, however few items it takes."""
+        self.calls = CallTimes()
         self._surprised = False
         self._forget()
 
@@ -49,6 +52,8 @@ class TurnCost:
 
         The items should take `TURN_SECONDS`, or the fixed cost if that is more. The limit at most doubles.
         """
+        if self.fixed > TURN_SECONDS or seconds > 2 * TURN_SECONDS:
+            self.calls.note(taken, seconds)
         if_all_for_items = int(TURN_SECONDS * taken / seconds) if seconds > 0 else self.largest
         if self._is_surprise(taken, seconds):
             # One slow turn may be caused by another process. Two mean that the node's work has changed.

@@ -11,6 +11,7 @@ from uuid import uuid4
 from streamweave_lab.connectors.base.destination import Destination, Pending, optional_method
 from streamweave_lab.errors import AwayError, ServerError, user_failure
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.status.call_times import CallTimes
 
 Reject = Callable[[Any, BaseException, float | None], None]
 
@@ -133,9 +134,11 @@ class WriteSize:
         self.rows = first
         self._most, self._seconds, self._growth = most, seconds, growth
         self._shortest = inf
+        self.calls = CallTimes()
 
     def note(self, rows: int, seconds: float) -> None:
         """Learn from a write."""
+        self.calls.note(rows, seconds)
         self._shortest = min(self._shortest, seconds)
         # If even the shortest write is slow, the server is far away, and fewer rows would not make it quicker.
         target = max(self._seconds, 2 * self._shortest)
