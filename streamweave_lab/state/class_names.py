@@ -129,6 +129,7 @@ FIRST_NAMES: Final = {
     "graph.port:In": "streamweave_lab.graph.port:In",
     "graph.port:Out": "streamweave_lab.graph.port:Out",
     "graph.port:Port": "streamweave_lab.graph.port:Port",
+    "graph.quiet:Quiet": "streamweave_lab.graph.quiet:Quiet",
     "graph.source:AsyncSource": "streamweave_lab.graph.source:AsyncSource",
     "graph.source:Source": "streamweave_lab.graph.source:Source",
     "graph.source:Wait": "streamweave_lab.graph.source:Wait",
