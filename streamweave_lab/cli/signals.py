@@ -108,7 +108,7 @@ class _Ending:
                 asyncio.get_running_loop().call_later(self._drain_timeout, self._stop)
             elif self._received == 1 and self._suspends(number):
                 self._say(f"suspending, at most {self._drain_timeout:g} s; signal again to stop now")
-                self._run.ask("suspend", timeout=self._drain_timeout)
+                self._suspend()
             elif self._received == 1:
                 self._say(f"draining, at most {self._drain_timeout:g} s; signal again to stop now")
                 self._run.ask("drain", timeout=self._drain_timeout)
@@ -118,9 +118,19 @@ class _Ending:
                 self._stop()
 
     def _suspends(self, number: signal.Signals) -> bool:
-        """Return whether to suspend: not if the run already drains, or has not started yet."""
-        may = self._run.status().state in ("running", "paused")
+        """Return whether to suspend: not if the run already drains."""
+        may = self._run.status().state in ("starting", "running", "paused")
         return may and self._on_term == "suspend" and number is signal.SIGTERM
+
+    def _suspend(self) -> None:
+        """Suspend, also during the start. A drain would then close the windows that the run has just resumed."""
+        is_starting = self._run.status().state == "starting"
+        if is_starting and isinstance(self._run, LocalRun):
+            self._run.ask("stop")  # it has read nothing yet
+            return
+        if is_starting:  # the suspend waits for the workers, which may never come
+            asyncio.get_running_loop().call_later(self._drain_timeout, self._stop)
+        self._run.ask("suspend", timeout=self._drain_timeout)
 
     def _stop(self) -> None:
         if not self._run.settled:
