@@ -23,6 +23,7 @@ from streamweave_lab.engine.core.interrupts import STALL_SECONDS
 from streamweave_lab.engine.events import announce
 from streamweave_lab.engine.own_run import OwnRun
 from streamweave_lab.engine.profiling.sources import own_line_of, own_sources
+from streamweave_lab.engine.recorded import note_forced_end
 from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.ops.logs import flush_logs
 from streamweave_lab.status.document import EventStatus, Status
@@ -158,6 +159,7 @@ class LastResort:
 
         def last_words() -> None:
             event = EventStatus(at=SYSTEM_CLOCK.wall(), event="run.ended_by_force", level="error", message=said)
+            note_forced_end(self._run, said)
             announce(self._run.name, event)
             flush_logs(_LAST_WORDS_SECONDS / 2)
             with suppress(OSError):

@@ -8,7 +8,7 @@ from streamweave_lab.cluster.roster import Roster
 from streamweave_lab.cluster.shard_log import Wanted
 from streamweave_lab.engine.events import Events
 from streamweave_lab.engine.reports import Checkpointed, Drained
-from streamweave_lab.status.document import DrainStatus, Status
+from streamweave_lab.status.document import DrainStatus, NodeStatus, Status
 from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of, how_ended
 from streamweave_lab.status.losses import (
     by_the_end,
@@ -29,7 +29,8 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
     if not is_clean:
         # Queued items include those in the store, between two shards.
         edges = [each.model_copy(update={"queued": 0, "dropped": each.dropped + each.queued}) for each in status.edges]
-        status = status.model_copy(update={"edges": tuple(edges)})
+        nodes = tuple(_with_items_of_silent_shards(each, roster) for each in status.nodes)
+        status = status.model_copy(update={"edges": tuple(edges), "nodes": nodes})
     losses = status.losses
     dropped, lost = by_the_end(losses), losses_text(losses, "0 items dropped")
     if silent:
@@ -63,6 +64,16 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
         events.ended_in_order("all sources have ended, and everything is finished", "finished", losses)
     last = status.model_copy(update=changes | {"ready": False, "ended_at": status.taken_at, "events": events.newest})
     return last.model_copy(update={"progress": ProgressMeter().follow(last)})
+
+
+def _with_items_of_silent_shards(node: NodeStatus, roster: Roster) -> NodeStatus:
+    """Count as dropped what a node was working on in shards that did not report an end, such as a blocked one."""
+    statuses = (shard.status for shard in roster.working() if shard.status is not None)
+    left = sum(each.unfinished for status in statuses for each in status.nodes if each.name == node.name)
+    if not left:
+        return node
+    causes = node.dropped_by | {"end": node.dropped_by.get("end", 0) + left}
+    return node.model_copy(update={"dropped": node.dropped + left, "dropped_by": causes})
 
 
 def drained(last: Status, roster: Roster, seconds: float) -> Drained:

@@ -125,7 +125,7 @@ def ended_text(status: Status) -> str:
         return f"was suspended; its state is in checkpoint {status.checkpoint.last_id}{lost}"
     if how == "not_suspended":
         return f"was suspended, but its state is not in a checkpoint: {problem or 'the time was up'}{lost}"
-    said = {"drained": "was drained", "timed_out": "was drained", "stopped": "was stopped"}.get(how or "")
+    said = {"drained": "was drained", "timed_out": "was not drained in time", "stopped": "was stopped"}.get(how or "")
     said = said + (lost or "; nothing was dropped") if said else f"has finished{lost}"
     return f"{said}{unsaved and ', but '}{unsaved}"
 

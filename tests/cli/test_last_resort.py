@@ -128,7 +128,8 @@ def test_the_timeout_holds_while_a_worker_is_blocked(hung: Hung, tmp_path: Path)
     process = hung("sleeping", *options)
     process.terminate()
     said = process.communicate(timeout=60)[1]
-    assert (process.returncode in (3, 70), "call" in said) == (True, True), said
+    assert (process.returncode, "node call at flow.py, line 13" in said) == (3, True), said
+    assert "nothing was dropped" not in said
     (here / "mended").touch()
     assert hung("sleeping", *options).wait(120) == 0
     rows = [line for file in here.rglob("rows*.jsonl") for line in file.read_text().splitlines()]
