@@ -107,7 +107,7 @@ def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> Shard
     """Run a graph on several shards in one process and in virtual time. Raises: RunFailedError."""
     renew_for_shards(graph)
     cluster = VirtualShards(plan_spread(graph, shards), config)
-    ended = run_here(cluster.run, cluster.stop, is_virtual=True)
+    ended = run_here(cluster.run, cluster.stop, is_virtual=True, nodes=graph)
     for run in ended.shards.values():
         raise_failure(run)
     return ended
