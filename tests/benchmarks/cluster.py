@@ -31,9 +31,18 @@ def light(total: int, item: int) -> int:
     return total + item
 
 
-def graph(fold: Callable[[int, int], int]) -> sw.Graph:
+class Idle(sw.Sink[Any]):
+    """Runs on one shard, as a table does, and gets no item."""
+
+    def on_item(self, item: Any) -> None:
+        raise AssertionError(item)
+
+
+def graph(fold: Callable[[int, int], int], *, has_idle_sink: bool = False) -> sw.Graph:
     totals = sw.Reduce("totals", fold, initial=0, key=lambda n: n % 1000)
-    return sw.Graph("cluster", sw.Replay("numbers", range(10**12)) >> totals >> sw.Count("end"))
+    numbers, idle = sw.Replay("numbers", range(10**12)), Idle("idle")
+    refused = [numbers.error >> idle, totals.error >> idle] if has_idle_sink else []
+    return sw.Graph("cluster", numbers >> totals >> sw.Count("end"), *refused)
 
 
 def _arrived(status: sw.Status) -> int:
@@ -59,7 +68,7 @@ async def _measured(kind: str) -> dict[str, float]:
         here = graph(heavy).start()
         return {"rate": await _rate(here, 0.5), "stop": (await here.stop()).seconds}
     began = perf_counter()
-    run = graph(light if kind == "exchange" else heavy).start(Settings(), workers=2)
+    run = graph(heavy if kind == "heavy" else light, has_idle_sink=kind == "idle sink").start(Settings(), workers=2)
     await _until(run, _arrived)
     found = {"start": perf_counter() - began, "rate": await _rate(run, 3.0)}
     if kind == "heavy":
@@ -70,7 +79,7 @@ async def _measured(kind: str) -> dict[str, float]:
             seconds.append(perf_counter() - began)
             await asyncio.sleep(0.07)
         found["configure"] = percentile(seconds, 0.95)
-    else:
+    elif kind == "exchange":
         victim, killed = run.status().shards[0], time()
         os.kill(int(victim.worker.rpartition(":")[2]), signal.SIGKILL)
         await _until(run, lambda status: status.shards[0].committed_at > killed)
@@ -92,7 +101,7 @@ def _cell_seconds(options: str) -> float:
 
 def measure(rounds: int) -> list[Result]:
     """Run one loop and two workers in turn. Changes, the kill and the drain happen at full load."""
-    found: dict[str, list[dict[str, float]]] = {"loop": [], "heavy": [], "exchange": []}
+    found: dict[str, list[dict[str, float]]] = {"loop": [], "heavy": [], "exchange": [], "idle sink": []}
     for _ in range(rounds):
         for kind, runs in found.items():
             told(f"two workers: {kind}")
@@ -103,11 +112,13 @@ def measure(rounds: int) -> list[Result]:
 
     group, cost = "Two workers with 16 shards", 1e6 / of("loop", "rate")
     gain = median([two["rate"] / one["rate"] for one, two in zip(found["loop"], found["heavy"], strict=True)])
+    idle = median([a["rate"] / b["rate"] for a, b in zip(found["exchange"], found["idle sink"], strict=True)])
     cells = median([_cell_seconds("workers=2") / _cell_seconds("") for _ in found["loop"]])
     return [
         Result(group, "an item of a keyed job on one loop", cost, "µs"),
         Result(group, "the keyed job on two workers, compared with one loop", gain, "x", 1.7, True),
         Result(group, "numbers exchanged through SQLite", of("exchange", "rate") / 1000, "k items/s", 150, True),
+        Result(group, "time for such a number with an idle sink on `error` / without", idle, "x", 1.1),
         Result(group, "from the start to the first item in the sink", of("heavy", "start"), "s", 6),
         Result(group, "a configuration is acknowledged, p95", of("heavy", "configure") * 1000, "ms", 300),
         Result(group, "drain", of("heavy", "drain"), "s", 3),
