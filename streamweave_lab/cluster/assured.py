@@ -46,13 +46,13 @@ def assured_items(plan: SpreadPlan, status: Status) -> dict[str, Assured]:
         takes[node.name] = items
     senders = _senders(plan, status)
     found = {}
-    for edge in (each.edge for each in plan.exchanged):
-        sender, receiver = edge.source.node.name, edge.target.node.name
+    for each in plan.exchanged:
+        sender, receiver = each.edge.source.node.name, each.edge.target.node.name
         share = int(min(max(takes[receiver], FEWEST_ITEMS), _MOST)) // senders[sender]
         node = status.node(receiver)
         is_young = node.busy_seconds + node.idle_seconds + node.blocked_seconds < _YOUNG_SECONDS
         may_be_busy = is_young or loads[receiver] >= _BUSY
-        found[exchange_name(edge)] = Assured(share, is_slow=may_be_busy and takes[receiver] < _MOST)
+        found[exchange_name(each.edge)] = Assured(share, is_slow=may_be_busy and takes[receiver] < _MOST)
     return found
 
 
