@@ -161,7 +161,7 @@ class CheckpointScheduler:
     async def _save_before_handovers(self) -> None:
         """Make an older state the newest before a sink removes what other writers have added since."""
         run, sinks = self._run, [sink.node for sink in self._steps.sinks]
-        way = run.resume_from and run.resume_from.way_back
+        way = None if run.resume_from is None else run.resume_from.way_back
         handovers = [sink._handover for sink in sinks if sink._handover]
         goes_back = handovers if way else any(each.goes_back for each in handovers)
         # The state that a shard opens is the newest already.

@@ -13,7 +13,7 @@ from streamweave_lab.engine.checkpointing import CHECKPOINT_SECONDS
 from streamweave_lab.engine.commits import needs_commits
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.made_with import check_made_with
-from streamweave_lab.engine.core.standing_still import AWAKE
+from streamweave_lab.engine.core.standing_still import with_awake_mark
 from streamweave_lab.engine.going_back import check_not_given_up, restored_name, way_back
 from streamweave_lab.engine.parts import Resume
 from streamweave_lab.engine.recorded import record_bytes
@@ -21,7 +21,6 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.graph.cut_short import cut_short_by_drain
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.keyed.standstill import WaitsForItems
 from streamweave_lab.showing import show
 from streamweave_lab.state.savepoints import check_name, read_savepoint, shards_of
 from streamweave_lab.state.store import Checkpoint, Store
@@ -205,9 +204,8 @@ def decoded_snapshot(checkpoint: Checkpoint, name: str, node: Node | None) -> No
         whole: dict[str, Any] = stored.value(pickled=pickled)
     except StateError as error:
         raise StateError(f"{name}: {error}") from error
-    if isinstance(node, WaitsForItems):  # earlier releases did not save this
-        whole["marks"].setdefault(AWAKE, checkpoint.taken_at)
-    return NodeSnapshot(stored.version, whole["state"], whole["marks"], whole["position"], pickled)
+    marks = with_awake_mark(whole["marks"], node, checkpoint.taken_at)
+    return NodeSnapshot(stored.version, whole["state"], marks, whole["position"], pickled)
 
 
 def kept_in(checkpoint: Checkpoint, graph: Graph, *, allow_changed: bool) -> dict[str, NodeSnapshot]:

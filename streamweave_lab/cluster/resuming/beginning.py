@@ -62,7 +62,8 @@ class Beginning:
         """Raise what the start would, as far as that is known while an earlier run still works."""
         with suppress(UnsettledError):
             upgrade = self._upgrade(plan)
-            try_nodes(plan, upgrade and upgrade.after, config, is_on_workers_machine=is_on_workers_machine)
+            state = None if upgrade is None else upgrade.after
+            try_nodes(plan, state, config, is_on_workers_machine=is_on_workers_machine)
 
     def keep_in_place(self) -> None:
         """Have the shards open their last commits."""

@@ -33,13 +33,14 @@ def try_nodes(plan: SpreadPlan, state: SavedRun | None, config: Config | None, *
         kept: Mapping[int, NodeSnapshot] = {} if state is None else state.parts(drawn.name)
         shards = plan.places[drawn.name]
         for shard in sorted(shards):
-            node = plan.parts[drawn.name][shard] if drawn.name in plan.parts else drawn
+            part = plan.parts[drawn.name][shard] if drawn.name in plan.parts else drawn
+            node = placed(part, Placement(shard, shards, 0))
             if isinstance(node, DestinationSink) and not kept:
                 with _refusing(graph, node, FileExistsError, StateError):
-                    placed(node, Placement(shard, shards, 0))._check_before_replacing()
+                    node._check_before_replacing()
             elif shard in kept or shard == min(shards):
                 with _refusing(graph, node, BaseException if is_on_workers_machine else StateError):
-                    try_node(placed(node, Placement(shard, shards, 0)), kept.get(shard), config)
+                    try_node(node, kept.get(shard), config)
 
 
 @contextmanager

@@ -181,12 +181,8 @@ class DestinationSink(Sink[Any], Committing):
         """Return whether the destination skips a row whose number it has had."""
         return True
 
-    def _lengths(self) -> dict[str, Any] | None:
-        """Return how long the files of a shard are, if `_cut_back` can return to that. The sink need not be open."""
-        return None
-
     def _cut_back(self, lengths: Mapping[str, Any]) -> None:
-        """Remove what was written since `_lengths` returned these on all shards. This may be repeated."""
+        """Return to the lengths of files in a savepoint of an earlier release. This may be repeated."""
 
     def _replaces_by(self) -> tuple[str, ...]:
         """Return the columns by which a row replaces an earlier one."""

@@ -165,6 +165,9 @@ class Turns(Protocol):
     granularity: float | None
     row_granularity: float | None
     restarting: int
+    sources_open: bool
+    paused_at: float | None
+    kept: dict[str, NodeSnapshot]
     grid: Grid | None
     progress: Frontier[int]
     failed_frames: FailedFrames

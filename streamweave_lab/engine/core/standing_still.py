@@ -22,6 +22,11 @@ def awake_mark(state: NodeRunner) -> dict[str, Any]:
     return {AWAKE: state.core.clock.wall() if since is None else since}
 
 
+def with_awake_mark(marks: dict[str, Any], node: object, taken_at: float) -> dict[str, Any]:
+    """Return stored marks with the time of their checkpoint as that mark, if an earlier release has saved them."""
+    return {AWAKE: taken_at} | marks if isinstance(node, WaitsForItems) else marks
+
+
 def go_on(core: Core) -> None:
     """Have the nodes put their deadlines off. Call this just before the sources open, and before a pause ends."""
     now = core.clock.wall()

@@ -13,7 +13,12 @@ from tests.cluster.moving.stages import Journey, Stage
 
 USERS = [f"{name}{n}" for n in range(8) for name in ("user", "USER", "bot")]
 ITEMS = [(USERS[n % len(USERS)], float(n)) for n in range(8 * len(USERS))]
-SHARDS = [(4, 4), (None, None), (3, None), pytest.param(2, 5, marks=pytest.mark.long)]
+SHARDS = [
+    (4, 4),
+    (None, None),
+    pytest.param(3, None, marks=pytest.mark.long),
+    pytest.param(2, 5, marks=pytest.mark.long),
+]
 
 
 def as_written(item):

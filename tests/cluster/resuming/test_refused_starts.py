@@ -107,6 +107,7 @@ def test_a_store_that_another_process_holds_ends_no_run(site):
     assert site.work(first).status().state == "running"
 
 
+@LONG
 def test_the_state_that_a_forgotten_resume_leaves_behind_can_be_resumed(site):
     def graph():
         return site.graph(sink=JSONLinesFile("out", site.folder / "out.jsonl", mode="append"))

@@ -96,7 +96,7 @@ def as_wrong_row(change):
 @pytest.mark.parametrize(
     ("saved", "since", "back"),
     [
-        (2, [0], 3),
+        pytest.param(2, [0], 3, marks=pytest.mark.systems),
         pytest.param(0, [2, 0], 0, marks=LONG),
         pytest.param(2, [2], 2, marks=LONG),
         pytest.param(3, [1, 0, 4], 0, marks=LONG),
@@ -182,6 +182,7 @@ def test_a_run_that_dies_at_any_step_of_going_back_leaves_the_rest_to_the_next(s
         resume = True
         if next(syncs) <= allowed or allowed > 40:
             break
+    assert allowed > 4, "several runs have died"
     monkeypatch.setattr(Handover, "_take_back", take_back)
     outputs.finish(then, resume=True)
     outputs.check()

@@ -9,7 +9,7 @@ from pathlib import Path
 from uuid import uuid4
 
 from streamweave_lab.connectors.files.write.growing_file import replace_durably
-from streamweave_lab.state.system_files import sync_folder
+from streamweave_lab.state.system_files import patiently, sync_folder
 
 _KEPT = 1_000
 """How many notes stay while the graph has no savepoint."""
@@ -42,9 +42,13 @@ class Ledger:
         if not self._folder.exists():
             self._folder.mkdir(parents=True, exist_ok=True)
             sync_folder(self._folder.parent)
-        draft = self._folder / f"{uuid4().hex}.draft"  # two workers may write the same note at once
-        replace_durably(draft, [note])
-        draft.replace(self._file(writer, number))
+        file = self._file(writer, number)
+        if note or file.exists():
+            draft = self._folder / f"{uuid4().hex}.draft"  # two workers may write the same note at once
+            replace_durably(draft, [note])
+            patiently(draft.replace, file)
+        else:
+            file.touch()
         sync_folder(self._folder)
         if self._added % _KEPT == 0:
             self._forget_oldest()
