@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import warnings
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
 from inspect import isawaitable
 from typing import Any
 from uuid import uuid4
@@ -49,6 +49,8 @@ class DaskWorkers:
         self._connection: object = None
         self._futures: dict[int, Any] = {}
         """By shard: the task that runs it."""
+        self._calls: dict[asyncio.Timeout, str] = {}
+        """The time limit of each call that is under way, and the worker that it waits for."""
 
     async def connect(self) -> None:
         """Connect to the scheduler. Raises: UnreachableError."""
@@ -65,7 +67,10 @@ class DaskWorkers:
         self._connection = self._client.scheduler_comm
 
     async def addresses(self) -> tuple[str, ...]:
-        """Return the addresses of all workers. Raises: UnreachableError if the scheduler is or was away."""
+        """Return the addresses of all workers, and end the calls that wait for one that has gone.
+
+        Raises: UnreachableError if the scheduler is or was away.
+        """
         try:
             async with asyncio.timeout(ANSWER_SECONDS):
                 threads = await self._client.nthreads()
@@ -74,6 +79,9 @@ class DaskWorkers:
             raise UnreachableError(f"the Dask scheduler at {self.address} does not answer") from error
         if not is_same_connection:  # Dask connects again without a word if its scheduler is back soon
             raise UnreachableError(f"the connection to the Dask scheduler at {self.address} was lost")
+        for limit, worker in self._calls.items():
+            if worker not in threads and not limit.expired():  # Dask would try to reach it for half a minute
+                limit.reschedule(0)
         return tuple(sorted(threads))
 
     async def submit(self, job: PackedJob, run: int, shard: int, worker: str) -> None:
@@ -96,7 +104,7 @@ class DaskWorkers:
     ) -> Any:
         """Call a function in a worker process. Raises: UnreachableError without an answer; RemoteError if it fails."""
         try:
-            async with asyncio.timeout(seconds):
+            async with self._waiting_for(worker, seconds):
                 answers = await self._client.run(
                     _call, pack((function, arguments)), workers=[worker], on_error="return"
                 )
@@ -108,6 +116,15 @@ class DaskWorkers:
         if isinstance(answer, BaseException):
             raise RemoteError(f"{function.__name__} failed in the worker: {show_error(answer)}") from answer
         return unpack(answer)
+
+    @asynccontextmanager
+    async def _waiting_for(self, worker: str, seconds: float) -> AsyncIterator[None]:
+        async with asyncio.timeout(seconds) as limit:
+            self._calls[limit] = worker
+            try:
+                yield
+            finally:
+                del self._calls[limit]
 
     def kill(self, name: str) -> bool:
         """Return False, because this process has not started the workers."""
