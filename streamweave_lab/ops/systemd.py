@@ -123,8 +123,14 @@ class Notifier:
         self._timers: dict[Callable[[], None], asyncio.TimerHandle] = {}
         loop = asyncio.get_running_loop()
 
-        def take_later(event: EventStatus) -> None:  # the events of a run on workers come in another thread
-            loop.call_soon_threadsafe(self._take, event)
+        def hand_over(event: EventStatus) -> None:
+            with contextlib.suppress(RuntimeError):  # this loop has closed meanwhile
+                loop.call_soon_threadsafe(self._take, event)
+
+        def take_later(event: EventStatus) -> None:
+            # The events of a run on workers come in another thread, whose turn must end before the Status shows them.
+            if run.loop is not None:
+                run.loop.call_soon_threadsafe(hand_over, event)
 
         self._stop_observing = run.observe(self._take if run.loop is loop else take_later)
         if watchdog is not None:

@@ -9,10 +9,12 @@ from collections.abc import Iterator
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.cluster import dask
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops import systemd as module
 from streamweave_lab.ops.systemd import notifying, starting
 from tests.ops.systemd.notify_manager import Manager, managing
+from tests.slips.operating import WorkerInThisProcess
 
 
 @pytest.fixture
@@ -90,3 +92,26 @@ def test_without_systemd_nothing_is_said_and_a_wrong_address_is_refused() -> Non
         assert "long start" not in [thread.name for thread in threading.enumerate()]
     with pytest.raises(ConfigError, match="NOTIFY_SOCKET"), starting({"NOTIFY_SOCKET": "nowhere"}):
         pass
+
+
+def test_a_run_on_workers_is_reported_ready_at_once_and_not_at_the_next_regular_look(manager: Manager, monkeypatch):
+    monkeypatch.setattr(dask, "OwnWorkers", WorkerInThisProcess)
+    monkeypatch.setattr(module, "CHECK_SECONDS", 3600.0)
+
+    def hold_up_the_coordinator(event) -> None:
+        if event.event == "run.started":  # its Status still says "starting"
+            threading.Event().wait(0.1)
+
+    async def main() -> None:
+        graph = sw.Graph("slow", sw.Replay("in", [0, 10**6], time=float, speed=1) >> sw.Count("n"))
+        run = graph.start(workers=1, shards=1)
+        with notifying(run, manager.environ):
+            run.observe(hold_up_the_coordinator)
+            try:
+                async with asyncio.timeout(60):
+                    while not any("READY" in message for message in await manager.hears()):
+                        pass
+            finally:
+                await run.stop()
+
+    asyncio.run(main())
