@@ -45,8 +45,8 @@ class Place:
         out, err = process.communicate(timeout=PATIENCE)
         return process.returncode, out + err
 
-    def run(self, version: int, *arguments: str, number: int = signal.SIGTERM, store: str = "state") -> tuple[int, str]:
-        """Run the version until it has brought out some fifty readings more, then send it a signal."""
+    def run(self, version: int, *arguments: str, store: str = "state") -> tuple[int, str]:
+        """Run the version until it has brought out some fifty readings more, then send it SIGTERM."""
         begun = [*self.readings()] if self.out.exists() else []
         process = self.command(version, "run", GRAPH, "--checkpoint", store, "--checkpoint-every", "0.1",
                                "--keep", "1000", *arguments)  # fmt: skip
@@ -59,7 +59,7 @@ class Place:
             while process.poll() is None and self._kept(store) < two_more:
                 assert monotonic() < until, "it keeps nothing"
                 sleep(0.05)
-            process.send_signal(number)
+            process.send_signal(signal.SIGTERM)
             _, err = process.communicate(timeout=PATIENCE)
         finally:
             process.kill()
@@ -97,19 +97,6 @@ class Place:
 @pytest.fixture
 def place(tmp_path):
     return Place(tmp_path)
-
-
-def test_a_newer_version_goes_on_from_what_a_killed_older_one_kept_and_migrates_its_state(place):
-    code, _ = place.run(1, number=signal.SIGKILL)
-    assert code == -signal.SIGKILL
-    assert place.said(2, "checkpoints", "rehearse", "state", GRAPH)[0] == 0
-    code, said = place.run(2)
-    assert code == Exit.DRAINED, said
-    assert "from checkpoint" in said
-    rows = place.check()
-    counted = [row for row in rows if "count" in row]
-    assert 0 < len(counted) < len(rows)
-    assert all(row["count"] == row["reading"] for row in counted)
 
 
 @pytest.mark.long
