@@ -77,9 +77,7 @@ class ClusterDrill(FireDrill):
 
     def deploy_command(self, version: str, graph: str, *options: str) -> str:
         """Return the shell command that replaces the service with another `version` of it."""
-        self.define_service(graph, *self._on_cluster(), *options, name=version)
-        install = shlex.join(["cp", str(self.folder / f"{version}.sh"), str(self.folder / "service.sh")])
-        return f"{install} && {self.command('restart')}"
+        return super().deploy_command(version, graph, *self._on_cluster(), *options)
 
     def _on_cluster(self) -> tuple[str, ...]:
         return "--cluster", self._scheduler, "--shards", str(_SHARDS), "--checkpoint-every", "0.5"
@@ -96,11 +94,6 @@ class ClusterDrill(FireDrill):
     def start_command(self, *names: str) -> str:
         """Return the shell command that starts these programs."""
         return " && ".join(self.command("start", name) for name in names)
-
-    def keep_up(self, *names: str) -> None:
-        """Start these programs again whenever they end, as systemd or Kubernetes would."""
-        for name in names:
-            self.write(f"{name}.always", "")
 
     async def event(self, name: str) -> None:
         """Wait until the run has reported an event."""

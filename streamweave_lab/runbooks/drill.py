@@ -11,7 +11,7 @@ import subprocess
 import sys
 from pathlib import Path
 from tempfile import mkdtemp
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
 from streamweave_lab.runbooks import orders, prometheus, supervisor
 from streamweave_lab.runbooks.incident import Incident
@@ -45,6 +45,8 @@ class FireDrill:
         self.store = str(self.folder / "checkpoints") + "/"
         self.incident = Incident(self.url, self.token_file, approve=True, folder=self.folder)
         """The drill's own access to its service."""
+        self._parameters: dict[str, object] = {}
+        self._alerts: list[str] = []
         self._control = self.write("control", supervisor.CONTROL)
         # The variables of a real service must not reach this one.
         own = {
@@ -63,6 +65,7 @@ class FireDrill:
         settings = prometheus.write_settings(self.folder, self._prometheus_port, self.port)
         self.define("prometheus", self._prometheus, *settings)
         self.define_service(graph, *options)
+        self.incident.store, self.incident.log_command = self.store, self.command("log")
         await self.do(f"{self.command('start', 'prometheus')} && {self.command('start')}")
 
         async def has_checkpoint() -> bool:
@@ -73,6 +76,16 @@ class FireDrill:
         await wait_until("the drill's service is ready and has a checkpoint", has_checkpoint)
         await self.series("streamweave_ready == 1")
         print("The drill's service is ready, and Prometheus watches it.")
+
+    def with_parameters(self, **parameters: object) -> Self:
+        """Note the parameters with which a runbook repairs the fault, and return this drill."""
+        usual = {"store": self.store, "graph_name": "", "log_command": self.command("log"), "watch_seconds": 2}
+        self._parameters = usual | parameters
+        return self
+
+    def fill_in(self, names: dict[str, Any]) -> None:
+        """Set those parameters in a notebook's `globals()`. Its other commands are a real service's, so empty them."""
+        names |= {name: "" for name in names if name.endswith("_command")} | self._parameters
 
     # --- Programs ---
 
@@ -91,6 +104,24 @@ class FireDrill:
         if verb == "log":
             return shlex.join(["tail", "-n", "50", str(self.folder / f"{name}.log")])
         return shlex.join(["sh", self._control, verb, name])
+
+    def in_folder(self, command: str) -> str:
+        """Return a shell command that runs `command` in the drill's folder."""
+        return f"cd {shlex.quote(str(self.folder))} && {command}"
+
+    def edit_command(self, settings: str) -> str:
+        """Return the shell command that replaces the service's settings with these lines."""
+        return self.in_folder(f"printf '%s\\n' 'schema_version = 1' {shlex.quote(settings)} > shop.toml")
+
+    def deploy_command(self, version: str, graph: str, *options: str) -> str:
+        """Return the shell command that replaces the service with another `version` of it."""
+        self.define_service(graph, *options, name=version)
+        return self.in_folder(f"cp {version}.sh service.sh && {self.command('restart')}")
+
+    def keep_up(self, *names: str) -> None:
+        """Start these programs again whenever they end, as systemd or Kubernetes would."""
+        for name in names:
+            self.write(f"{name}.always", "")
 
     async def do(self, command: str) -> None:
         """Run a shell command in the drill's folder, and print nothing. Raises: RuntimeError if it fails."""
@@ -142,8 +173,10 @@ class FireDrill:
 
         return await wait_until(f"Prometheus has {expression}", look)
 
-    async def alert(self, name: str) -> None:
-        """Wait until an alert fires."""
+    async def alert(self, name: str, *, outlasts_drill: bool = False) -> None:
+        """Wait until an alert fires. `finish` waits for its end, unless it lasts for minutes after its cause."""
+        if not outlasts_drill:
+            self._alerts.append(name)
         found = await self.series(f'ALERTS{{alertname="{name}", alertstate="firing"}}')
         print("{alertname} is {alertstate} ({severity}).".format_map(found[0]["metric"]))
 
@@ -153,6 +186,12 @@ class FireDrill:
         print(f"{name} has ended.")
 
     # --- The end ---
+
+    async def finish(self) -> None:
+        """Wait until the alerts have ended, and then verify the orders. Raises: TimeoutError; AssertionError."""
+        for name in self._alerts:
+            await self.alert_ends(name)
+        await self.verify()
 
     async def verify(self) -> None:
         """Run the service to an end, check each order, and close the drill. Raises: AssertionError."""

@@ -32,22 +32,35 @@ class Output:
     text: str
 
     def __repr__(self) -> str:
-        return _masked(self.text.rstrip()) + (f"\n(exit code {self.code})" if self.code else "")
+        return masked(self.text.rstrip()) + (f"\n(exit code {self.code})" if self.code else "")
 
 
 class Incident:
     """The service at `url`, which need not answer. `ca_file` has the certificates to trust for https.
 
+    Its `store`, and the log that `log_command` prints, say how it has ended. With a store, `url` may be empty.
+
     With `approve`, proposed changes are applied without a question. Commands run in `folder`, by default the kernel's.
     """
 
     def __init__(
-        self, url: str, token_file: str = "", *, ca_file: str = "", approve: bool = False, folder: str | Path = ""
+        self,
+        url: str,
+        token_file: str = "",
+        *,
+        ca_file: str = "",
+        approve: bool = False,
+        folder: str | Path = "",
+        store: str = "",
+        graph_name: str = "",
+        log_command: str = "",
     ) -> None:
         check_shell()
         if not isinstance(approve, bool):  # papermill passes "false" and "no" as text, which would count as true
             raise TypeError(f"approve must be True or False, not {approve!r}")
-        self.url, self.approve, self.folder = client.address(url), approve, Path(folder)
+        self.url = client.address(url) if url or not store else ""
+        self.approve, self.folder = approve, Path(folder)
+        self.store, self.graph_name, self.log_command = store, graph_name, log_command
         self.token_file, self.ca_file = (
             name and str(Path(name).expanduser().absolute()) for name in (token_file, ca_file)
         )
@@ -58,6 +71,8 @@ class Incident:
 
     async def status(self) -> Status | None:
         """Return the present Status, or None if no run answers. Raises: NotAllowedError without the right token."""
+        if not self.url:
+            return None
         try:
             return await read_status(self.url, client.bearer(None, self.token_file or None), self._trusted)
         except UnreachableError:
@@ -78,7 +93,7 @@ class Incident:
         try:
             return await self.until("the run answers", bool, 15)
         except TimeoutError:
-            remedy = "follow the runbook the_process_was_killed or commands_cannot_reach_the_run"
+            remedy = "follow the runbook the_service_is_down or commands_cannot_reach_the_run"
             raise UnreachableError(f"no run answers at {self.url}; {remedy}") from None
 
     async def over_when(self, what: str, condition: Callable[[Status], object]) -> None:
@@ -86,6 +101,9 @@ class Incident:
 
         If a proposed change was not applied, this looks only briefly.
         """
+        if not self.url:
+            print(f"Fill in `url` to see whether it is over. It is when {what}.")
+            return
         seconds = 3 if self.has_open_changes else PATIENCE
         print(f"Watching for up to {seconds:g} s.")
         try:
@@ -98,6 +116,8 @@ class Incident:
     async def console(self) -> RemoteRun | None:
         """Return the run, which a cell shows as its live console; None if it does not answer."""
         self.close()
+        if not self.url:
+            return None
         try:
             how = {"token_file": self.token_file or None, "verify": self.ca_file or True}
             self._watched = await asyncio.to_thread(lambda: attach(self.url, **cast("Any", how), timeout=30))
@@ -118,10 +138,10 @@ class Incident:
     def propose(self, why: str, *commands: str) -> Change:
         """Print the shell commands that would be run, and why. Without commands, `why` is advice to the reader."""
         change = Change(self, tuple(filter(None, commands)))
-        print(_masked(why))
+        print(masked(why))
         if change.commands:
             self.has_open_changes = True
-            print("The next cell will run:", *map(_masked, change.commands), sep="\n  ")
+            print("The next cell will run:", *map(masked, change.commands), sep="\n  ")
         return change
 
     async def _run(self, command: str) -> Output:
@@ -132,6 +152,8 @@ class Incident:
         environment["PATH"] = os.pathsep.join([sysconfig.get_path("scripts"), *os.get_exec_path()])
         for name in ("FORCE_COLOR", "CLICOLOR_FORCE"):  # kernels set them
             environment.pop(name, None)
+        if not self.url:  # the variable may name another service
+            environment.pop("STREAMWEAVE_URL", None)
         with TemporaryFile() as file:  # a pipe would stay open if the command starts a service
             process = await asyncio.create_subprocess_shell(
                 command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=environment, cwd=self.folder
@@ -162,18 +184,19 @@ class Change:
             self._has_begun = True
             for command in self.commands:
                 output = await self._incident._run(command)
-                print(f"$ {_masked(command)}\n{output!r}".rstrip())
+                print(f"$ {masked(command)}\n{output!r}".rstrip())
                 if output.code:
-                    raise RuntimeError(f"`{_masked(command)}` failed, so no further command was run: {output!r}")
+                    raise RuntimeError(f"`{masked(command)}` failed, so no further command was run: {output!r}")
             self.applied, self._incident.has_open_changes = True, False
 
     def _ask(self) -> bool:
-        question = f"For {self._incident.url}, run `{_masked('; '.join(self.commands))}`? Type yes: "
+        question = f"For {self._incident.url}, run `{masked('; '.join(self.commands))}`? Type yes: "
         try:
             return input(question).strip().lower() == "yes"
         except (EOFError, NotImplementedError):  # nobody can answer, as under papermill
             return False
 
 
-def _masked(text: str) -> str:
+def masked(text: str) -> str:
+    """Return the text without the passwords and tokens of its URLs."""
     return _PASSWORD.sub(lambda found: f"{found[1] or found[2]}{MASK}", text)

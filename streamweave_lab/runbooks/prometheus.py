@@ -28,6 +28,7 @@ def find_prometheus() -> str:
 def shortened_rules() -> str:
     """Return the package's rules with short times: alerts wait 2 s, a lag of 2 s counts, and rates cover 5 s."""
     text = re.sub(r"(?m)^( +for:) \w+", r"\1 2s", rules())
+    text = re.sub(r"(?m)^ +keep_firing_for: \w+\n", "", text).replace("offset 10m", "offset 5s")
     text = re.sub(r"(streamweave_backlog_age_seconds >) \d+", r"\1 2", text)
     return re.sub(r"((?:rate|deriv)\(\w+|streamweave_progress_\w+)\[\d+m\]", r"\1[5s]", text)
 

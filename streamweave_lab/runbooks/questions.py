@@ -6,29 +6,19 @@ import asyncio
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import Literal
 
 import httpx
 
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import Version
-from streamweave_lab.errors import ConfigError, NotAllowedError, RemoteError, UnreachableError
+from streamweave_lab.errors import ConfigError, RemoteError, UnreachableError
 from streamweave_lab.http import client
 from streamweave_lab.http.remote_run import RemoteRun, attach, read_status
 from streamweave_lab.ops.series_limit import FOLDED
+from streamweave_lab.runbooks.diagnosis.obstacles import Obstacle, obstacle_of
 from streamweave_lab.runbooks.incident import Incident
 
-Obstacle = Literal["host", "proxy", "token", "tls", "address", "busy", "silence"]
-
 _SECONDS = 30
-# The client has one class of error for several causes, so only its words tell them apart.
-_OBSTACLES: dict[Obstacle, str] = {
-    "host": "this host name",
-    "proxy": "a proxy |redirects to",
-    "tls": "the certificate of| TLS",
-    "address": "is not a run|no such host",
-    "busy": "gets too many",
-}
 
 
 async def obstacle(incident: Incident) -> Obstacle | None:
@@ -37,11 +27,7 @@ async def obstacle(incident: Incident) -> Obstacle | None:
         bearer = client.bearer(None, incident.token_file or None)
         await read_status(incident.url, bearer, client.trusted(incident.ca_file or True), _SECONDS)
     except RemoteError as error:
-        if "in time" not in str(error):  # that message proposes TLS too
-            for name, words in _OBSTACLES.items():
-                if re.search(words, str(error)):
-                    return name
-        return "token" if isinstance(error, NotAllowedError) else "silence"
+        return obstacle_of(error)
     return None
 
 
@@ -60,6 +46,14 @@ async def versions(incident: Incident) -> list[Version]:
     """Return the history of the run's configuration, the newest first. Raises: RemoteError."""
     async with _attached(incident) as run:
         return list(await run.history())
+
+
+async def change_before(incident: Incident, began_at: float | None) -> Version | None:
+    """Return the configuration in force, if a trouble began within a minute after it and a rollback would undo it."""
+    last = next((version for version in await versions(incident) if version.was_in_force), None)
+    if last is None or last.outcome != "applied" or last.restores:  # a second rollback would go back one version more
+        return None
+    return last if began_at is not None and 0 <= began_at - last.at <= 60 else None
 
 
 async def folded_nodes(incident: Incident) -> int:

@@ -63,6 +63,11 @@ def lacks_space(message: str | None) -> bool:
     return bool(_NO_SPACE.search(message or ""))
 
 
+def is_not_writable(message: str) -> bool:
+    """Return whether a message names a lack of permission, or a store that is read-only."""
+    return bool(re.search("permission|not permitted|read-?only", message, re.IGNORECASE))
+
+
 async def checkpoints(incident: Incident, command: str, store: str) -> Output:
     """Run `streamweave-lab checkpoints COMMAND STORE`, which only reads."""
     if not store:

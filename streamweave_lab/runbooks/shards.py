@@ -35,9 +35,18 @@ async def look(incident: Incident, until: Callable[[Status], object] = bool, sec
     return await incident.answering()
 
 
+async def settle(incident: Incident, status: Status | None, until: Callable[[Status], object], seconds: float) -> None:
+    """Wait until `until` is true, but at most `seconds`. Without the `status` of a cluster, return at once."""
+    if status is not None and status.cluster is not None:
+        with suppress(TimeoutError):
+            await incident.until("the run has settled", until, seconds)
+
+
 def show(status: Status, *events: str) -> None:
     """Print the workers, the shards, and the newest events whose names begin with one of `events`."""
     print("The run is ready." if status.ready else f"The run is not ready: {'; '.join(status.reasons)}")
+    if status.cluster is None:
+        return
     print("Workers:", ", ".join(workers(status)) or "none")
     for shard in status.shards:
         age = "none" if shard.committed_at is None else f"{max(0, status.taken_at - shard.committed_at):.0f} s ago"
@@ -104,6 +113,18 @@ def silent_workers(status: Status) -> set[str]:
     return (suspects & set(workers(status))) - heard
 
 
+def hanging_worker(before: Status, after: Status, named: str = "") -> str | None:
+    """Return the one worker that is silent in two looks; None if several are, because that may be the network.
+
+    A `named` worker counts if it is among those, or if the run has lost it.
+    """
+    silent = silent_workers(before) & silent_workers(after)
+    if not named:
+        return next(iter(silent)) if len(silent) == 1 else None
+    is_lost = any(each.event == "worker.lost" and named in each.message.split() for each in after.events)
+    return named if named in silent or (is_lost and named not in workers(after)) else None
+
+
 def for_worker(command: str, worker: str) -> str:
     """Return a shell command with the parts of "host:pid" in place of {host} and {pid}. Raises: ValueError."""
     if not (found := re.fullmatch(r"(\w[\w.-]*):([1-9][0-9]*)", worker)):
@@ -115,6 +136,7 @@ class Committing:
     """A condition: the run is ready, and each shard has committed for more than `seconds` without a new start.
 
     It compares each Status with earlier ones, because a shard still counts as running just after its worker's death.
+    A run without shards only needs to be ready.
     """
 
     def __init__(self, seconds: float = 0.0) -> None:
@@ -123,6 +145,8 @@ class Committing:
 
     def __call__(self, status: Status) -> bool:
         """Note a Status, and return whether the condition holds."""
+        if status.cluster is None:
+            return status.ready
         working = [shard for shard in status.shards if shard.state != "stopped"]
         commits = {
             (status.started_at, shard.shard, shard.epoch): shard.committed_at

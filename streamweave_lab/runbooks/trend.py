@@ -38,6 +38,10 @@ class Trend:
         shares = {name: errors / max(errors, self.items(name)) for name, errors in new.items() if errors > 0}
         return {name: share for name, share in shares.items() if share > _REFUSED}
 
+    def losing(self) -> list[str]:
+        """Return the nodes that have found items late, dropped them or restarted meanwhile."""
+        return [node.name for node in self.after.nodes if _harm(node) > _harm(self.before.node(node.name))]
+
     def falling_behind(self) -> list[str]:
         """Return the sources that have a notable lag, and no fewer items waiting than before."""
         behind = (node for node in self.after.nodes if is_behind(node))
@@ -86,8 +90,7 @@ class Over:
     """The last one that was judged."""
 
     def __init__(self, seconds: float, condition: Callable[[Trend], object]) -> None:
-        if not isinstance(seconds, int | float) or not 0 < seconds <= PATIENCE / 3:
-            raise ValueError(f"watch_seconds must be above 0 and at most {PATIENCE / 3:g}, not {seconds!r}")
+        check_watch_seconds(seconds)
         self._seconds, self._condition = seconds, condition
         self._before: Status | None = None
 
@@ -103,6 +106,12 @@ class Over:
         return bool(self._condition(trend))
 
 
+def check_watch_seconds(seconds: object) -> None:
+    """Raise ValueError unless this is a number above 0 and up to 60."""
+    if not isinstance(seconds, int | float) or not 0 < seconds <= PATIENCE / 3:
+        raise ValueError(f"watch_seconds must be above 0 and at most {PATIENCE / 3:g}, not {seconds!r}")
+
+
 async def watch(incident: Incident, seconds: float) -> Trend:
     """Watch a run for at least `seconds`. Raises: UnreachableError; TimeoutError if it does not stay up."""
     over = Over(seconds, bool)
@@ -113,6 +122,10 @@ async def watch(incident: Incident, seconds: float) -> Trend:
 
 def _taken(node: NodeStatus) -> int:
     return sum((node.items_out if node.role == "source" else node.items_in).values())
+
+
+def _harm(node: NodeStatus) -> int:
+    return node.late + (node.partly_late or 0) + node.dropped + node.restarts
 
 
 def _node_of(port: str) -> str:

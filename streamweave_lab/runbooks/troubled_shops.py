@@ -81,3 +81,27 @@ def paid() -> Graph:
     orders.time = lambda _: SYSTEM_CLOCK.wall()
     seconds = Window("seconds", count(), Tumbling(seconds=1))
     return Graph("shop", numbered_rows(orders), orders >> seconds, Payments("payments") >> seconds >> Count("closed"))
+
+
+def expecting_payments() -> Graph:
+    """Return a shop whose payments may be quiet for 3 s. No window waits for them."""
+    payments = Payments("payments") >> Count("paid")
+    return Graph("shop", numbered_rows(Orders("orders")), payments, quiet={"payments": 3})
+
+
+def _time_of_sale(order: int) -> float:
+    is_delayed = order % 2 and Path("slow-till").exists()
+    return SYSTEM_CLOCK.wall() - (3 if is_delayed else 0)
+
+
+def counted(lag: float = 0.5) -> Graph:
+    """Return a shop that counts the orders of each second. Half come 3 s late while the file `slow-till` exists."""
+    orders = Orders("orders")
+    orders.time, orders.lag = _time_of_sale, lag
+    seconds = Window("seconds", count(), Tumbling(seconds=1))
+    return Graph("shop", numbered_rows(orders), orders >> seconds >> Count("closed"))
+
+
+def counted_patiently() -> Graph:
+    """Return the version of `counted` that waits for those orders."""
+    return counted(lag=4)

@@ -1,0 +1,128 @@
+"""Faults in which a service stays up, but its items wait, are refused or get lost."""
+
+from __future__ import annotations
+
+from streamweave_lab.runbooks.brokered_shop import start_with_broker
+from streamweave_lab.runbooks.confirming import examine
+from streamweave_lab.runbooks.diagnosis import Cause
+from streamweave_lab.runbooks.drill import FireDrill
+from streamweave_lab.runbooks.waiting import wait_until
+
+_GRAPHS = "streamweave_lab.runbooks.troubled_shops"
+
+
+async def not_ready() -> FireDrill:
+    """Somebody pauses the run, and forgets to resume it."""
+    drill = FireDrill()
+    await drill.start()
+    await drill.do("streamweave-lab pause --why 'a quick look'")
+    await drill.alert("StreamweaveNotReady")
+    return drill.with_parameters()
+
+
+async def a_call_hangs() -> FireDrill:
+    """The node `pay` has no timeout, and the system that it calls stops answering. This counts after 30 seconds."""
+    drill = FireDrill()
+    await drill.start("streamweave_lab.runbooks.process_faults:slow_payments")
+    drill.write("outage", "")
+    await drill.alert("StreamweaveCallHangs")
+    return drill.with_parameters(repair_command=drill.in_folder("rm outage"))
+
+
+async def the_broker_is_away() -> FireDrill:
+    """The service reads its orders from a small broker, which ends."""
+    drill = FireDrill()
+    await start_with_broker(drill)
+    await drill.do(drill.command("stop", "broker"))
+    await drill.alert("StreamweaveBrokerAway")
+    return drill.with_parameters(repair_command=drill.command("start", "broker"))
+
+
+async def the_frontier_stands_still() -> FireDrill:
+    """The service counts orders and payments in windows of a second. The feed of the payments ends."""
+    return await _end_the_feed("paid", "StreamweaveFrontierStuck")
+
+
+async def a_source_is_silent() -> FireDrill:
+    """The service expects a payment every few seconds, and no window waits for them. Their feed ends."""
+    return await _end_the_feed("expecting_payments", "StreamweaveSourceSilent")
+
+
+async def _end_the_feed(graph: str, alert: str) -> FireDrill:
+    drill = FireDrill()
+    drill.write("payments", "")
+    drill.define("feed", "sh", "-c", "while date +%s >> payments; do sleep 0.5; done")
+    await drill.do(drill.command("start", "feed"))
+    await drill.start(f"{_GRAPHS}:{graph}")
+    await drill.do(drill.command("stop", "feed"))
+    await drill.alert(alert)
+    await _until_it_has_lasted(drill, Cause.SILENT_SOURCE, 0.5)
+    return drill.with_parameters(watch_seconds=0.5, repair_command=drill.command("start", "feed"))
+
+
+async def backpressure() -> FireDrill:
+    """The service awaits an audit of each order, and audits become slow: four a second, for fifty orders.
+
+    The live setting `audit_every` can reduce them to a sample.
+    """
+    drill = FireDrill()
+    await drill.start(f"{_GRAPHS}:audited")
+    return await _slow_down_audits(drill, "StreamweaveBackpressure")
+
+
+async def the_lag_grows() -> FireDrill:
+    """The service reads fifty orders a second from a small broker, and its audits slow down to four a second.
+
+    The live setting `audit_every` can reduce them to a sample.
+    """
+    drill = FireDrill()
+    await start_with_broker(drill)
+    return await _slow_down_audits(drill, "StreamweaveLagGrows")
+
+
+async def _slow_down_audits(drill: FireDrill, alert: str) -> FireDrill:
+    drill.write("audits-are-slow", "")
+    await drill.alert(alert)
+    await _until_it_has_lasted(drill, Cause.SLOW_NODE, 2)
+    return drill.with_parameters(watch_seconds=2, edit_command=drill.edit_command("audit_every = 1000"))
+
+
+async def _until_it_has_lasted(drill: FireDrill, cause: Cause, watch_seconds: float) -> None:
+    """Wait for the diagnosis, because the drill's alerts can be quicker."""
+
+    async def is_confirmed() -> object:
+        return (await examine(drill.incident, watch_seconds)).confirms(cause)
+
+    await wait_until(f"the diagnosis says {cause}", is_confirmed)
+
+
+async def items_are_refused() -> FireDrill:
+    """The service refuses orders above a price, and keeps them in a file. Somebody types 15 instead of 150."""
+    drill = FireDrill()
+    await drill.start(f"{_GRAPHS}:priced")
+    await drill.do(f"{drill.edit_command('highest_price = 15')} && streamweave-lab reload --why 'allow higher prices'")
+    await drill.alert("StreamweaveErrors")
+    return drill.with_parameters(watch_seconds=1, edit_command=drill.edit_command("highest_price = 100"))
+
+
+async def items_are_lost() -> FireDrill:
+    """The service counts its orders in windows of a second. Every other order begins to arrive three seconds late.
+
+    A version with a greater lag is at hand.
+    """
+    drill = FireDrill()
+    await drill.start(f"{_GRAPHS}:counted", "--on-term", "suspend")
+    drill.write("slow-till", "")
+    await drill.alert("StreamweaveItemsLate", outlasts_drill=True)
+    deploy = drill.deploy_command("patient", f"{_GRAPHS}:counted_patiently", "--on-term", "suspend")
+    return drill.with_parameters(watch_seconds=1, deploy_command=deploy)
+
+
+async def a_reload_was_refused() -> FireDrill:
+    """Somebody writes a negative pace into the file, and overlooks that the reload fails."""
+    drill = FireDrill()
+    await drill.start()
+    await drill.do(drill.edit_command("per_second = -80"))
+    await drill.do("streamweave-lab reload --why 'a faster pace'; test $? = 78")
+    await drill.alert("StreamweaveReloadFailed")
+    return drill.with_parameters(edit_command=drill.edit_command("per_second = 80"))

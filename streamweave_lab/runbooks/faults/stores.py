@@ -1,0 +1,85 @@
+"""Faults in which checkpoints cannot be written or read."""
+
+from __future__ import annotations
+
+import shutil
+
+from streamweave_lab.runbooks.cluster_drill import ClusterDrill
+from streamweave_lab.runbooks.drill import FireDrill
+
+
+async def a_damaged_checkpoint() -> FireDrill:
+    """The service works on after a backup, and is stopped.
+
+    Then a file of each checkpoint is overwritten with zeros, as by a failing disk.
+    """
+    drill = FireDrill()
+    await drill.start("streamweave_lab.runbooks.orders:graph", "--keep", "1000")
+    backup = drill.folder / "backup"
+    shutil.copytree(drill.store, backup, ignore=shutil.ignore_patterns(".*"))  # without the lock and unfinished ones
+    await drill.do(f"streamweave-lab checkpoint && {drill.command('stop')}")
+    for file in drill.folder.glob("checkpoints/*/count.bin"):
+        file.write_bytes(bytes(file.stat().st_size))
+    await drill.do(drill.command("start"))
+    print("exit code", await drill.exit_code())
+    await drill.alert("StreamweaveUnreachable")
+    return drill.with_parameters(
+        backup=str(backup),
+        stop_command=drill.command("stop"),
+        restore_command=drill.in_folder("mv checkpoints damaged && cp -a backup checkpoints"),
+        start_command=drill.command("start"),
+    )
+
+
+async def the_checkpoint_is_too_old_or_fails() -> FireDrill:
+    """A job that cleans up old files deletes the lock file of the store."""
+    drill = FireDrill()
+    await drill.start()
+    await drill.do("rm checkpoints/.held-shop")
+    await drill.incident.until("the run notices it", lambda now: "lost_store" in now.causes)
+    await drill.alert("StreamweaveCheckpointTooOld")
+    return drill.with_parameters(
+        stop_command=drill.command("stop"), start_command=drill.command("start"), should_continue=True
+    )
+
+
+async def the_store_cannot_be_reached() -> FireDrill:
+    """The store of a run on a cluster shuts down, and breaks all connections. It is a real PostgreSQL server."""
+    drill = ClusterDrill(workers=1, database=True)
+    await drill.start()
+    await drill.end("database", how="SIGINT")
+    await drill.event("checkpoint.failed")
+    await drill.alert("StreamweaveNotReady")
+    return drill.with_parameters(repair_command=drill.command("start", "database"))
+
+
+async def the_disk_is_full() -> FireDrill:
+    """An old export takes the space.
+
+    The drill fills no disk. While the file `old-export.csv` exists, the service limits the size of its own files. So
+    the system really refuses each checkpoint, but says "File too large" instead of "No space left on device".
+    """
+    drill = FireDrill()
+    await drill.start("streamweave_lab.runbooks.process_faults:short_of_space", "--keep", "3")
+    drill.write("old-export.csv", "order\n")
+    await drill.incident.until("a checkpoint fails", lambda now: now.checkpoint and now.checkpoint.problem)
+    await drill.alert("StreamweaveCheckpointTooOld")
+    return drill.with_parameters(
+        space_command=drill.in_folder("du -sh checkpoints rows.jsonl *.csv"),
+        free_command=drill.in_folder("rm old-export.csv"),
+        restart_command=drill.command("restart"),
+    )
+
+
+async def the_disk_of_the_shards_is_full() -> FireDrill:
+    """The workers of a run on a cluster cannot write to its SQLite store.
+
+    The drill fills no disk. It limits the size of their files with `prlimit`. So the commits really fail, but SQLite
+    says "disk I/O error" instead of "database or disk is full".
+    """
+    drill = ClusterDrill(workers=1)
+    await drill.start()
+    lift = await drill.limit_file_size()
+    await drill.event("checkpoint.failed")
+    await drill.alert("StreamweaveNotReady")
+    return drill.with_parameters(space_command=f"prlimit --pid {drill.pid('worker-1')} --fsize", free_command=lift)

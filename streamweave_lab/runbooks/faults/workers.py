@@ -1,0 +1,124 @@
+"""Faults of the scheduler, the workers and the shards of a run on a cluster."""
+
+from __future__ import annotations
+
+from streamweave_lab.runbooks import orders
+from streamweave_lab.runbooks.cluster_drill import ClusterDrill
+from streamweave_lab.runbooks.drill import FireDrill
+from streamweave_lab.runbooks.shards import Committing
+from streamweave_lab.runbooks.waiting import wait_until
+
+
+async def a_shard_is_missing() -> FireDrill:
+    """The only worker is killed, so nobody can take its shards over."""
+    drill = ClusterDrill(workers=1)
+    await drill.start()
+    await drill.end("worker-1")
+    await drill.alert("StreamweaveShardMissing")
+    return drill.with_parameters(add_worker_command=drill.command("start", "worker-1"))
+
+
+async def the_quorum_is_lost() -> FireDrill:
+    """Both workers are killed at once, as if they had shared a machine. A spare worker can be started."""
+    drill = ClusterDrill()
+    await drill.start()
+    drill.define_worker("spare")
+    await drill.end(*drill.workers)
+    await drill.alert("StreamweaveQuorumLost")
+    return drill.with_parameters(add_worker_command=drill.command("start", "spare"))
+
+
+async def the_scheduler_has_died() -> FireDrill:
+    """The scheduler is killed. Its worker then ends by itself."""
+    drill = ClusterDrill(workers=1)
+    await drill.start()
+    await drill.end("scheduler")
+    await drill.exit_code("worker-1")
+    await drill.event("scheduler.lost")
+    await drill.alert("StreamweaveQuorumLost")
+    return drill.with_parameters(
+        start_scheduler_command=drill.command("start", "scheduler"),
+        start_workers_command=drill.command("start", "worker-1"),
+    )
+
+
+async def a_worker_hangs() -> FireDrill:
+    """One of two workers locks the SQLite store, as it does for a commit, and freezes with SIGSTOP."""
+    drill = ClusterDrill()
+    await drill.start()
+    await drill.freeze_a_worker()
+    await drill.alert("StreamweaveShardMissing")
+    return drill.with_parameters(kill_command="kill -KILL {pid}")
+
+
+async def a_shard_crashes_in_a_loop() -> FireDrill:
+    """While a damaged file exists, the orders of one customer kill their worker with SIGKILL.
+
+    This stands in for a library that crashes on the file. Dead workers are started again, as on Kubernetes.
+    """
+    drill = ClusterDrill()
+    await drill.start()
+    drill.keep_up(*drill.workers)
+    repair = drill.crash_a_shard()
+    await drill.event("shard.waiting")
+    await drill.alert("StreamweaveWorkerLost", outlasts_drill=True)
+    return drill.with_parameters(
+        watch_seconds=10, repair_command=repair, log_command=drill.in_folder("grep -v INFO worker-*.log | tail")
+    )
+
+
+async def add_a_worker() -> FireDrill:
+    """One of two workers is gone for good, and the other one runs all shards."""
+    drill = ClusterDrill()
+    await drill.start()
+    drill.define_worker("worker-3")
+    await drill.end("worker-2")
+    await drill.alert("StreamweaveWorkerLost", outlasts_drill=True)
+    await drill.incident.until("the other worker runs all shards", Committing())
+    return drill.with_parameters(wanted_workers=2, add_worker_command=drill.command("start", "worker-3"))
+
+
+async def a_worker_has_died() -> FireDrill:
+    """SIGKILL ends one of two workers, as Linux does when memory runs out. Nobody replaces it."""
+    drill = ClusterDrill()
+    await drill.start()
+    await drill.end("worker-1")
+    await drill.alert("StreamweaveWorkerLost", outlasts_drill=True)
+    return drill.with_parameters(
+        wanted_workers=2,
+        add_worker_command=drill.command("start", "worker-1"),
+        log_command=drill.command("log", "worker-1"),
+    )
+
+
+async def shards_have_different_configurations() -> FireDrill:
+    """On one shard, the node `invoice` waits for a jammed printer, for which a file stands in.
+
+    Then somebody reloads the configuration. The change waits behind the items of that node.
+    """
+    drill = ClusterDrill(workers=1)
+    await drill.start()
+    repair = await drill.hold_up_a_shard()
+    drill.reload("per_second = 60")
+    await drill.alert("StreamweaveConfigSkew")
+    return drill.with_parameters(repair_command=repair)
+
+
+async def the_new_version_is_wrong() -> FireDrill:
+    """After a savepoint, a run on a cluster gets a new version, whose new filter drops every seventh order.
+
+    The run is healthy, but orders are missing in its files.
+    """
+    drill = ClusterDrill()
+    old, new, savepoint = f"{orders.__name__}:graph", f"{orders.__name__}:wrong_version", "before-1.5"
+    await drill.start(old, "--on-term", "suspend")
+    await drill.do(f"streamweave-lab savepoint {savepoint}")
+    await drill.do(drill.deploy_command("new", new, "--on-term", "suspend", "--allow-changed"))
+    await wait_until("orders are missing", lambda: orders.missing_orders(drill.folder))
+    print("Orders are missing.")
+    return drill.with_parameters(
+        savepoint=savepoint,
+        old_graph=old,
+        config_file=drill.config_file,
+        go_back_command=drill.deploy_command("old", old, "--resume", savepoint),
+    )
