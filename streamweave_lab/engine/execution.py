@@ -232,6 +232,8 @@ class Execution:
             self.events.add("run.started", f"started with {how_many(len(self.graph.nodes), 'node')}{from_where}")
         if self.recording is not None:
             self.recording.open()
+        if resume is not None and resume.damaged:
+            self.events.add("checkpoint.damaged", "; ".join(resume.damaged), level="warning")
         if resume is not None and resume.differs:
             self.events.add("config.differs", resume.differs, level="warning")
         if resume is not None and resume.closed:

@@ -39,6 +39,8 @@ class Resume:
     """Set if the run goes back to a savepoint."""
     effects: tuple[Effect, ...] = ()
     """What happens to the rows that shards have written after this state, if it is no savepoint."""
+    damaged: tuple[str, ...] = ()
+    """A sentence for each newer checkpoint that is damaged."""
 
 
 class Stored(Protocol):

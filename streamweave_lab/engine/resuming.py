@@ -166,7 +166,8 @@ def resume_from(checkpoint: Checkpoint, graph: Graph, *, allow_changed: bool) ->
     is_final = checkpoint.reason in ("suspend", "drain", "end")
     gone = tuple(name for name in checkpoint.nodes if name not in graph.nodes)
     closed = closed_early(checkpoint.reason, graph)
-    return Resume(checkpoint.id, kept, "; ".join([told, *more]), is_final=is_final, closed=closed, gone=gone)
+    told, damaged = "; ".join([told, *more]), checkpoint.passed_over
+    return Resume(checkpoint.id, kept, told, is_final=is_final, closed=closed, gone=gone, damaged=damaged)
 
 
 def closed_early(reason: str, graph: Graph) -> str:

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from math import inf
 from typing import Literal, get_args
 
 from streamweave_lab.graph.split_facts import SplitState
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, RunState, ShardState, Status
+from streamweave_lab.status.ending import how_ended
 
 # --- Read the numbers ---
 
@@ -17,6 +19,9 @@ Row = tuple[tuple[str, ...], float | None]
 Rows = Iterable[Row]
 
 RELOADS = ("applied", "rejected", "rolled_back")
+WHOLE_RUN = "(run)"
+"""The label `node_id` of an event that is about no node."""
+_BY_SUPERVISION = ("refused", "failure", "stopped")
 
 
 def of_nodes(field: str) -> Callable[[Status], Rows]:
@@ -173,6 +178,53 @@ def dropped(status: Status) -> Rows:
     return [((status.graph, name), count) for name, count in items.items()]
 
 
+def lost(status: Status) -> Iterator[Row]:
+    """Return how many items each node has dropped for good. Zeros are needed, or the first loss is no increase."""
+    for node in status.nodes:
+        if "late" in node.items_out:
+            yield (status.graph, node.name, "late"), node.dropped_by.get("late", 0)
+        yield (status.graph, node.name, "supervision"), sum(node.dropped_by.get(cause, 0) for cause in _BY_SUPERVISION)
+
+
+def hanging(status: Status) -> Iterator[Row]:
+    """Return for how long a call has hung, or 0, for each node that awaits its function or has workers."""
+    for node in status.nodes:
+        if node.slots is not None:
+            seconds = node.oldest_seconds or 0.0
+            yield (status.graph, node.name), seconds if seconds >= (node.hangs_after or inf) else 0.0
+
+
+def standstill(status: Status) -> Iterator[Row]:
+    """Return the source whose event time does not advance, and the cause, as labels."""
+    if status.standstill is not None:
+        yield (status.graph, status.standstill.source, status.standstill.cause), 1
+
+
+def last_events(status: Status) -> Rows:
+    """Return when each event in the Status happened. Only its name and level are labels: metrics need no token."""
+    return (((status.graph, each.node or WHOLE_RUN, each.event, each.level), each.at) for each in status.events)
+
+
+def seconds_left(status: Status) -> Iterator[Row]:
+    """Return how long the run will need for the rest of its input; 0 once it has finished."""
+    if how_ended(status) == "finished":
+        yield (status.graph,), 0.0
+    elif status.progress is not None:
+        yield (status.graph,), status.progress.seconds_left
+
+
+def previous_run(status: Status) -> Iterator[Row]:
+    """Return how the run before ended as a label, if the store has a record of it."""
+    if status.previous_run is not None:
+        yield (status.graph, status.previous_run.how), 1
+
+
+def bad_ends(status: Status) -> Iterator[Row]:
+    """Return how many runs in a row failed or were killed just before this one."""
+    if (before := status.previous_run) is not None:
+        yield (status.graph,), before.bad_before + 1 if before.is_bad else 0
+
+
 def drain_dropped(status: Status) -> Rows:
     """Return how many items a drain has dropped; 0 before a drain."""
     return [((status.graph,), sum(status.drain.dropped.values()) if status.drain else 0)]
@@ -267,6 +319,14 @@ FAMILIES = (
         "dropped_items", "counter", "Items dropped in a node or on the edges to it, for all causes.",
         NODE, dropped, "{item}",
     ),
+    Family(
+        "lost_items", "counter", "Those of them that no resume brings back: late, or dropped by supervision.",
+        (*NODE, "cause"), lost, "{item}",
+    ),
+    Family(
+        "hanging_call_seconds", "gauge", "How long a call that hangs has lasted; 0 if none hangs.",
+        NODE, hanging, "s", "max",
+    ),
     Family("node_restarts", "counter", "Restarts of a node.", NODE, of_nodes("restarts"), "{restart}"),
     Family(
         "node_time_seconds", "counter",
@@ -284,6 +344,22 @@ FAMILIES = (
     ),
     Family(
         "progress_lag_seconds", "gauge", "Newest event time seen minus frontier.", NODE, lags, "s", "max"
+    ),
+    Family(
+        "progress_standstill", "info", "The source whose event time does not advance, and the cause.",
+        (*NODE, "cause"), standstill, "", "max",
+    ),
+    Family(
+        "progress_left_seconds", "gauge", "Estimated time until all input is done; absent unless its size is known.",
+        GRAPH, seconds_left, "s",
+    ),
+    Family(
+        "source_quiet_seconds", "gauge", "Time since the last item of a source, or since the run began.",
+        NODE, of_nodes("quiet_seconds"), "s", None,
+    ),
+    Family(
+        "source_quiet_limit_seconds", "gauge", "How long it may have been quiet by now; absent if there is no limit.",
+        NODE, of_nodes("quiet_limit"), "s", None,
     ),
     Family(
         "backlog_size", "gauge", "Items a source knows to be waiting outside.",
@@ -334,6 +410,17 @@ FAMILIES = (
     Family("ready", "gauge", "1 if the run is ready, else 0.", GRAPH, ready),
     Family("run_state", "stateset", "The state of the run.", (*GRAPH, STATE), states),
     Family("run_started_timestamp_seconds", "gauge", "When the run began.", GRAPH, started, "s"),
+    Family(
+        "previous_run", "info", "How the run before it ended, if its store has a record.", (*GRAPH, "how"), previous_run
+    ),
+    Family(
+        "previous_bad_runs", "gauge", "Runs in a row that failed or were killed just before this one.",
+        GRAPH, bad_ends, "{run}",
+    ),
+    Family(
+        "last_event_timestamp_seconds", "gauge", "When an event last happened, if it is among the newest 200.",
+        (*NODE, "event", "level"), last_events, "s", "max",
+    ),
     Family("event_loop_lag_seconds", "gauge", "How late the event loop is, including a stall.", (), loop, "s"),
     Family("config", "info", "The active configuration.", (*GRAPH, *INFO_LABELS), config_info),
     Family(

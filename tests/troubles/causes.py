@@ -148,7 +148,7 @@ async def one_of_two_sources_silent(world: World, _: Process) -> None:
 
 @cause(lasts=HOUR)
 async def silent_from_the_start(world: World, _: Process) -> None:
-    world.first_at = world.ends
+    world.begins, world.first_at = 0.0, world.ends
 
 
 @cause(lasts=HOUR, outlives_restart=False)
@@ -274,6 +274,15 @@ async def a_node_that_restarts(world: World, _: Process) -> None:
     world.supervise = {world.service.step: "restart"}
 
 
+@cause(on="loop", outlives_restart=False)
+async def a_node_that_supervision_stops(world: World, process: Process) -> None:
+    """The run then drains, and its process ends with exit code 0."""
+    change(world, _unreadable, _first(world))
+    world.supervise = {world.service.step: "stop"}
+    await until(world, world.ends)
+    process.start()
+
+
 @cause(outlives_restart=False)
 async def a_poison_item(world: World, process: Process) -> None:
     """The run fails on the same item after each start, until a new version can read it."""
@@ -299,6 +308,17 @@ async def the_server_of_a_source_is_away(world: World, _: Process) -> None:
     world.in_read = raising(lambda: ConnectionRefusedError("connection refused"))
 
 
+@cause(needs="partitions")
+async def a_server_that_comes_and_goes(world: World, _: Process) -> None:
+    """It is never away for two minutes."""
+
+    def refuse(_: str) -> None:
+        if (world.now - world.begins) % 130 < 90:
+            raise ConnectionResetError("connection reset by peer")
+
+    world.in_read = refuse
+
+
 @cause(needs="publishes")
 async def the_server_of_a_sink_is_away(world: World, _: Process) -> None:
     world.in_write = raising(lambda: ConnectionRefusedError("connection refused"))
@@ -317,6 +337,20 @@ async def failing_checkpoints(world: World, _: Process) -> None:
 @cause()
 async def a_full_disk(world: World, _: Process) -> None:
     world.in_save = raising(lambda: _sqlite_error(sqlite3.SQLITE_FULL, "database or disk is full"))
+
+
+@single(needs="partitions", on="loop")
+async def a_lost_lock_on_the_store(world: World, _: Process) -> None:
+    """A run that cannot do without checkpoints then fails, and the next one takes a new lock."""
+    await until(world, world.begins)
+    for lock in world.folder.glob("*.held"):
+        lock.unlink()
+
+
+@single(on="loop")
+async def a_start_that_forgets_the_state(world: World, process: Process) -> None:
+    await until(world, world.begins)
+    await process.restart(seconds=10, fresh=True)
 
 
 def _damage(process: Process, which: str) -> None:

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
+from operator import attrgetter
 from typing import Any
 
 import streamweave_lab as sw
+from streamweave_lab.cluster.account import close_account
 from streamweave_lab.cluster.assured import assured_items
 from streamweave_lab.cluster.coordinator import Coordinator
 from streamweave_lab.cluster.heartbeats import Heartbeats, Member
@@ -15,12 +18,13 @@ from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.messages import Job, ShardAnswer
 from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.roster import KnownShard
-from streamweave_lab.cluster.shard_log import ShardLog
+from streamweave_lab.cluster.shard_log import ShardLog, Wanted
 from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.cluster.virtual import VirtualShards
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop import LoopMonitor
-from streamweave_lab.engine.recorded import Recording
+from streamweave_lab.engine.recorded import RECORD_BYTES, Recording
+from streamweave_lab.engine.recorded_virtually import VirtualRecording
 from streamweave_lab.engine.resuming import CheckpointOptions
 from streamweave_lab.engine.start import Asked, begin_on, made_for
 from streamweave_lab.state.store import Info
@@ -87,6 +91,9 @@ class OneLoop(Host):
         self.runs, self.recording = [run], run.execution.recording
         self._monitor = run.execution.monitor = LoopMonitor(loop)
         self._monitor._runs.append(run.execution)
+        if run.checkpointer is not None:  # with a gate, a start can wait for a server, as it does in real time
+            run.checkpointer.gate = asyncio.Event()
+            run.checkpointer.gate.set()
         run.lifecycle.move(State.STARTING, "start")
         begin_on(run, loop, partial(asked.resumed, run))
 
@@ -155,12 +162,35 @@ class OnShards(Host):
         self._coordinator = coordinator = _Coordinator(Job(plan, Settings(), store, None), None, beginning)
         self._shards = _Shards(plan, Settings(), log, adapts=True)
         self._workers = coordinator._heartbeats.members
-        self.recording = None
         for shard in sorted(frozenset[int]().union(*plan.places.values())):
             coordinator.roster.shards[shard] = KnownShard(shard)
             self.add_worker(shard)
         coordinator.lifecycle.move(State.RUNNING, "start")
         coordinator.events.add("run.started", f"started with {SHARDS} shards")
+        self.recording = coordinator.recording = self._begin_record(store)
+
+    def _begin_record(self, store: Disk) -> Recording:
+        self._coordinator._take_store()
+        self._coordinator.publish()
+        recording = VirtualRecording(self._coordinator, attrgetter("status"))
+        recording.keep_in(store, RECORD_BYTES, lambda: True)
+        recording.open()
+        with suppress(StopIteration):
+            recording.begin().send(None)  # in virtual time it waits by blocking
+        return recording
+
+    def _close(self, wanted: Wanted) -> None:
+        """End the run as the coordinator does, now that its shards have ended or one has failed."""
+        coordinator = self._coordinator
+        coordinator.status = close_account(self.status(), coordinator.roster, wanted, None, coordinator.events)
+        coordinator.lifecycle.move(State(coordinator.status.state), "end")
+        self.recording.end()
+
+    def kill(self) -> None:
+        if self.has_ended and not self._coordinator.lifecycle.over:
+            self._close("run")
+        super().kill()
+        self._coordinator._leave_store()
 
     @property
     def runs(self) -> list[sw.LocalRun]:
@@ -194,7 +224,7 @@ class OnShards(Host):
         for shard, run in self._shards.runs.items():
             if (worker := self._workers.get(str(shard))) is not None:
                 status = run.status()
-                own = status.model_copy(update={"events": (), "config": None})
+                own = status if run.settled else status.model_copy(update={"events": (), "config": None})
                 answer = ShardAnswer(self._log.epochs[shard], own, config_version=status.config.version)
                 coordinator.roster.take(shard, worker, answer)
         coordinator.roster.report_changes()
@@ -206,3 +236,5 @@ class OnShards(Host):
         if verb in ("pause", "resume"):
             self._coordinator.lifecycle.move(State.PAUSED if verb == "pause" else State.RUNNING, verb)
         await super().ask(verb, *arguments, **options)
+        if verb in ("suspend", "drain"):
+            self._close(verb)

@@ -46,7 +46,7 @@ def shop() -> list[Any]:
 
 def payments() -> list[Any]:
     """A join of two sources."""
-    paid = sw.IntervalJoin("paid", "id", "id", within=(-30, 60), flat=True)
+    paid = sw.IntervalJoin("paid", "id", "id", within=(30, 60), flat=True)
     income = sw.Window("income", {"n": sw.count()}, sw.Tumbling("2min"))
     return [
         Topic("orders", time="at", lag=5) >> sw.Map("check", parse) >> paid.left,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from math import inf
 from typing import Any
 
 import streamweave_lab as sw
@@ -71,6 +70,7 @@ class Topic(MessageSource[Row, Server]):
         return PARTITIONS
 
     def reader(self) -> _Reader:
+        self.total = _world().total(self.name)
         return _Reader(self.name)
 
 
@@ -89,8 +89,8 @@ class Feed(sw.Source[Row]):
         written = world.stream(self.name).merged
         rows = written[self.position : self.position + limit]
         self.position += len(rows)
-        if world.now >= world.last_at != inf:
-            self.total = len(written)
+        self.total = world.total(self.name)
+        if self.total is not None:
             return rows or sw.END
         return rows or sw.Wait(POLL_SECONDS)
 

@@ -15,10 +15,17 @@ from tests.troubles.causes import CAUSES, Cause, until
 from tests.troubles.process import Process, Scrape
 from tests.troubles.services import SERVICES
 from tests.troubles.virtual import virtual_process
-from tests.troubles.world import MINUTE, WORLD, World
+from tests.troubles.world import HOUR, MINUTE, WORLD, World
 
-HEALTHY_SECONDS, MENDED_SECONDS = 15 * MINUTE, 40 * MINUTE
+HEALTHY_SECONDS, MENDED_SECONDS = 15 * MINUTE, 34 * MINUTE
 _MEMORY = Path("/dev/shm")  # thousands of checkpoints are not worth a disk's time
+_FOR_HOURS = {
+    "late items", "silent sources", "a quiet partition", "a hanging call", "a poison item", "gaps in the input",
+    "time in the future", "a full disk", "the server of a source is away", "a refused reload", "a kill loop",
+}  # fmt: skip
+"""Causes that are once planted for longer than any rule looks back."""
+_SCRAPED_OFTEN = {"a poison item", "a kill loop", "a few upgrades", "bursts", "a batch job", "silent across restarts"}
+"""Causes that are once scraped as often as `deploy` says. A scrape each minute is the least that the rules need."""
 
 Look = Callable[[sw.Status | None, Path], Any]
 """Gets the Status, or None if the process is down, and the path of the store."""
@@ -109,6 +116,8 @@ def cases() -> Iterator[Case]:
         services = _services_for(cause)
         for number, service in enumerate(services):
             restarts = number == 1 and cause.outlives_restart
-            yield Case(cause.name, service, on_shards=cause.on == "shards", restarts=restarts)
+            longer = 2 * HOUR if number == 2 and cause.name in _FOR_HOURS else 0.0
+            interval = 15.0 if number == 0 and cause.name in _SCRAPED_OFTEN else 60.0
+            yield Case(cause.name, service, cause.on == "shards", restarts, longer, interval)
         if cause.on == "both":
             yield Case(cause.name, services[-1], on_shards=True)

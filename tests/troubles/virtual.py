@@ -10,6 +10,7 @@ from typing import Any
 from unittest.mock import patch
 
 from streamweave_lab.clock import SYSTEM_CLOCK, SystemClock, VirtualClock
+from streamweave_lab.cluster.exchange import send
 from streamweave_lab.connectors.base.splits import source as split_source
 from streamweave_lab.connectors.messages import source as message_source
 from streamweave_lab.engine import virtual_time
@@ -42,6 +43,7 @@ def virtual_process(clock: VirtualClock) -> Iterator[None]:
         (split_source, "_TIMEOUT", POLL_SECONDS),
         (split_source, "_LONGEST_LISTENING", 2 * POLL_SECONDS),
         (outages, "_LONGEST_PAUSE", POLL_SECONDS),
+        (send, "_LOOK_SECONDS", POLL_SECONDS),
     ]
     with ExitStack() as stack:
         for change in changes:

@@ -17,7 +17,7 @@ Row = dict[str, Any]
 
 MINUTE, HOUR, DAY = 60.0, 3600.0, 86_400.0
 PARTITIONS = ("0", "1")
-POLL_SECONDS = 15.0
+POLL_SECONDS = 17.0
 """How often a source asks for items. A real one asks far more often, which would cost too much for hours."""
 _KEYS = ("ann", "bo", "cy", "di", "ed")
 
@@ -98,6 +98,10 @@ class World:
         """Call a hook if this is the time of the trouble."""
         if self.is_troubled:
             hook(*arguments)
+
+    def total(self, source: str) -> int | None:
+        """Return how many rows there are for a source; None while more may come."""
+        return len(self.stream(source).merged) if self.now >= self.last_at else None
 
     def stream(self, source: str) -> Stream:
         """Return all that has been written for a source until now."""

@@ -42,6 +42,7 @@ class Beginning:
         self._continues = self._is_staged = False
         self._way_back: WayBack | None = None
         self._effects: tuple[Effect, ...] = ()
+        self._damaged: tuple[str, ...] = ()
 
     def shards_for(self, graph: Graph) -> int:
         """Return among how many shards to divide the run. Refuse a graph with other nodes, unless that is allowed."""
@@ -77,6 +78,7 @@ class Beginning:
         staging.stage(self.log, None if upgrade is None else upgrade.encoded())
         if upgrade is not None:
             self.told, self._way_back, self._effects = upgrade.told, upgrade.way_back, upgrade.effects
+            self._damaged = upgrade.before.passed_over
 
     def leave_behind(self, graph: Graph) -> str:
         """If the run begins anew and may have been meant to resume, keep the state of the shards. Return a warning."""
@@ -92,6 +94,8 @@ class Beginning:
 
     def warnings(self) -> Iterator[tuple[str, str, str, str | None]]:
         """Yield the name, message, level and node of each event that must come before anything is changed."""
+        if self._damaged:
+            yield "checkpoint.damaged", "; ".join(self._damaged), "warning", None
         yield from self._way_back.events() if self._way_back else ()
         yield from ((each.event, each.sentence, "warning", each.node) for each in self._effects)
 

@@ -31,4 +31,5 @@ def resume_on_one_loop(
         differs=config_differs(before.first, config),
         way_back=upgrade.way_back,
         effects=upgrade.effects,
+        damaged=before.passed_over,
     )

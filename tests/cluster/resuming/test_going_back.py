@@ -89,6 +89,7 @@ def test_a_damaged_commit_takes_all_shards_back_to_the_newest_intact_state(site,
     run = site.shift(shards=shards)
     assert "from the state that the shards had at" in (started := said(run, "run.started")[0])
     assert "is damaged" in started
+    assert "is damaged" in said(run, "checkpoint.damaged")[0]
     assert "out removes" in said(run, "sink.going_back")[0]
     assert site.rows() == site.expected()
 

@@ -12,8 +12,17 @@ from prometheus_client.parser import text_string_to_metric_families as parse_tex
 
 from streamweave_lab import Status
 from streamweave_lab.ops.prometheus import exposition, registry
-from streamweave_lab.status.document import CheckpointStatus, DrainStatus, LoopStatus, SplitsStatus
+from streamweave_lab.status.document import (
+    CheckpointStatus,
+    DrainStatus,
+    EventStatus,
+    LoopStatus,
+    ProgressStatus,
+    SplitsStatus,
+    Standstill,
+)
 from streamweave_lab.status.outside import Delivery, ServerStatus, SplitLag
+from streamweave_lab.status.run_end import RunEnd
 from tests.status.example import on_cluster
 
 PROMTOOL = os.environ.get("PROMTOOL", "promtool")
@@ -61,6 +70,15 @@ LABELS = {
     "streamweave_cluster_quorum": {"graph_id"},
     "streamweave_cluster_config_skew": {"graph_id"},
     "streamweave_cluster_workers_lost_total": {"graph_id"},
+    "streamweave_lost_items_total": {"graph_id", "node_id", "cause"},
+    "streamweave_hanging_call_seconds": {"graph_id", "node_id"},
+    "streamweave_progress_standstill_info": {"graph_id", "node_id", "cause"},
+    "streamweave_progress_left_seconds": {"graph_id"},
+    "streamweave_source_quiet_seconds": {"graph_id", "node_id"},
+    "streamweave_source_quiet_limit_seconds": {"graph_id", "node_id"},
+    "streamweave_previous_run_info": {"graph_id", "how"},
+    "streamweave_previous_bad_runs": {"graph_id"},
+    "streamweave_last_event_timestamp_seconds": {"graph_id", "node_id", "event", "level"},
 }
 
 KEPT = CheckpointStatus(
@@ -106,8 +124,28 @@ def everything(document: Document) -> Status:
     splits = SplitsStatus(counts={}, lags=(SplitLag("flights-0", 12, 3.0),))
     outside = {"backlog": 12, "backlog_seconds": 3.0, "splits": splits, "server": ServerStatus("kafka:9092", True)}
     delivery = {"role": "sink", "delivery": Delivery("effectively once", "effectively once")}
-    nodes = (source.model_copy(update=outside), *steps, sink.model_copy(update=delivery))
-    return document(checkpoint=KEPT, drain=DRAINED, nodes=nodes, **on_cluster("running", "missing"))
+    quiet, call = {"quiet_seconds": 2.0, "quiet_limit": 1800.0}, {"slots": 4}
+    nodes = (source.model_copy(update=outside | quiet), *steps, sink.model_copy(update=delivery | call))
+    return document(
+        checkpoint=KEPT,
+        drain=DRAINED,
+        nodes=nodes,
+        standstill=Standstill(source=source.name, cause="same time", sentence=""),
+        progress=ProgressStatus(done=1, seconds_left=9.0),
+        previous_run=RunEnd("killed"),
+        **on_cluster("running", "missing"),
+    )
+
+
+def test_of_an_event_only_its_name_node_level_and_newest_time_are_shown(document: Document) -> None:
+    gap = EventStatus(at=9, event="source.gap", level="warning", message="secret", item="secret", node="departures")
+    events = (gap, gap.model_copy(update={"at": 7}), EventStatus(at=1, event="run.started", level="info", message=""))
+    status = document(events=events, previous_run=RunEnd("failed", error="secret", item="secret"))
+    assert samples(status)["streamweave_last_event_timestamp_seconds"] == {
+        ("source.gap", "flights", "warning", "departures"): 9,
+        ("run.started", "flights", "info", "(run)"): 1,
+    }
+    assert "secret" not in text(status)
 
 
 def test_every_family_has_the_agreed_name_and_one_label_set(document: Document) -> None:
