@@ -165,6 +165,8 @@ class Chain:
         self._core, self._head = core, head
         self.members: list[NodeRunner] = []
         """The first node comes first."""
+        self._functions: list[Callable[[Any], Any]] = []
+        self._configured: Config | object | None = _UNBOUND
         self._link_all(set())
         self.bits = sum(state.bit for state in self.members)
         self.running: Program | None = None
@@ -343,8 +345,7 @@ class Chain:
         self._ways_out = [c for state in (self._head, *self._others) for c in state.out_channels if c not in inner]
         self._decides = any(not isinstance(node, Map) for node in self._nodes)
         self._programs: dict[bool, Program] = {}
-        self._functions: list[Callable[[Any], Any]] = []
-        self._configured: Config | object | None = _UNBOUND
+        self._configured = _UNBOUND
 
     def _link(self, state: NodeRunner, path: tuple[_Edge, ...], *, decided: bool) -> Link:
         if state not in self.members:
