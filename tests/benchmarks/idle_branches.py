@@ -21,7 +21,7 @@ from typing import Any
 import streamweave_lab as sw
 from streamweave_lab.connectors import JSONLines, JSONLinesFile, SQLiteTable
 from tests.benchmarks import table_jobs
-from tests.benchmarks.report import Result, alone, answer, median, sized, told
+from tests.benchmarks.report import Result, alone, answer, sized, told
 
 ITEMS = sized(400_000, quick=200_000)
 BAR = 1.1
@@ -140,12 +140,14 @@ async def _seconds(job: Job, sink: Any) -> float:
 
 async def _ratios(name: str, rounds: int, folder: Path) -> dict[str, float]:
     job, files = JOBS[name], (folder / f"idle-{number}" for number in count())
-    ratios: dict[str, list[float]] = {kind: [] for kind in SINKS}
-    for _ in range(rounds + 1):
-        plain = await _seconds(job(folder), None)
+    plain: list[float] = []
+    found: dict[str, list[float]] = {kind: [] for kind in SINKS}
+    for _ in range(rounds + 1):  # the first round imports
+        plain.append(await _seconds(job(folder), None))
         for kind, sink in SINKS.items():
-            ratios[kind].append(await _seconds(job(folder), sink(next(files))) / plain)
-    return {kind: median(found[1:]) for kind, found in ratios.items()}  # the first round imports
+            found[kind].append(await _seconds(job(folder), sink(next(files))))
+    # Other programs can only add time, so the shortest runs are compared.
+    return {kind: min(seconds) / min(plain) for kind, seconds in found.items()}
 
 
 def measure(rounds: int) -> list[Result]:
