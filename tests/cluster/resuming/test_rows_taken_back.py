@@ -8,6 +8,7 @@ import json
 import os
 import random
 import sqlite3
+import threading
 from contextlib import closing
 from itertools import count
 
@@ -178,6 +179,8 @@ def test_a_run_that_dies_at_any_step_of_going_back_leaves_the_rest_to_the_next(s
             run = site.runs[-1]
         wait_until(lambda run=run: run.settled or run.status().ready)
         ask(run, "stop")
+        # A kill would also end the threads in which other shards still take rows back.
+        wait_until(lambda: not any(each.name.startswith("commit of ") for each in threading.enumerate()))
         monkeypatch.setattr(os, "fsync", fsync)
         resume = True
         if next(syncs) <= allowed or allowed > 40:

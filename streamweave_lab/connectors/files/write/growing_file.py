@@ -48,7 +48,11 @@ class GrowingFile:
         """Its last bytes."""
         self._is_durable = False
         self._sync_lock = Lock()
-        sync_folder(path.parent)
+        try:
+            sync_folder(path.parent)
+        except BaseException:  # the error keeps this object, and with it the lock
+            self._file.close()
+            raise
 
     # --- Write ---
 
