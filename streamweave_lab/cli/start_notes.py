@@ -60,6 +60,8 @@ class StartNotes:
         self._stop_observing()
         if self._end is not None:
             how = how_told(self._end.event, self._end.cause)
+            if how == "failed" and not self._has_started:
+                self._log("run.refused", "error", self._end.message)
             self._conclude("refused" if how == "failed" else how, self._failure or self._end.message)
         elif isinstance(error, EndedBySignal):
             self._log("run.stopped", "info", "a signal came before the run began", cause="not_begun")
@@ -75,6 +77,7 @@ class StartNotes:
             return
         self._has_started |= event.event == "run.started"
         if event.event == "node.failed":
+            self._has_started |= event.item is not None  # on workers, an item may come before that event
             self._failure = event.message
         if self._end is None and how_told(event.event, event.cause):
             self._end = event

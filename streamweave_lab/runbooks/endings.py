@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -51,6 +52,8 @@ _STATES = {
     "run.draining": "draining",
     "run.suspending": "suspending",
 }
+_PRINTED, _REFUSAL = "printed", re.compile(r"(^|\s)(streamweave-lab: (?!SIG)|Usage: streamweave-lab run ).*")
+"""The command prints this, and logs no event, if it has no store or its options are wrong."""
 _UNSAVED = ("its last checkpoint is not written", "its end is not in a checkpoint")
 """The words in which the log and the record tell of an orderly end with exit code 70."""
 
@@ -143,8 +146,9 @@ def _logged_ends(log: str) -> list[RunEnd]:
         if not ends or _is_next_process(ends[-1], line):
             if ends and ends[-1].how == "running":
                 ends[-1] = replace(ends[-1], how="killed")
-            ends.append(RunEnd("running", started_at=line.at, state="running"))
-        if ends[-1].how == "running":  # the first of several last events has the reason
+            state = "starting" if line.event == _PRINTED else "running"
+            ends.append(RunEnd("running", started_at=line.at, state=state))
+        if ends[-1].how == "running" or line.event == "run.refused":  # else the first last event has the reason
             ends[-1] = _after(ends[-1], line)
     return ends
 
@@ -152,13 +156,20 @@ def _logged_ends(log: str) -> list[RunEnd]:
 def _is_next_process(last: RunEnd, line: _Line) -> bool:
     if line.event == "run.started":
         return last.how != "running" or last.state != "starting"
-    if line.event in ("node.failed", "run.failed", "run.refused"):
+    if line.event == _PRINTED:  # after a refusal or a failure it only repeats that
+        return last.how not in ("running", "refused", "failed")
+    if line.event == "run.refused":
+        return last.how != "running" and (last.how, last.state) != ("failed", "starting")
+    if line.event in ("node.failed", "run.failed"):
         return last.how != "running"
     return line.event == "run.starting"
 
 
 def _after(end: RunEnd, line: _Line) -> RunEnd:
     """Return what is known of a process after one more of its events."""
+    if line.event == _PRINTED:
+        is_first = end.heard_at is None and end.state == "starting"
+        return replace(end, how="refused", heard_at=line.at, summary=line.message) if is_first else end
     end = replace(end, heard_at=line.at, state=_STATES.get(line.event, end.state))
     if line.event == "node.failed":
         return replace(end, node=line.node or "a node", error=line.message)
@@ -166,21 +177,25 @@ def _after(end: RunEnd, line: _Line) -> RunEnd:
     if how is None:
         return end
     if how in ("failed", "refused"):
-        return replace(end, how="refused" if end.state == "starting" else how, summary=end.error or line.message)
+        return replace(end, how=how, summary=end.error or line.message)
     if how == "stopped" and end.state == "suspending":  # as `how_ended` says of a stop before the checkpoint
         how = "not_suspended"
     return replace(end, how=how, summary=f"has ended: {line.message}")
 
 
 def _lines(log: str) -> Iterator[_Line]:
+    at = None
     for line in log.splitlines():
+        if "{" not in line and (printed := _REFUSAL.search(line)):
+            yield _Line(_PRINTED, printed[0].strip(), at, None, None)
         try:
             record = json.loads(line[line.index("{") :])
         except (ValueError, RecursionError):  # a line of systemd, or one that the graph has printed
             continue
         if event := record.get("event") or record.get("event.action") or record.get("EventName"):
             message = str(record.get("message") or record.get("Body") or "")
-            yield _Line(str(event), message, _time_of(record), _field(record, "cause"), _field(record, "node_id"))
+            at = _time_of(record)
+            yield _Line(str(event), message, at, _field(record, "cause"), _field(record, "node_id"))
 
 
 def _field(record: dict[str, Any], name: str) -> str | None:

@@ -1,4 +1,4 @@
-"""Each way in which a service can end after a planned restart gets its verdict, from the log or from the store alone."""
+"""Each end of a service after a planned restart gets its verdict, from the log or from the store alone."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from tests.cli.conftest import Start
 from tests.http.helpers import until
 
 APP = """
-import asyncio, os, signal, pathlib
+import asyncio, os, pathlib, signal, time
 import streamweave_lab as sw
 
-FAULT, SERVICE = os.environ["FAULT"], os.getpid()
+FAULT, SERVICE = os.environ["FAULT"], int(os.environ.setdefault("SERVICE", str(os.getpid())))  # workers import it too
 
 def die_at(step):
     if FAULT == f"killed while it {step}":
@@ -39,6 +39,7 @@ class Big(sw.Step):
 
 async def pay(order):
     pathlib.Path("working").touch()
+    time.sleep(600 if "blocked" in FAULT else 0)
     await asyncio.sleep(600 if "slowly" in FAULT else 0)
 
 die_at("starts")
@@ -58,6 +59,7 @@ ENDS = [
     ("killed as it suspends slowly", "suspend", "run.suspending", "killed", Cause.KILLED),
     ("it drains slowly", "drain", "", "drain_timed_out", Cause.END_TIMED_OUT),
     ("it suspends slowly", "suspend", "", "drain_timed_out", Cause.END_TIMED_OUT),
+    ("it is blocked and ends slowly", "drain", "", "drain_timed_out", Cause.END_TIMED_OUT),
     ("wrong code", "", "", "refused", Cause.START_REFUSED),
     ("another graph", "", "", "refused", Cause.START_REFUSED),
     ("a node fails", "", "", "node_failed", Cause.NODE_FAILED),

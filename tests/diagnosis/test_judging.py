@@ -109,6 +109,15 @@ def test_a_join_is_the_cause_only_if_many_items_find_no_partner(every, cause):
     assert [each.node for each in (*found.findings, *found.hints)] == ["paid"]
 
 
+@pytest.mark.parametrize(("every", "cause"), [(1, "slow node"), (None, "healthy")])
+def test_a_bottleneck_is_only_a_hint_while_a_job_works_off_its_input(every, cause):
+    async def pay(_):
+        await asyncio.sleep(3)
+
+    found = judge(watched(sw.Replay("orders", range(1000), every=every) >> sw.ForEach("pay", pay, concurrency=1)))
+    assert (found.cause, [each.node for each in (*found.findings, *found.hints)]) == (cause, ["pay"])
+
+
 def test_a_few_refused_items_are_a_hint_if_they_are_kept_and_the_cause_if_they_are_lost():
     check = sw.Map("check", lambda n: 1 / (n - 7))
     kept = judge(watched(orders() >> check >> sw.Count("out"), check.error >> sw.Count("kept")))
@@ -139,10 +148,13 @@ def test_what_keeps_commands_from_the_run_is_named(obstacle, cause):
     assert judge(replace(DOWN, obstacle=obstacle)).cause == cause
 
 
-def test_an_address_that_is_silent_while_the_record_goes_on_is_wrong_and_no_kill(healthy):
-    end = RunEnd("running", state="running", heard_at=healthy.now, silent_seconds=5)
+@pytest.mark.parametrize(
+    ("age", "pause", "cause"), [(1, 5, "unreachable"), (20, 5, "frozen process"), (20, 60, "unknown")]
+)
+def test_the_record_tells_a_wrong_address_from_a_process_that_stands_still(healthy, age, pause, cause):
+    end = RunEnd("running", state="running", heard_at=healthy.now - age, silent_seconds=pause)
     sight = replace(DOWN, now=healthy.now, past=(replace(healthy.past[0], end=end),), is_held=True)
-    assert judge(sight).cause == "unreachable"
+    assert judge(sight).cause == cause
 
 
 @pytest.mark.parametrize(
@@ -189,7 +201,8 @@ def test_the_store_of_a_finished_job_tells_what_it_lost_and_is_left_as_it_was(tm
         ("run.started run.drained run.starting run.started", False, "planned"),
         ("run.started run.drained run.starting run.starting", None, "killed"),
         ("run.started run.drained run.starting run.refused", True, "refused"),
-        ("run.starting node.failed run.failed", True, "refused"),
+        ("run.starting node.failed run.failed run.refused", True, "refused"),
+        ("run.starting node.failed run.failed", True, "node_failed"),
         ("run.starting run.started run.suspending run.stopped", True, "drain_timed_out"),
         ("run.starting run.started run.draining run.ended_by_force", True, "drain_timed_out"),
         ("run.starting run.started run.drained run.ended_by_force", True, "planned"),
@@ -197,6 +210,15 @@ def test_the_store_of_a_finished_job_tells_what_it_lost_and_is_left_as_it_was(tm
 )
 def test_an_end_is_planned_only_if_the_last_process_says_so(events, has_ended, kind):
     assert last_ending(log_of(*((0, name) for name in events.split())), has_ended=has_ended).kind == kind
+
+
+@pytest.mark.parametrize(
+    "line", ["streamweave-lab: app.py: no such file", "Usage: streamweave-lab run [OPTIONS] GRAPH"]
+)
+def test_a_refusal_that_is_only_printed_is_no_planned_end(line):
+    planned = log_of((9, "run.started"), (8, "run.drained"))
+    assert last_ending(f"{planned}\nMay 01 host shop[7]: {line}", has_ended=True).kind == "refused"
+    assert len(process_ends(f"{log_of((9, 'run.starting'), (8, 'run.refused'))}\n{line}")) == 1
 
 
 @pytest.mark.parametrize("profile", ["default", "ecs", "otel"])

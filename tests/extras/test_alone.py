@@ -144,6 +144,7 @@ def test_ops_alone_serves_a_run_and_logs_it(folder: Path):
         "validate doubles.py:graph --checkpoint new.db",
         "draw doubles.py:graph --as svg",
         "checkpoints list state.db",
+        "diagnose --store state.db",
         "checkpoints rehearse state.db doubles.py:graph",
         "deploy kubernetes doubles.py:graph --to manifests --image flights:1",
         "deploy prometheus doubles.py:graph --to rules",

@@ -97,4 +97,6 @@ OF_RESULTS = _between(Cause.REFUSED_ITEMS, Cause.DOUBTFUL_DATA) | {Cause.FUTURE_
 """The causes whose harm stays when they are over."""
 OF_PROCESSES = _between(Cause.DISK_FULL, Cause.RESTART_LOOP) | {Cause.WORKER_LOST}
 """The causes that a supervisor may have repaired before anybody looks. They are still named for a while."""
+CHANGES = _between(Cause.NEW_CODE, Cause.WENT_BACK)
+"""What somebody has done. It is neither going on nor over."""
 HARMLESS = frozenset({Cause.HEALTHY, Cause.FINISHED, Cause.ENDED})

@@ -35,8 +35,8 @@ class Condition(NamedTuple):
     """For how many times `Sight.patience` it must last to count."""
     is_hint: bool = False
     workers: tuple[str, ...] = ()
-    size: float | None = None
-    """A figure that must have grown while it lasted. A source that reads in rounds has a lag that comes and goes."""
+    backlog: float = 0
+    """How much waits outside. A source that reads in rounds has a lag that comes and goes, so only its trend tells."""
     age: float = inf
     """For how many seconds items have waited. It counts only if that is long."""
 
@@ -184,11 +184,18 @@ def _pace(status: Status) -> Iterator[Condition]:
             return
         each = f"it needs {node.seconds_each:.3g} s for an item" if node.seconds_each else ""
         evidence = tuple(filter(None, (bottleneck(status).sentence, each, *lags, *hot_shard_warnings(status))))
-        yield Condition(Cause.SLOW_NODE, slow, evidence, 1, is_hint=all(map(_catches_up, sources)))
+        backlog = sum(source.backlog or 0 for source in sources)
+        yield Condition(Cause.SLOW_NODE, slow, evidence, 1, is_hint=all(map(_reads_a_stock, sources)), backlog=backlog)
     for node in filter(falls_behind, sources):
-        size = node.backlog if node.backlog_seconds is None else node.backlog_seconds
         age = inf if node.backlog_seconds is None else node.backlog_seconds
-        yield Condition(Cause.LAG_GROWS, node.name, (lag_sentence(node),), 1, size=size, age=age)
+        yield Condition(
+            Cause.LAG_GROWS,
+            node.name,
+            (lag_sentence(node),),
+            1,
+            backlog=node.backlog or node.backlog_seconds or 0,
+            age=age,
+        )
 
 
 def _has_full_input(status: Status, node: NodeStatus) -> bool:
@@ -196,8 +203,7 @@ def _has_full_input(status: Status, node: NodeStatus) -> bool:
     return len(inputs) > 1 and status.cluster is None and any(edge.queued >= edge.capacity for edge in inputs)
 
 
-def _catches_up(source: NodeStatus) -> bool:
-    """Return whether a source works off a stock of items. Some node sets the pace of that in any healthy run."""
-    if source.backlog_growth is not None:
-        return source.backlog_growth < 0
-    return source.expected is not None and not source.backlog
+def _reads_a_stock(source: NodeStatus) -> bool:
+    """Return whether a source has all its items already. Some node sets the pace of that in any healthy run."""
+    is_paced = source.kind == "Replay" and source.idle_seconds > 0  # it stands in for a live source
+    return source.expected is not None and not is_paced

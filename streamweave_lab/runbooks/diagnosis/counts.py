@@ -25,7 +25,7 @@ _USUAL_GAPS = 5
 
 class _Counter(NamedTuple):
     cause: Cause
-    count: Callable[[NodeStatus], int]
+    read: Callable[[NodeStatus], int]
     said: str
     losses: tuple[str, ...] = ()
     """The causes of `Loss` under which these items are counted if they are lost."""
@@ -58,7 +58,7 @@ _COUNTERS = (
 
 class _Reading(NamedTuple):
     at: float
-    count: int
+    hit: int
     taken: int
 
 
@@ -77,18 +77,18 @@ def counted_findings(sight: Sight) -> Iterator[Finding]:
     for run in sight.runs:
         for node in run.last.nodes:
             for counter in _COUNTERS:
-                if counter.count(node) and (rise := _rise(sight, run, node.name, counter.count)):
+                if counter.read(node) and (rise := _rise(sight, run, node.name, counter.read)):
                     yield _finding(sight, run, node, counter, rise)
             if node.restarts and (rise := _rise(sight, run, node.name, lambda each: each.restarts)):
                 yield _restarts(sight, run, node, rise)
 
 
 def _finding(sight: Sight, run: PastRun, node: NodeStatus, counter: _Counter, rise: _Rise) -> Finding:
-    count = rise.last.count - rise.before.count
+    count = rise.last.hit - rise.before.hit
     taken = max(count, rise.last.taken - rise.before.taken)
     said = f"{count:,} of {how_many(taken, 'item')} ({100 * count / taken:.3g} %) {counter.said} in {node.name}"
-    if rise.before.count:
-        said += f", after {rise.before.count:,} earlier ones"
+    if rise.before.hit:
+        said += f", after {rise.before.hit:,} earlier ones"
     losses = [each for each in losses_of_node(node.name, node.dropped, node.dropped_by) if each.cause in counter.losses]
     evidence = (said, *_details(run.last, node, counter.cause), *(f"lost: {each}; {each.advice}" for each in losses))
     is_few = count <= counter.few * max(1 / _FEW, rise.end.taken - rise.before.taken)
@@ -126,15 +126,15 @@ def _until(sight: Sight, run: PastRun, rise: _Rise) -> float | None:
 def _rise(sight: Sight, run: PastRun, name: str, count: Callable[[NodeStatus], int]) -> _Rise | None:
     """Return when a counter grew; None if it only has what an earlier run had counted."""
     readings = [_reading(status, name, count) for status in (*run.moments, run.last)]
-    steps = [(before, after) for before, after in pairwise(readings) if after.count > before.count]
-    if readings[0].count and readings[0].taken:  # the first moments are no longer known
+    steps = [(before, after) for before, after in pairwise(readings) if after.hit > before.hit]
+    if readings[0].hit and readings[0].taken:  # the first moments are no longer known
         steps.insert(0, (_Reading(run.last.started_at or 0.0, 0, 0), readings[0]))
     if not steps:
         return None
     if len(steps) > 1 and steps[0][0].taken == 0 and steps[0][1] is readings[0]:
         steps = steps[1:]  # that share may be of weeks, and would hide what happens now
     (before, first), last, end = steps[0], steps[-1][1], readings[-1]
-    usual_items = (last.taken - before.taken) / (last.count - before.count)
+    usual_items = (last.taken - before.taken) / (last.hit - before.hit)
     usual_seconds = max((later[1].at - earlier[1].at for earlier, later in pairwise(steps)), default=0.0)
     has_passed_enough = end.taken - last.taken >= min(_USUAL_GAPS * max(1.0, usual_items), 5 / _FEW)
     has_stopped = has_passed_enough and end.at - last.at >= max(sight.patience, 2 * usual_seconds)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 
 from streamweave_lab.recording.past import PastRun
-from streamweave_lab.runbooks.diagnosis.causes import Cause
+from streamweave_lab.runbooks.diagnosis.causes import CHANGES, Cause
 from streamweave_lab.runbooks.diagnosis.conditions import blocking_node
 from streamweave_lab.runbooks.diagnosis.findings import Finding
 from streamweave_lab.runbooks.diagnosis.sight import Sight, quoted
@@ -30,13 +30,13 @@ _EVENTS = {
     Cause.WINDOWS_CUT: ("run.windows_closed", "data.result_split"),
     Cause.UNMATCHED: ("data.keys_never_match",),
     Cause.NODE_STOPPED: ("node.stopped",),
+    Cause.DAMAGED_CHECKPOINT: ("checkpoint.damaged",),
     Cause.WORKER_LOST: ("worker.lost", "node.worker_lost"),
     Cause.METRICS_FOLDED: ("metrics.folded",),
     Cause.NEW_CONFIGURATION: ("config.applied", "config.rolled_back", "config.differs"),
     Cause.WENT_BACK: ("run.going_back",),
 }
 _CAUSES = {event: cause for cause, events in _EVENTS.items() for event in events}
-_CHANGES = {Cause.NEW_CODE, Cause.NEW_CONFIGURATION, Cause.WENT_BACK}
 _FOR_THE_RUN = {Cause.NODE_STOPPED, Cause.METRICS_FOLDED, Cause.DOUBTFUL_DATA, Cause.UNMATCHED}
 """These are told once, and hold for as long as the run lasts."""
 _SEEN_OTHERWISE = (
@@ -81,7 +81,8 @@ def _finding(sight: Sight, run: PastRun, cause: Cause, node: str | None, events:
     """Return the finding for these events, which are newest first."""
     newest, oldest = events[0], events[-1]
     is_repeated = len(events) > 1 and sight.now - newest.at < 2 * (newest.at - oldest.at) / (len(events) - 1)
-    is_going_on = run is sight.live and cause not in _CHANGES and (cause in _FOR_THE_RUN or is_repeated)
+    is_going_on = run is sight.live and cause not in CHANGES and (cause in _FOR_THE_RUN or is_repeated)
+    is_going_on |= cause is Cause.NODE_STOPPED and run is sight.runs[-1]  # it may be why that run has ended
     # The windows of a drain may have been complete. The engine tells when later items prove that they were not.
     may_be_whole = all(each.event == "run.windows_closed" for each in events)
     return Finding(
@@ -91,7 +92,7 @@ def _finding(sight: Sight, run: PastRun, cause: Cause, node: str | None, events:
         since=oldest.at,
         until=None if is_going_on else newest.at,
         is_minor=cause is Cause.DOUBTFUL_DATA,
-        is_hint=cause in _CHANGES or may_be_whole,
+        is_hint=cause in CHANGES or may_be_whole,
     )
 
 

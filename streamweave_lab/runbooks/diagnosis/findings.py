@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from streamweave_lab.runbooks.diagnosis.causes import HARMLESS, OF_RESULTS, Cause
+from streamweave_lab.runbooks.diagnosis.causes import CHANGES, HARMLESS, OF_RESULTS, Cause
 from streamweave_lab.showing import instant, printable, printable_line
 
 
@@ -49,6 +49,8 @@ class Finding:
         if self.until is None:
             return f"going on, seen since {since}" if since else "going on"
         until = instant(int(self.until))
+        if self.cause in CHANGES:
+            return f"at {until}"
         return f"over; at {until}" if since in ("", until) else f"over; seen from {since} to {until}"
 
 

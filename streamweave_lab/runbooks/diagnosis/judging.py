@@ -58,7 +58,7 @@ def _is_hint(sight: Sight, finding: Finding) -> bool:
     if finding.cause in OF_RESULTS or finding.cause is Cause.NODE_RESTARTS:
         last_seen = sight.runs[-1].end.heard_at if sight.runs else None
         return (last_seen or sight.now) - finding.until > _DAY
-    return finding.cause not in OF_PROCESSES or sight.now - finding.until > _RECENT_SECONDS
+    return finding.cause not in OF_PROCESSES | {Cause.STORE_LOST} or sight.now - finding.until > _RECENT_SECONDS
 
 
 def _rank(finding: Finding) -> tuple[bool, bool, bool, int, float]:

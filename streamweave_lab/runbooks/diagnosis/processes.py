@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 
-from streamweave_lab.recording.recorder import IDLE_SECONDS
+from streamweave_lab.recording.recorder import BEHIND_SECONDS, IDLE_SECONDS
 from streamweave_lab.recording.writer import SETTLED_SECONDS, SPARE_BYTES
 from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
@@ -54,9 +54,19 @@ def _access(sight: Sight) -> Iterator[Finding]:
     elif sight.obstacle == "token":
         yield Finding(Cause.TOKEN_REFUSED, (sight.address_problem,))
     elif sight.obstacle == "silence" and last is not None:
-        yield Finding(Cause.UNREACHABLE, (sight.address_problem, f"yet by its record, the run {last}"))
+        yield from _alive_but_no_answer(sight, last)
     elif sight.obstacle not in ("", "silence"):
         yield Finding(Cause.UNREACHABLE, (sight.address_problem,))
+
+
+def _alive_but_no_answer(sight: Sight, last: RunEnd) -> Iterator[Finding]:
+    """Tell a wrong address from a process that stands still. An idle run writes so seldom that it may be neither."""
+    evidence = (sight.address_problem, f"by its record, the run {last}")
+    age = sight.now - (last.heard_at or 0.0)
+    if age > 2 * last.silent_seconds:
+        yield Finding(Cause.FROZEN, evidence, since=last.heard_at)
+    elif age < 2 * BEHIND_SECONDS or "no process listens" in sight.address_problem:
+        yield Finding(Cause.UNREACHABLE, evidence)
 
 
 def _silent_but_alive(sight: Sight, last: RunEnd) -> Iterator[Finding]:
@@ -112,6 +122,8 @@ def _cause_of(series: Sequence[RunEnd]) -> Cause | None:
     if cause in (Cause.NODE_FAILED, Cause.RUN_FAILED, Cause.START_REFUSED):
         if lacks_space(last.summary):
             return Cause.DISK_FULL
+        if "has lost this store" in last.summary:
+            return Cause.STORE_LOST
         if cause is not Cause.NODE_FAILED and " is damaged" in last.summary:
             return Cause.DAMAGED_CHECKPOINT
     if cause is Cause.KILLED and len(series) > 1:

@@ -92,8 +92,8 @@ def _end_of(status: Status) -> RunEnd:
         heard_at=status.ended_at or status.taken_at,
         state=status.state,
         summary=ended_text(status) if how else "",
-        node=failure and failure.node,
-        item=failure and failure.item,
+        node=failure.node if failure else None,
+        item=failure.item if failure else None,
     )
 
 

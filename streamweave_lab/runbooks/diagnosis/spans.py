@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import pairwise
 
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
@@ -15,46 +16,71 @@ from streamweave_lab.status.document import NodeStatus, Status
 
 _WAVERING = {Cause.SLOW_NODE, Cause.LAG_GROWS}
 """These are measured over a few seconds, so a moment without them does not end them."""
+_RECURRING = {Cause.SERVER_AWAY, Cause.STORE_AWAY, Cause.CHECKPOINT_FAILS, Cause.SHARD_CRASHES, Cause.HANGING_ITEM}
+_TIMES = 3
+_TREND_SECONDS = 300.0
 _ROUTINE = {Cause.STARTING, Cause.ENDING}
 """These are not worth a word once they are over."""
 
 
 @dataclass
 class _Span:
-    condition: Condition
-    since: float
-    until: float
-    first_size: float | None
+    """The moments in a row that have one condition."""
+
+    seen: list[tuple[float, Condition]]
     missed: int = 0
     """How many moments have not had it since."""
 
     @property
-    def has_grown(self) -> bool:
-        size = self.condition.size
-        return size is None or self.first_size is None or size > self.first_size
+    def is_open(self) -> bool:
+        return self.missed <= (self.seen[-1][1].cause in _WAVERING)
+
+    @property
+    def growth(self) -> float:
+        """By how much the backlog has grown in its last minutes."""
+        until, last = self.seen[-1]
+        earlier = next((each for at, each in reversed(self.seen) if until - at >= _TREND_SECONDS), self.seen[0][1])
+        return last.backlog - earlier.backlog
 
 
 def lasting_findings(sight: Sight) -> Iterator[Finding]:
     """Yield the conditions that have lasted long enough, in any run."""
     for run in sight.runs:
-        for span in _spans(run):
-            condition = span.condition
-            if not span.has_grown or condition.age < LONG * sight.patience:
-                continue
-            is_going_on = run is sight.live and span.missed <= (condition.cause in _WAVERING)
-            # An idle run records no moments, so what its last one shows has lasted until it was last heard of.
-            until = span.until if span.missed else max(span.until, run.end.heard_at or 0.0)
-            patiences = condition.patiences if is_going_on else max(1, condition.patiences)
-            if until - span.since >= patiences * sight.patience and (is_going_on or condition.cause not in _ROUTINE):
-                yield Finding(
-                    condition.cause,
-                    condition.evidence,
-                    condition.node,
-                    condition.workers,
-                    span.since,
-                    None if is_going_on else until,
-                    is_hint=condition.is_hint,
-                )
+        spans = _spans(run)
+        yield from filter(None, (_finding(sight, run, span) for span in spans))
+        if run is sight.live:
+            yield from _recurring(sight, spans)
+
+
+def _recurring(sight: Sight, spans: list[_Span]) -> Iterator[Finding]:
+    """Yield the troubles that come and go. They are not over before they have stayed away for longer than usual."""
+    alike: dict[tuple[Cause, str | None], list[_Span]] = {}
+    for span in spans:
+        alike.setdefault(span.seen[0][1][:2], []).append(span)
+    for (cause, node), every in alike.items():
+        each = every[-_TIMES:]
+        if cause not in _RECURRING or len(each) < _TIMES or each[-1].is_open:
+            continue
+        pauses = [later.seen[0][0] - earlier.seen[-1][0] for earlier, later in pairwise(each)]
+        last_at, last = each[-1].seen[-1]
+        if sight.now - last_at <= min(2 * max(pauses), _TREND_SECONDS):
+            said = f"it comes and goes, and was last seen at {instant(int(last_at))}"
+            yield Finding(cause, (*last.evidence, said), node, last.workers, since=each[0].seen[0][0])
+
+
+def _finding(sight: Sight, run: PastRun, span: _Span) -> Finding | None:
+    since, (until, condition) = span.seen[0][0], span.seen[-1]
+    if not span.missed:  # an idle run records no moments, so its last one holds until it was last heard of
+        until = max(until, run.end.heard_at or 0.0)
+    cause, is_going_on = condition.cause, run is sight.live and span.is_open
+    patiences = condition.patiences if is_going_on else max(1, condition.patiences)
+    if until - since < patiences * sight.patience or (cause in _ROUTINE and not is_going_on):
+        return None
+    if cause is Cause.LAG_GROWS and (span.growth <= 0 or condition.age < LONG * sight.patience):
+        return None
+    is_hint = condition.is_hint or (cause is Cause.SLOW_NODE and span.growth < 0)
+    ended = None if is_going_on else until
+    return Finding(cause, condition.evidence, condition.node, condition.workers, since, ended, is_hint=is_hint)
 
 
 def _spans(run: PastRun) -> list[_Span]:
@@ -63,11 +89,11 @@ def _spans(run: PastRun) -> list[_Span]:
     for status in (*run.moments, run.last):
         present = {(each.cause, each.node): each for each in conditions_of(status)}
         for key, condition in present.items():
-            span = newest.get(key)
-            if span is None or span.missed > (condition.cause in _WAVERING):
-                newest[key] = span = _Span(condition, status.taken_at, status.taken_at, condition.size)
-                spans.append(span)
-            span.condition, span.until, span.missed = condition, status.taken_at, 0
+            if key not in newest or not newest[key].is_open:
+                newest[key] = _Span([])
+                spans.append(newest[key])
+            newest[key].seen.append((status.taken_at, condition))
+            newest[key].missed = 0
         for key in newest.keys() - present.keys():
             newest[key].missed += 1
     return spans
