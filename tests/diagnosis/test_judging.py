@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.engine.resuming import closed_early
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.catalog import RUNBOOKS
 from streamweave_lab.runbooks.diagnosis import Cause, Sight, judge
@@ -134,6 +135,12 @@ def test_a_recent_change_is_only_a_hint(healthy, event, message, hint):
     found = judge(told(healthy, event, message, "info"))
     assert (found.cause, [each.cause for each in found.hints]) == ("healthy", [hint])
     assert message in str(found)
+
+
+@pytest.mark.parametrize(("reason", "cause"), [("drain", "windows cut by a drain"), ("end", "healthy")])
+def test_a_resume_after_a_drain_has_cut_results_and_one_after_a_job_may_have(healthy, reason, cause):
+    said = closed_early(reason, sw.Graph("shop", orders() >> tens() >> sw.Count("out")))
+    assert judge(told(healthy, "run.windows_closed", said, "info")).cause == cause
 
 
 def test_a_warning_about_data_is_never_called_healthy_and_cannot_control_the_terminal(healthy):

@@ -83,8 +83,8 @@ def _finding(sight: Sight, run: PastRun, cause: Cause, node: str | None, events:
     is_repeated = len(events) > 1 and sight.now - newest.at < 2 * (newest.at - oldest.at) / (len(events) - 1)
     is_going_on = run is sight.live and cause not in CHANGES and (cause in _FOR_THE_RUN or is_repeated)
     is_going_on |= cause is Cause.NODE_STOPPED and run is sight.runs[-1]  # it may be why that run has ended
-    # The windows of a drain may have been complete. The engine tells when later items prove that they were not.
-    may_be_whole = all(each.event == "run.windows_closed" for each in events)
+    # The windows of a job may have been complete. The engine tells when later items prove that they were not.
+    may_be_whole = all(each.event == "run.windows_closed" and "draining" not in each.message for each in events)
     return Finding(
         cause,
         tuple(map(quoted, events[:3])),

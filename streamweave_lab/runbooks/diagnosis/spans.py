@@ -105,7 +105,7 @@ def silent_sources(sight: Sight) -> Iterator[Finding]:
     if run is None or run.last.state != "running" or run.last.loop.stalled_seconds:
         return
     for node in run.last.nodes:
-        if node.quiet_seconds is None or node.quiet_limit is None or node.state != "idle" or node.is_away:
+        if node.quiet_seconds is None or node.quiet_limit is None or node.state == "blocked" or node.is_away:
             continue
         since = _last_item_at(sight, node)
         seconds = max(run.last.taken_at, run.end.heard_at or 0.0) - since
