@@ -2,8 +2,11 @@
 #
 #     rule_files: [streamweave.rules.yml]
 #
-# The rules name no job and no instance, so they apply to every graph that Prometheus scrapes. To change a threshold,
-# copy this file and change the number after the comparison. Scrape at least once a minute: some rates cover 5 minutes.
+# The rules apply to every graph that Prometheus scrapes, so load only one such file. To change a threshold, copy this
+# file and change the number after the comparison. Scrape at least once a minute: some rates cover 5 minutes.
+#
+# A failed scrape ends all series of its target at once. keep_firing_for, which needs Prometheus 2.42, lets an alert
+# outlast that, so a restart that does not help does not end it.
 groups:
   - name: streamweave
     rules:
@@ -21,38 +24,98 @@ groups:
       - record: port:streamweave_channel_blocked:ratio_rate5m
         expr: rate(streamweave_channel_blocked_seconds_total[5m])
 
+      # The frontiers that have not moved for 10 minutes, and are at least that old.
+      - record: node:streamweave_progress_frontier:standing
+        expr: |
+          streamweave_progress_frontier
+            and changes(streamweave_progress_frontier[10m]) == 0
+            and streamweave_progress_frontier offset 10m
+
       # The highest frontier among the sources that have brought nothing new for 10 minutes. A source is a node that
       # receives no items.
       - record: graph:streamweave_silent_source_frontier:max
         expr: |
           max by (job, instance, graph_id) (
-              streamweave_progress_frontier
-            and
-              changes(streamweave_progress_frontier[10m]) == 0
+              node:streamweave_progress_frontier:standing
             unless on (job, instance, graph_id, node_id)
               streamweave_items_in_total
           )
 
+      # Since when a source has been quiet. Its own count begins anew with each run. So this keeps the earlier value
+      # as long as the source has brought nothing since about the start.
+      - record: node:streamweave_source_quiet_since:timestamp
+        expr: |
+          (
+              last_over_time(node:streamweave_source_quiet_since:timestamp[5m])
+            and
+              streamweave_source_quiet_seconds + 120
+                > on (job, instance, graph_id) group_left
+              timestamp(streamweave_run_started_timestamp_seconds) - streamweave_run_started_timestamp_seconds
+            unless
+              sum without (port) (increase(streamweave_items_out_total[5m])) > 0
+          )
+            or
+          timestamp(streamweave_source_quiet_seconds) - streamweave_source_quiet_seconds
+
+      # The events of the last 15 minutes. They tell of a loss that no counter has, or that came before the first
+      # scrape: increase() takes the first sample of a counter for its beginning.
+      - record: event:streamweave_recent:timestamp
+        expr: max_over_time(streamweave_last_event_timestamp_seconds[15m]) > time() - 900
+
+      # 1 for a target that has served a run, and 0 if that run was about to finish its input: its process then ends,
+      # most likely between two scrapes. This keeps its last value for as long as the target exists.
+      - record: instance:streamweave_must_answer:bool
+        expr: |
+          0 * count by (job, instance) (
+              streamweave_progress_left_seconds == 0
+            or
+              streamweave_progress_left_seconds < 120 and delta(streamweave_progress_left_seconds[5m]) < 0
+          )
+            or
+          group by (job, instance) (streamweave_ready)
+            or
+          last_over_time(instance:streamweave_must_answer:bool[1h]) and on (job, instance) up
+
       - alert: StreamweaveUnreachable
-        # Only for targets that served a run within the last hour.
-        expr: up == 0 and on (job, instance) last_over_time(streamweave_ready[1h])
+        # A target that has never answered is known only by its job. Name all jobs with graphs, as in "shop|flights".
+        expr: |
+          up == 0
+            and on (job, instance)
+          (
+              instance:streamweave_must_answer:bool == 1
+            or
+              up{job=~"streamweave"} unless on (job, instance) instance:streamweave_must_answer:bool
+          )
         for: 2m
+        keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
           runbook: streamweave-lab runbook StreamweaveUnreachable
-          summary: "{{ $labels.instance }} no longer answers"
+          summary: "{{ $labels.instance }} does not answer"
           description: >-
-            It served a run within the last hour. Check whether the process is alive, and why it ended: exit code 0
-            means that the run was drained, 70 that it failed, and 3 that items were dropped. Prometheus cannot tell a
-            planned stop from a crash. If you planned it, silence this alert or remove the target. The alert ends by
-            itself within the hour.
+            Check whether the process is alive, and why it ended: exit code 0 means that the run was drained or
+            suspended, 70 that it failed, 78 that it cannot start, and 3 that items were dropped. Prometheus cannot tell
+            a planned stop from a crash. If you planned it, silence this alert or remove the target.
 
       - alert: StreamweaveRestarting
         # A process that restarts again and again may never be up long enough for an alert with `for`, or for a scrape
         # that sees its run fail. But the start time of the run changes with each restart, even if no scrape in between
-        # succeeds.
-        expr: changes(streamweave_run_started_timestamp_seconds[30m]) > 2
+        # succeeds. Up to five starts after planned ends are upgrades. The last part is for a pod whose address changes.
+        expr: |
+          (
+              changes(streamweave_run_started_timestamp_seconds[30m]) > 2
+            unless on (job, instance, graph_id)
+              (
+                  last_over_time(streamweave_previous_run_info{how=~"suspended|drained"}[30m])
+                unless on (job, instance, graph_id)
+                  last_over_time(streamweave_previous_run_info{how!~"suspended|drained"}[30m])
+              )
+          )
+            or
+          changes(streamweave_run_started_timestamp_seconds[30m]) > 5
+            or
+          streamweave_previous_bad_runs > 2 and time() - streamweave_run_started_timestamp_seconds < 600
         labels:
           severity: critical
         annotations:
@@ -62,6 +125,21 @@ groups:
             It ends soon after each start, because an item makes it fail, its memory runs out, or its event loop does
             not answer. The log of the previous process (`journalctl --unit`, `kubectl logs --previous`) says which. Its
             event node.failed names the node.
+
+      - alert: StreamweaveEndedBadly
+        expr: |
+          streamweave_previous_run_info{how=~"killed|failed|timed_out|not_suspended"}
+            and on (job, instance, graph_id)
+          time() - streamweave_run_started_timestamp_seconds < 600
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveEndedBadly
+          summary: "The previous run of {{ $labels.graph_id }} ended badly: {{ $labels.how }}"
+          description: >-
+            It was killed, it failed, or its drain or suspend ran out of time. The present run repeats what came after
+            the last checkpoint, if its sources can go back. The event run.previous of GET /status says what is known.
 
       - alert: StreamweaveFailed
         # This fires only if the process outlives its run, as in a notebook. `streamweave-lab run` exits a second after
@@ -78,25 +156,59 @@ groups:
             newest checkpoint. If the process has ended meanwhile, its log has the event node.failed.
 
       - alert: StreamweaveNotReady
-        # Not for a stopped run, because somebody stopped it, nor for a failed one, which has its own alert.
+        # Not for a stopped run, because somebody stopped it, nor for a failed one, which has its own alert. A
+        # trouble that comes and goes counts if it is there for most of the time.
         expr: |
-          streamweave_ready == 0
+          (
+              streamweave_ready == 0
+            or
+              avg_over_time(streamweave_ready[15m]) < 0.5 and changes(streamweave_ready[15m]) > 3
+          )
             unless ignoring (streamweave_run_state)
           streamweave_run_state{streamweave_run_state=~"stopped|failed"} == 1
         for: 5m
+        keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
           runbook: streamweave-lab runbook StreamweaveNotReady
           summary: "The run of {{ $labels.graph_id }} has not been ready for 5 minutes"
           description: >-
-            GET /ready gives the reasons: the run is starting, paused or draining, its event loop does not answer, full
-            edges wait for each other, or too few of its shards are healthy.
+            GET /ready gives the reasons: the run is starting, paused or draining, its event loop does not answer, a
+            call hangs, a database is locked or away, full edges wait for each other, or too few shards are healthy.
+
+      - alert: StreamweaveCallHangs
+        expr: streamweave_hanging_call_seconds > 0
+        for: 2m
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveCallHangs
+          summary: "A call of {{ $labels.node_id }} in {{ $labels.graph_id }} does not return"
+          description: >-
+            No checkpoint passes it, and later items may wait. GET /status names the item. Repair the system that it
+            calls, and give the node timeout=.
+
+      - alert: StreamweaveLoopBlocked
+        # Stalls that come and go never keep the run from being ready for 5 minutes.
+        expr: quantile_over_time(0.75, streamweave_event_loop_lag_seconds[10m]) > 1
+        for: 5m
+        keep_firing_for: 10m
+        labels:
+          severity: warning
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveLoopBlocked
+          summary: "The event loop of {{ $labels.instance }} is blocked for a quarter of the time or more"
+          description: >-
+            Nothing moves meanwhile, and the run cannot be controlled. The events loop.stalled of GET /status name the
+            node. Move its slow work into workers= or an awaited function.
 
       - alert: StreamweaveBrokerAway
         # A restart of a broker takes less time than this, and the run needs no help with it.
         expr: streamweave_server_reachable == 0
         for: 2m
+        keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
@@ -122,6 +234,7 @@ groups:
       - alert: StreamweaveShardMissing
         expr: streamweave_cluster_shards{state="missing"} > 0
         for: 2m
+        keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
@@ -139,6 +252,7 @@ groups:
             unless ignoring (streamweave_run_state)
           streamweave_run_state{streamweave_run_state="stopped"} == 1
         for: 2m
+        keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
@@ -149,20 +263,37 @@ groups:
             each shard. If shards are missing, start more workers. If shards have failed, the events node.failed of GET
             /status say why.
 
+      - alert: StreamweaveSourceSilent
+        # The graph sets the limit with quiet=. A run that is not ready has an alert of its own.
+        expr: |
+          time() - node:streamweave_source_quiet_since:timestamp > streamweave_source_quiet_limit_seconds
+            unless on (job, instance, graph_id)
+          streamweave_ready == 0
+        for: 3m
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveSourceSilent
+          summary: "{{ $labels.node_id }} in {{ $labels.graph_id }} has brought nothing for {{ $value | humanizeDuration }}"
+          description: >-
+            Check what writes its input. If such a silence is normal, as at night, say so with quiet= of the graph.
+
       - alert: StreamweaveFrontierStuck
         # In a quiet graph, and behind a window of an hour, it is normal that a frontier does not move. So this fires
-        # only for four kinds of nodes: one that keeps its senders waiting; one that waits for a silent source while
-        # other sources bring newer items; a source whose splits wait for a quiet one; and one that has never had a
-        # frontier, although there are event times.
+        # only for five kinds of nodes: one that keeps its senders waiting; one that waits for a silent source while
+        # other sources bring newer items; a source whose splits wait for a quiet one; a source whose items all have
+        # one time, unless that may be a date or an hour; and one that has never had a frontier, although there are
+        # event times.
         expr: |
           (
-              changes(streamweave_progress_frontier[10m]) == 0
+              node:streamweave_progress_frontier:standing
             and
               sum without (port) (rate(streamweave_channel_blocked_seconds_total[10m])) > 0.5
           )
             or
           (
-              changes(streamweave_progress_frontier[10m]) == 0
+              node:streamweave_progress_frontier:standing
             and
               delta(streamweave_progress_lag_seconds[10m]) > 0
             and
@@ -172,17 +303,32 @@ groups:
           )
             or
           (
-              changes(streamweave_progress_frontier[10m]) == 0
+              node:streamweave_progress_frontier:standing
             and on (job, instance, graph_id, node_id)
-              streamweave_source_splits{state="ahead"} > 0
+              (
+                  streamweave_source_splits{state="ahead"} > 0
+                or
+                  streamweave_source_splits{state="quiet"} > 0
+                and on (job, instance, graph_id, node_id)
+                  delta(streamweave_progress_lag_seconds[10m]) > 0
+              )
           )
             or
           (
-              streamweave_progress_newest unless streamweave_progress_frontier
+              node:streamweave_progress_frontier:standing
+            and
+              streamweave_progress_newest % 900 != 0
+            and on (job, instance, graph_id, node_id)
+              streamweave_progress_standstill_info{cause="same time"}
+          )
+            or
+          (
+              streamweave_progress_newest offset 10m unless streamweave_progress_frontier
             and on (job, instance, graph_id)
               streamweave_run_state{streamweave_run_state="running"} == 1
           )
         for: 5m
+        keep_firing_for: 10m
         labels:
           severity: warning
         annotations:
@@ -193,9 +339,36 @@ groups:
             watermark, or some work does not end; run.explain() says which. If a source is often silent, give it
             idle_after=.
 
+      - alert: StreamweaveTimeInFuture
+        expr: streamweave_progress_standstill_info{cause="time in the future"}
+        for: 2m
+        keep_firing_for: 5m
+        labels:
+          severity: critical
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveTimeInFuture
+          summary: "{{ $labels.node_id }} in {{ $labels.graph_id }} has sent an event time in the future"
+          description: >-
+            All later items are late, and a restart does not help. `streamweave-lab explain` names the time. Copy the
+            store now, because only its earlier checkpoints are right.
+
       - alert: StreamweaveBackpressure
-        expr: port:streamweave_channel_blocked:ratio_rate5m > 0.5
+        # A run that works off its input as fast as it can is well: its backlog shrinks, or its end comes nearer. A
+        # source that knows neither is judged by whether its event time gains on the clock.
+        expr: |
+          port:streamweave_channel_blocked:ratio_rate5m > 0.5
+            unless on (job, instance, graph_id)
+          (
+              streamweave_backlog_size > 100 and deriv(streamweave_backlog_size[5m]) < 0
+            or
+              deriv(streamweave_progress_left_seconds[5m]) < 0
+            or
+              streamweave_progress_newest < time() and deriv(streamweave_progress_newest[5m]) > 1.1
+            unless on (job, instance, graph_id, node_id)
+              (streamweave_items_in_total or streamweave_backlog_size)
+          )
         for: 10m
+        keep_firing_for: 10m
         labels:
           severity: warning
         annotations:
@@ -225,6 +398,7 @@ groups:
             and on (job, instance, graph_id) streamweave_run_state{streamweave_run_state="running"} == 1
             unless on (job, instance, graph_id) streamweave_server_reachable == 0
         for: 10m
+        keep_firing_for: 10m
         labels:
           severity: warning
         annotations:
@@ -237,6 +411,7 @@ groups:
       - alert: StreamweaveErrors
         expr: node:streamweave_errors:ratio_rate5m > 0.01
         for: 5m
+        keep_firing_for: 10m
         labels:
           severity: warning
         annotations:
@@ -244,6 +419,111 @@ groups:
           summary: "{{ $labels.node_id }} in {{ $labels.graph_id }} refuses {{ $value | humanizePercentage }} of its items"
           description: >-
             The events node.item_refused of GET /status say why. The refused items leave by the port error of the node.
+
+      - alert: StreamweaveNodeRestarting
+        expr: increase(streamweave_node_restarts_total[15m]) > 2.5
+        keep_firing_for: 10m
+        labels:
+          severity: warning
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveNodeRestarting
+          summary: "{{ $labels.node_id }} in {{ $labels.graph_id }} fails and restarts again and again"
+          description: >-
+            Each time it drops the items that it has, and forgets its state since the last checkpoint. The events
+            node.restarting of GET /status say why.
+
+      - alert: StreamweaveItemsLate
+        # A single item counts if it is dropped or missing in a result. Those that leave by the port late are kept.
+        expr: |
+          sum without (cause) (increase(streamweave_lost_items_total{cause="late"}[15m])) > 0
+            or
+          increase(streamweave_partly_late_items_total[15m]) > 0
+            or
+          max without (event, level) (event:streamweave_recent:timestamp{event=~"node.late_dropped|node.partly_late"})
+            or
+          rate(streamweave_late_items_total[15m]) > 0.1 * sum without (port) (rate(streamweave_items_in_total[15m]))
+        labels:
+          severity: warning
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveItemsLate
+          summary: "Items come too late for {{ $labels.node_id }} in {{ $labels.graph_id }}"
+          description: >-
+            Its results lack them. `streamweave-lab explain` says how late they are. Correct the clock of what sends
+            them, or raise the lag= of their source.
+
+      - alert: StreamweaveItemsLost
+        expr: |
+          sum without (cause) (increase(streamweave_lost_items_total{cause="supervision"}[15m])) > 0
+            or
+          max without (event, level) (
+            event:streamweave_recent:timestamp{event=~"node.items_dropped|.*[.](gap|lines_lost|file_removed)"}
+          )
+        labels:
+          severity: warning
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveItemsLost
+          summary: "{{ $labels.node_id }} in {{ $labels.graph_id }} has lost items"
+          description: >-
+            Its supervision has dropped them, or they were gone before they were read. They do not come again.
+            `streamweave-lab explain` says how many and why.
+
+      - alert: StreamweaveHeavyLoss
+        # It waits for longer than its rates look back, so that a single loss is not enough, even among few items.
+        expr: |
+          sum without (cause) (rate(streamweave_lost_items_total[5m]))
+            /
+          (
+              sum without (port) (rate(streamweave_items_in_total[5m]))
+            or
+              sum without (port) (rate(streamweave_items_out_total[5m]))
+          ) > 0.05
+        for: 10m
+        keep_firing_for: 10m
+        labels:
+          severity: critical
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveHeavyLoss
+          summary: "{{ $labels.node_id }} in {{ $labels.graph_id }} drops {{ $value | humanizePercentage }} of its items"
+          description: >-
+            Its results are wrong. `streamweave-lab explain` says why the items are dropped, and how to keep them.
+
+      - alert: StreamweaveResultsCut
+        # After a drain this is known at the next start. After a finished job it is known only if a window continues.
+        expr: |
+          max without (node_id, event, level) (
+              event:streamweave_recent:timestamp{event="data.result_split"}
+            unless on (job, instance, graph_id)
+              last_over_time(streamweave_previous_run_info{how="drained"}[15m])
+            or
+              event:streamweave_recent:timestamp{event="run.windows_closed"}
+            and on (job, instance, graph_id)
+              last_over_time(streamweave_previous_run_info{how="drained"}[15m])
+          )
+        labels:
+          severity: warning
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveResultsCut
+          summary: "The previous run of {{ $labels.graph_id }} sent unfinished results at its end"
+          description: >-
+            Windows that were open then get a second result, and each has only a part of the items. Run a service with
+            --on-term suspend, so that its windows stay open.
+
+      - alert: StreamweaveDataWarning
+        # The warnings about input, output and state that have no alert of their own.
+        expr: |
+          event:streamweave_recent:timestamp{
+            level!="info",
+            event=~"(data|source|sink|store|record)[.].*|node.(state_lost|stopped|worker_lost)|run.began_anew",
+            event!~".*[.](gap|lines_lost|file_removed|result_split|waiting|retrying|quiet_split)"
+          }
+        labels:
+          severity: info
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveDataWarning
+          summary: "{{ $labels.graph_id }} has warned: {{ $labels.event }}"
+          description: >-
+            Results may be wrong or incomplete. The event in GET /status says what has happened, and what to do. Most
+            such warnings come only once in a run, so the cause may outlast this alert.
 
       - alert: StreamweaveCheckpointTooOld
         # If a run has no checkpoint yet, the age is that of the run. A paused run writes no checkpoints; if the pause
@@ -258,6 +538,7 @@ groups:
             > 3 * streamweave_checkpoint_interval_seconds
             and ignoring (streamweave_run_state) streamweave_run_state{streamweave_run_state="running"} == 1
         for: 1m
+        keep_firing_for: 10m
         labels:
           severity: critical
         annotations:
@@ -266,6 +547,17 @@ groups:
           description: >-
             That is more than three times the interval between checkpoints. After a crash, the run would repeat
             everything since then. The events checkpoint.failed of GET /status give the reason, such as a full disk.
+
+      - alert: StreamweaveCheckpointDamaged
+        expr: max without (node_id, event, level) (event:streamweave_recent:timestamp{event="checkpoint.damaged"})
+        labels:
+          severity: warning
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveCheckpointDamaged
+          summary: "{{ $labels.graph_id }} has resumed from an older checkpoint, because the newest is damaged"
+          description: >-
+            It repeats what came after that one. Check the disk for errors, and the others with `streamweave-lab
+            checkpoints verify`.
 
       - alert: StreamweaveReloadFailed
         expr: streamweave_config_last_reload_successful == 0
@@ -295,6 +587,7 @@ groups:
       - alert: StreamweaveMetricsFolded
         expr: streamweave_metrics_folded_nodes > 0
         for: 15m
+        keep_firing_for: 5m
         labels:
           severity: info
         annotations:

@@ -11,23 +11,37 @@ from streamweave_lab.ops.deploy.deployment import Deployment, raise_problems
 from streamweave_lab.ops.deploy.yaml_text import to_yaml
 
 _RULES = "streamweave.rules.yml"
+_JOB = "streamweave"
+"""The one job that the file names."""
 
 _TARGET = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):(\d{1,5})")
 
 PROCEDURES = {
     "StreamweaveUnreachable": "the-process-was-killed",
     "StreamweaveRestarting": "it-starts-again-and-again",
+    "StreamweaveEndedBadly": "the-process-was-killed",
     "StreamweaveFailed": "a-poison-item",
     "StreamweaveNotReady": "not-ready",
+    "StreamweaveCallHangs": "a-call-hangs",
+    "StreamweaveLoopBlocked": "not-ready",
     "StreamweaveBrokerAway": "the-broker-is-away",
     "StreamweaveWorkerLost": "a-worker-has-died",
     "StreamweaveShardMissing": "a-shard-is-missing",
     "StreamweaveQuorumLost": "the-quorum-is-lost",
+    "StreamweaveSourceSilent": "a-source-is-silent",
     "StreamweaveFrontierStuck": "the-frontier-stands-still",
+    "StreamweaveTimeInFuture": "the-frontier-stands-still",
     "StreamweaveBackpressure": "backpressure",
     "StreamweaveLagGrows": "the-lag-grows",
     "StreamweaveErrors": "items-are-refused",
+    "StreamweaveNodeRestarting": "items-are-lost",
+    "StreamweaveItemsLate": "items-are-lost",
+    "StreamweaveItemsLost": "items-are-lost",
+    "StreamweaveHeavyLoss": "items-are-lost",
+    "StreamweaveResultsCut": "items-are-lost",
+    "StreamweaveDataWarning": "items-are-lost",
     "StreamweaveCheckpointTooOld": "the-checkpoint-is-too-old-or-fails",
+    "StreamweaveCheckpointDamaged": "a-damaged-checkpoint",
     "StreamweaveReloadFailed": "a-reload-was-refused",
     "StreamweaveConfigSkew": "shards-have-different-configurations",
     "StreamweaveMetricsFolded": "metrics-are-folded",
@@ -35,9 +49,13 @@ PROCEDURES = {
 """For each alert, the heading of its procedure in docs/failures.md."""
 
 
-def rules(runbooks: str | None = None) -> str:
-    """Return the alert rules. Each links to its procedure if `runbooks` is the URL of docs/failures.md."""
+def rules(runbooks: str | None = None, job: str = _JOB) -> str:
+    """Return the alert rules. Each links to its procedure if `runbooks` is the URL of docs/failures.md.
+
+    The targets of `job` must answer even if they never have.
+    """
     text = (resources.files("streamweave_lab.ops") / "alerts" / _RULES).read_text(encoding="utf-8")
+    text = text.replace(f'job=~"{_JOB}"', f'job=~"{job}"')
     return text if runbooks is None else "".join(_add_links(text.splitlines(keepends=True), runbooks))
 
 
@@ -67,7 +85,8 @@ def scrape_files(
         None if interval > 0 else f"interval {interval}: must be 1 second or more",
         None if runbooks is None else _url_problem(runbooks),
     ])  # fmt: skip
-    return {_RULES: rules(runbooks), "prometheus.yml": to_yaml(_config(deployment, targets, interval), _COMMENT)}
+    config = to_yaml(_config(deployment, targets, interval), _COMMENT)
+    return {_RULES: rules(runbooks, deployment.name), "prometheus.yml": config}
 
 
 _COMMENT = [

@@ -48,12 +48,43 @@ tests:
           - exp_labels: {severity: critical, job: weave, instance: "a:1"}
             exp_annotations:
               runbook: streamweave-lab runbook StreamweaveUnreachable
-              summary: "a:1 no longer answers"
+              summary: "a:1 does not answer"
               description: >-
-                It served a run within the last hour. Check whether the process is alive, and why it ended: exit code 0
-                means that the run was drained, 70 that it failed, and 3 that items were dropped. Prometheus cannot tell
-                a planned stop from a crash. If you planned it, silence this alert or remove the target. The alert
-                ends by itself within the hour.
+                Check whether the process is alive, and why it ended: exit code 0 means that the run was drained or
+                suspended, 70 that it failed, 78 that it cannot start, and 3 that items were dropped. Prometheus cannot
+                tell a planned stop from a crash. If you planned it, silence this alert or remove the target.
+
+  - name: a target of any job that has served a run is missed for hours, and no longer once it is removed
+    interval: 1m
+    input_series:
+      - {series: 'up{job="weave", instance="down"}', values: '1x5 0x200'}
+      - {series: 'streamweave_ready{job="weave", instance="down", graph_id="g"}', values: '1x5 stale'}
+      - {series: 'up{job="weave", instance="removed"}', values: '1x5 0x20 stale'}
+      - {series: 'streamweave_ready{job="weave", instance="removed", graph_id="g"}', values: '1x5 stale'}
+      - {series: 'up{job="weave", instance="job killed halfway"}', values: '1x5 0x200'}
+      - {series: 'streamweave_ready{job="weave", instance="job killed halfway", graph_id="g"}', values: '1x5 stale'}
+      - {series: 'streamweave_progress_left_seconds{job="weave", instance="job killed halfway", graph_id="g"}', values: '600-60x5 stale'}
+      - {series: 'up{job="weave", instance="job done"}', values: '1x5 0x200'}
+      - {series: 'streamweave_ready{job="weave", instance="job done", graph_id="g"}', values: '1x5 stale'}
+      - {series: 'streamweave_progress_left_seconds{job="weave", instance="job done", graph_id="g"}', values: '330-60x5 stale'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="StreamweaveUnreachable", alertstate="firing"})
+        eval_time: 200m
+        exp_samples: [{labels: '{instance="down"}', value: 1}, {labels: '{instance="job killed halfway"}', value: 1}]
+
+  - name: six planned restarts in half an hour fire an alert, and so do three kills of pods with other addresses
+    interval: 1m
+    input_series:
+      - {series: 'streamweave_run_started_timestamp_seconds{instance="six", graph_id="g"}', values: '0+60x6 360x5'}
+      - {series: 'streamweave_previous_run_info{instance="six", graph_id="g", how="suspended"}', values: '_ 1x11'}
+      - {series: 'streamweave_run_started_timestamp_seconds{instance="five", graph_id="g"}', values: '0+60x5 300x6'}
+      - {series: 'streamweave_previous_run_info{instance="five", graph_id="g", how="suspended"}', values: '_ 1x11'}
+      - {series: 'streamweave_run_started_timestamp_seconds{instance="fourth pod", graph_id="g"}', values: '_x9 540x2'}
+      - {series: 'streamweave_previous_bad_runs{instance="fourth pod", graph_id="g"}', values: '_x9 3x2'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="StreamweaveRestarting", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{instance="six"}', value: 1}, {labels: '{instance="fourth pod"}', value: 1}]
 
   - name: a run that is not ready for five minutes fires an alert, unless somebody stopped it
     interval: 1m
@@ -75,7 +106,8 @@ tests:
               summary: The run of paused has not been ready for 5 minutes
               description: >-
                 GET /ready gives the reasons: the run is starting, paused or draining, its event loop does not answer,
-                full edges wait for each other, or too few of its shards are healthy.
+                a call hangs, a database is locked or away, full edges wait for each other, or too few shards are
+                healthy.
 
   - name: a loop of crashes fires an alert for half an hour at any rhythm, and two restarts do not
     interval: 15s
@@ -248,7 +280,7 @@ tests:
               description: >-
                 `streamweave-lab top` names the server and the error. Repair the server or the way to it. The run keeps
                 trying and continues by itself, so do not restart it.
-      - {alertname: StreamweaveBrokerAway, eval_time: 8m}
+      - {alertname: StreamweaveBrokerAway, eval_time: 13m}
 
   - name: a lag that grows fires an alert, unless it is small, is worked off, or has another cause with an alert
     interval: 1m

@@ -151,6 +151,7 @@ TROUBLES = (
 def impatient(rules: str) -> str:
     """The same rules, with windows and waits of seconds."""
     rules = rules.replace("lost_total[10m]", "lost_total[20s]")  # it rises only once, and scrapes may fail just then
+    rules = re.sub(r"keep_firing_for: \w+", "keep_firing_for: 1s", rules).replace("offset 10m", "offset 3s")
     return re.sub(r"\bfor: \w+", "for: 1s", re.sub(r"\[(5|10)m\]", "[3s]", rules))
 
 

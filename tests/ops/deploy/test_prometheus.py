@@ -43,7 +43,7 @@ def test_without_targets_the_port_of_this_machine_is_scraped():
 
 
 def test_the_rules_are_copied_unchanged():
-    assert scrape_files(OWN)["streamweave.rules.yml"] == rules()
+    assert scrape_files(OWN)["streamweave.rules.yml"] == rules().replace('job=~"streamweave"', f'job=~"{OWN.name}"')
 
 
 def test_every_alert_has_a_procedure_and_every_procedure_an_alert():

@@ -1,0 +1,113 @@
+"""The matrix: for each cause the alerts that must fire, and those that may. All others must be silent."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from tests.troubles.causes import CAUSES
+from tests.troubles.evaluator import Firing
+from tests.troubles.trials import Trial
+from tests.troubles.world import MINUTE
+
+ENDS_WITHIN = 32
+"""Minutes after the mending in which all alerts end."""
+_SINGLE_LASTS = 9
+"""Minutes for which the alert of a single event fires at least."""
+
+
+@dataclass(frozen=True)
+class Expected:
+    must: dict[str, int] = field(default_factory=dict)
+    """Alerts, each with the minutes after which it fires at the latest. It then fires until the mending."""
+    may: str = ""
+    """Alerts for what follows from the cause in some services."""
+
+
+def _expect(may: str = "", **must: int) -> Expected:
+    return Expected(must, may)
+
+
+_HELD_UP = "Backpressure LagGrows FrontierStuck CheckpointTooOld"
+"""What follows if items or barriers cannot pass."""
+
+EXPECTED = {
+    "late items": _expect(ItemsLate=2, HeavyLoss=14),
+    "one late item": _expect(ItemsLate=2),
+    "partly late items": _expect(ItemsLate=3),
+    "late items that are kept": _expect(ItemsLate=15),
+    "time in the future": _expect("DataWarning", TimeInFuture=4, ItemsLate=3, HeavyLoss=14),
+    "a clock that stands": _expect(FrontierStuck=17),
+    "silent sources": _expect(SourceSilent=35),
+    "one of two sources silent": _expect(SourceSilent=35, FrontierStuck=17),
+    "silent from the start": _expect(SourceSilent=35),
+    "silent across restarts": _expect(SourceSilent=35),
+    "a quiet partition": _expect(FrontierStuck=17),
+    "a hanging call": _expect(_HELD_UP, CallHangs=6, NotReady=9),
+    "a slow step": _expect("LagGrows", Backpressure=15),
+    "a slow call": _expect("LagGrows", Backpressure=15),
+    "a slow sink": _expect("LagGrows", Backpressure=15),
+    "a growing backlog": _expect(LagGrows=15),
+    "a blocked loop": _expect(_HELD_UP, LoopBlocked=10, NotReady=7),
+    "a loop that stalls often": _expect("NotReady Backpressure", LoopBlocked=20),
+    "edges that wait for each other": _expect(_HELD_UP, NotReady=10),
+    "a forgotten pause": _expect(NotReady=7),
+    "refused items": _expect(Errors=7),
+    "skipped items": _expect(ItemsLost=2, Errors=7, HeavyLoss=14),
+    "one skipped item": _expect(ItemsLost=2),
+    "gaps in the input": _expect(ItemsLost=4),
+    "a node that restarts": _expect("Errors", NodeRestarting=10, ItemsLost=4),
+    "a node that supervision stops": _expect("ItemsLost ItemsLate ResultsCut", Unreachable=4),
+    "a poison item": _expect("EndedBadly Restarting", Unreachable=5),
+    "a failed run": _expect("EndedBadly", Failed=2),
+    "the server of a source is away": _expect(BrokerAway=4, NotReady=7),
+    "a server that comes and goes": _expect("BrokerAway", NotReady=22),
+    "the server of a sink is away": _expect(_HELD_UP, BrokerAway=6, NotReady=9),
+    "a locked sink": _expect(_HELD_UP, NotReady=9),
+    "failing checkpoints": _expect("NotReady", CheckpointTooOld=6),
+    "a full disk": _expect("NotReady", CheckpointTooOld=6),
+    "a lost lock on the store": _expect(EndedBadly=3),
+    "a start that forgets the state": _expect(DataWarning=2),
+    "a damaged checkpoint": _expect("DataWarning", CheckpointDamaged=2),
+    "no intact checkpoint": _expect(Unreachable=4),
+    "a refused reload": _expect(ReloadFailed=3),
+    "a reload that is rolled back": _expect(ReloadFailed=4),
+    "folded metrics": _expect(MetricsFolded=17),
+    "down for hours": _expect("EndedBadly", Unreachable=4),
+    "down for days": _expect("EndedBadly", Unreachable=4),
+    "never came up": _expect(Unreachable=4),
+    "a kill loop": _expect(Restarting=6, EndedBadly=2),
+    "one kill": _expect(EndedBadly=2),
+    "a timed out drain": _expect(EndedBadly=3),
+    "a timed out suspend": _expect(EndedBadly=3),
+    "windows cut by a drain": _expect(ResultsCut=2),
+    "a lost worker": _expect(WorkerLost=2),
+    "a missing shard": _expect("WorkerLost", ShardMissing=4),
+    "a lost quorum": _expect("WorkerLost", QuorumLost=4, ShardMissing=4, NotReady=7),
+    "configuration skew": _expect(ConfigSkew=12, NotReady=8),
+}
+
+
+def mistakes(trial: Trial, firing: Firing) -> Iterator[str]:
+    """Yield a sentence for each way in which the alerts of a trial are wrong."""
+    cause = CAUSES[trial.case.cause]
+    expected = Expected() if cause.is_healthy else EXPECTED[cause.name]
+    begins, ends = int(trial.begins // MINUTE), int(trial.ends // MINUTE)
+    for alert, within in expected.must.items():
+        minutes = firing.get(alert, [])
+        first = minutes[0] if minutes else ends + 1
+        last = first + _SINGLE_LASTS - 1 if cause.is_single else ends
+        if first > begins + within:
+            yield f"{alert} does not fire within {within} minutes"
+        elif gap := sorted(set(range(first, last + 1)).difference(minutes)):
+            yield f"{alert} does not fire in the minutes {gap}"
+    allowed = {*expected.must, *expected.may.split()}
+    if trial.case.restarts and "CheckpointTooOld" in allowed:
+        allowed.add("EndedBadly")  # a run that cannot take a checkpoint cannot be suspended
+    for alert, minutes in firing.items():
+        if alert not in allowed:
+            yield f"{alert} fires in the minutes {minutes[0]} to {minutes[-1]}"
+        elif minutes[0] <= begins:
+            yield f"{alert} fires before the trouble"
+        elif minutes[-1] > ends + ENDS_WITHIN:
+            yield f"{alert} does not end"
