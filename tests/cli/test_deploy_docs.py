@@ -9,10 +9,12 @@ import pytest
 
 from streamweave_lab.cli.main import main
 from streamweave_lab.ops.deploy.alerts import PROCEDURES
+from streamweave_lab.runbooks.catalog import NOTEBOOK_OF
+from streamweave_lab.runbooks.diagnosis import Cause
 
 DOCS = Path(__file__).parents[2] / "docs"
 PAGES = ["deployment.md", "failures.md", "upgrades.md"]
-PARTS = ["You see", "Do", "It is over when"]
+PARTS = ["Confirm", "Do", "It is over when"]
 
 
 def text_of(page):
@@ -25,7 +27,7 @@ def commands(page):
     blocks = re.findall(r"^ *```sh\n(.*?)```", text, re.DOTALL | re.MULTILINE)
     shown = [line.strip() for block in blocks for line in block.splitlines()]
     shown += re.findall(r"`(streamweave-lab [^`]+)`", re.sub(r"```.*?```", "", text, flags=re.DOTALL))
-    shown = [re.sub(r"^kubectl exec .*? -- ", "", line) for line in shown]
+    shown = [re.sub(r"^kubectl exec .*? -- |^journalctl .*? \| ", "", line) for line in shown]
     return [line for line in shown if line.startswith("streamweave-lab")]
 
 
@@ -78,18 +80,34 @@ def test_every_alert_leads_to_a_part_of_the_page_on_failures():
     assert set(PROCEDURES.values()) <= anchors("failures.md")
 
 
+def symptoms():
+    """Return the alerts, the causes and the anchor of each row of the table."""
+    rows = re.findall(r"^\|[^|]*\|([^|]*)\|([^|]*)\| \[.*\]\(#(.*)\) \|$", text_of("failures.md"), re.MULTILINE)
+    return [(re.findall(r"\w+", alerts), re.findall("`(.*?)`", causes), anchor) for alerts, causes, anchor in rows]
+
+
 def test_every_alert_is_in_the_table_at_its_top():
-    table = re.findall(r"^\| .*alert (\w+) \| \[.*\]\(#(.*)\) \|$", text_of("failures.md"), re.MULTILINE)
-    assert dict(table) == PROCEDURES
+    assert {f"Streamweave{alert}": anchor for alerts, _, anchor in symptoms() for alert in alerts} == PROCEDURES
 
 
-def test_every_procedure_says_what_is_seen_what_to_do_and_how_it_ends():
+def test_every_cause_has_one_row_which_leads_to_the_procedure_of_its_runbook():
+    rows = [(Cause(cause), anchor) for _, causes, anchor in symptoms() for cause in causes]
+    assert sorted(cause for cause, _ in rows) == sorted(set(Cause) - {Cause.HEALTHY, Cause.UNKNOWN})
+    for cause, anchor in rows:
+        assert cause.runbook in ("", NOTEBOOK_OF[anchor.replace("-", "_")]), cause
+
+
+def test_every_procedure_has_a_row_and_says_how_to_confirm_it_what_to_do_and_how_it_ends():
     _, codes, *parts = re.split(r"^## ", text_of("failures.md"), flags=re.MULTILINE)
     assert codes.startswith("Exit codes\n")
-    assert len(parts) == 31
+    assert {anchor for *_, anchor in symptoms()} == anchors("failures.md") - {"when-something-goes-wrong", "exit-codes"}
     for part in parts:
         said = re.findall(r"^\*\*(.*?)\.?\*\*", part, re.MULTILINE)
         assert [each for each in said if each in PARTS] == PARTS, part.splitlines()[0]
+
+
+def test_the_page_on_runbooks_has_each_name():
+    assert [name for name in NOTEBOOK_OF if name not in PROCEDURES and name not in text_of("runbooks.md")] == []
 
 
 @pytest.mark.parametrize("page", PAGES)

@@ -19,12 +19,21 @@ from tests.postgres import Server
 
 pytestmark = pytest.mark.long
 
+KILLED = "The process was killed"
+
+
+def part(heading: str) -> str:
+    return (ROOT / "docs/failures.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+
 
 def blocks(heading: str, language: str = "sh") -> list[str]:
     """Return the blocks of code in a part of the page."""
-    page = (ROOT / "docs/failures.md").read_text()
-    part = page.split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    return re.findall(rf"```{language}\n(.*?)```", part, re.DOTALL)
+    return re.findall(rf"```{language}\n(.*?)```", part(heading), re.DOTALL)
+
+
+def command(heading: str, step: str = "Confirm") -> str:
+    """Return the first command in the text of a step."""
+    return part(heading).split(f"**{step}**")[1].split("`")[1]
 
 
 def type_in(stage: Stage, commands: str) -> str:
@@ -39,7 +48,7 @@ def type_in(stage: Stage, commands: str) -> str:
 
 
 def look(stage: Stage, heading: str) -> str:
-    return type_in(stage, blocks(heading)[0])
+    return type_in(stage, command(heading))
 
 
 def add_worker(stage: Stage, scheduler: str) -> None:
@@ -97,7 +106,7 @@ def test_a_worker_that_hangs_and_wakes_up_is_refused(stage):
     stage.freeze(worker)
     stage.until_event("shard.missing")
     stage.until_taken_over(before, worker)
-    assert stage.until_well().shards[0].worker in look(stage, "A worker hangs")
+    assert stage.until_well().shards[0].worker in look(stage, "A shard is missing")
     stage.process(worker).resume()
     stage.until_event("shard.fenced")
     stage.until_well(workers=2)
@@ -118,7 +127,7 @@ def test_the_run_continues_when_a_dead_scheduler_and_its_workers_are_started_aga
     stage.until_event("scheduler.lost")
     stage.wait("the workers end", lambda: not any(map(is_alive, workers)))
     stage.until("the run is not ready", lambda status: not status.ready)
-    assert "missing" in look(stage, "The scheduler has died")
+    assert "missing" in look(stage, "A shard is missing")
     stage.start(*scheduler.args)
     add_worker(stage, stage.scheduler)
     check_that_it_is_over(stage)
@@ -131,7 +140,8 @@ def test_the_run_waits_for_a_store_that_is_away_for_a_minute(tmp_path):
         back_at = monotonic() + 60
         stage.until_event("checkpoint.failed")
         stage.wait("a minute has passed", lambda: monotonic() > back_at)
-        seeing, checking = blocks("The store cannot be reached")
+        heading = "The checkpoint is too old, or fails"
+        seeing, checking = command(heading), command(heading, "It is over when")
         assert "failed" in type_in(stage, seeing)
         assert (stage.http.get("/ready").status_code, stage.http.get("/live").status_code) == (503, 200)
         server.start()
@@ -150,7 +160,7 @@ def test_a_shard_that_kills_its_workers_waits_and_continues_when_the_cause_is_go
         return [(each.state, bool(each.problem)) for each in waiting] == [("missing", True)]
 
     stage.until("the other shards run", only_one_waits)
-    stage.wait("top shows the shard", lambda: "missing" in look(stage, "A shard crashes in a loop"))
+    stage.wait("top shows the shard", lambda: "missing" in look(stage, "A shard is missing"))
     (stage.folder / "poison").unlink()
     check_that_it_is_over(stage)
 
@@ -174,10 +184,9 @@ def test_the_run_waits_while_the_disk_of_its_store_and_table_is_full(tmp_path):
             disk.fill()
             stage.until_event("checkpoint.failed")
             sleep(15)  # longer than a silent shard is waited for
-            seeing, checking = blocks("The disk of the shards is full")
-            seen = type_in(stage, seeing)
-            assert "100%" in seen
-            assert "failed" in seen
+            checking = command("The disk is full", "It is over when")
+            assert "100%" in look(stage, "The disk is full")
+            assert "failed" in look(stage, "The checkpoint is too old, or fails")
             disk.make_room()
             stage.until_well()
             type_in(stage, checking)
@@ -199,7 +208,7 @@ def test_the_store_says_how_far_a_cluster_was_that_is_down(stage):
     last = stage.until_well(workers=2)
     stage.kill_all()
     before = stored(stage)
-    seen = look(stage, "The whole cluster is down")
+    seen = type_in(stage, blocks(KILLED)[1])
     assert last.shards[0].worker in seen
     positions = [position for shard in before for position in shard["positions"].values()]
     assert len(positions) == PARTS
@@ -259,7 +268,6 @@ def new_kernel(stage):
 
 
 FIRST_START = f"run = graph.start(config, workers=2, shards={SHARDS}, store=store)"
-KERNEL_DIED = "The kernel has died or was interrupted"
 
 
 def test_an_interrupted_kernel_keeps_its_workers_and_can_get_another(stage, new_kernel):
@@ -280,9 +288,9 @@ def test_the_workers_of_a_killed_kernel_end_and_a_new_kernel_resumes(stage, new_
     assert len(stage.family()) > 3
     kernel.process.kill()
     stage.wait("all its processes have ended", lambda: not stage.family())
-    assert "orders" in look(stage, KERNEL_DIED)
+    assert "orders" in type_in(stage, blocks(KILLED)[1])
     kernel = new_kernel()
-    kernel.start(blocks(KERNEL_DIED, "py")[0])
+    kernel.start(blocks(KILLED, "py")[0])
     kernel.check_that_it_is_over()
 
 
@@ -298,5 +306,5 @@ def test_a_cluster_continues_without_its_kernel_and_a_new_kernel_takes_over(stag
     later = time() + 15
     stage.wait("the shards commit alone", lambda: all(shard["committed_at"] > later for shard in stored(stage)))
     kernel = new_kernel()
-    kernel.start(blocks(KERNEL_DIED, "py")[0].replace(*where))
+    kernel.start(blocks(KILLED, "py")[0].replace(*where))
     kernel.check_that_it_is_over()

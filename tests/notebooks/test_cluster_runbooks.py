@@ -1,20 +1,17 @@
 """The decisions of the cluster's runbooks that their fire drills do not meet."""
 
-import ast
 import asyncio
 from contextlib import closing
-from inspect import isawaitable
-from pathlib import Path
 
-import nbformat
 import pytest
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.runbooks import Incident, shards
+from streamweave_lab.runbooks.catalog import RUNBOOKS
 from streamweave_lab.runbooks.cluster_drill import ClusterDrill
 from streamweave_lab.status.document import ClusterStatus, EventStatus, ShardStatus, Status
+from tests.notebooks.cells import follow
 
-RUNBOOKS = Path(__file__).parents[2] / "notebooks" / "runbooks"
 NOW = 100.0
 WENT_MISSING = (50, "shard.missing", "")
 
@@ -52,6 +49,14 @@ def test_a_worker_that_runs_no_shard_for_another_reason_is_not_suspected(case):
     assert shards.silent_workers(INNOCENT[case]) == set()
 
 
+def test_a_worker_is_killed_only_if_it_is_silent_twice_or_named_and_lost():
+    silent = status(shard(), shard("b:2", state="missing", heard_at=47), events=[WENT_MISSING])
+    well = status(shard(), shard("b:2"))
+    lost = status(shard(), shard(), workers=["a:1"], events=[(60, "worker.lost", "worker b:2 has gone")])
+    assert [shards.hanging_worker(each, silent) for each in (silent, well)] == ["b:2", None]
+    assert [shards.hanging_worker(lost, lost, name) for name in ("b:2", "a:1", "c:3")] == ["b:2", None, None]
+
+
 @pytest.mark.parametrize("name", ["", "a", "a:0", "a:-1", "a b:7", "-a:7", "a:7;"])
 def test_only_a_host_and_a_process_id_get_into_a_command(name):
     assert shards.for_worker("echo ${USER} {host} {pid}", "node-1.lan:7") == "echo ${USER} node-1.lan 7"
@@ -85,30 +90,14 @@ def test_the_words_of_both_databases_for_a_full_disk_are_known():
     assert [*map(shards.may_lack_space, problems)] == [True, True, False]
 
 
-async def follow(path, drill):
-    """Run a runbook with the address of the drill's service, and with commands that fail."""
-    names = {}
-    for cell in nbformat.read(path, 4).cells:
-        if cell.cell_type == "code" and ".console()" not in cell.source:
-            result = eval(compile(cell.source, path.name, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names)
-            if isawaitable(result):
-                await result
-        if "parameters" in cell.metadata.get("tags", ()):
-            names |= {name: "false" for name in names if name.endswith("_command")}
-            names |= {"url": drill.url, "token_file": drill.token_file, "store": drill.store, "approve": True}
-
-
 @pytest.mark.long
 def test_no_runbook_changes_a_healthy_cluster(capsys):
-    paths = [path for path in sorted(RUNBOOKS.glob("*.ipynb")) if "ClusterDrill" in path.read_text()]
-    assert paths
-
     async def follow_all():
         await drill.start()
-        for path in paths:
-            await follow(path, drill)
+        for name in RUNBOOKS:
+            await follow(name, drill)
             said = capsys.readouterr().out
-            assert ("will run" in said, "It is over: " in said) == (False, True), f"{path.name}: {said}"
+            assert ("will run" in said, "It is over: " in said) == (False, True), f"{name}: {said}"
         with pytest.raises(StateError, match=r"nowhere\.db"):
             await shards.stored(Incident(drill.url), str(drill.folder / "nowhere.db"))
         await drill.verify()

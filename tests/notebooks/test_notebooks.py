@@ -37,7 +37,7 @@ def test_a_notebook_shows_itself_without_a_kernel(path: Path) -> None:
 
 @pytest.mark.long
 def test_a_runbook_can_be_run_again_in_the_same_kernel(tmp_path: Path) -> None:
-    notebook = nbformat.read(next(path for path in NOTEBOOKS if path.parent.name == "runbooks"), as_version=4)
+    notebook = nbformat.read(next(path for path in NOTEBOOKS if path.stem == "01_operate_a_process"), as_version=4)
     notebook.cells = [*notebook.cells, *(cell.copy() for cell in notebook.cells)]
     metadata = {"metadata": {"path": str(tmp_path)}}
     NotebookClient(notebook, timeout=300, kernel_name="python3", resources=metadata).execute()

@@ -1,31 +1,26 @@
 """The runbooks about processes and checkpoints, in the cases that their fire drills do not reach."""
 
-import ast
 import asyncio
 import functools
-import inspect
 import json
+import os
 import resource
+import signal
 import sys
 from contextlib import closing
-from pathlib import Path
 
-import nbformat
 import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.runbooks import FireDrill, Incident
 from streamweave_lab.runbooks import incident as incident_module
+from streamweave_lab.runbooks.catalog import RUNBOOKS
 from streamweave_lab.runbooks.endings import last_ending, record_in
 from streamweave_lab.runbooks.recovery import intact, propose_steps
+from tests.notebooks.cells import follow
 from tests.recording.shop import ended, shop
 
-RUNBOOKS = Path(__file__).parents[2] / "notebooks" / "runbooks"
 GRAPH = "streamweave_lab.runbooks.orders:graph"
-NAMES = (
-    "the_process_was_killed", "it_does_not_start", "it_starts_again_and_again", "a_poison_item", "a_damaged_checkpoint",
-    "a_drain_timed_out", "the_checkpoint_is_too_old_or_fails", "the_disk_is_full",
-)  # fmt: skip
 
 
 @pytest.fixture
@@ -41,21 +36,6 @@ def incident(tmp_path):
 
 def in_a_loop(test):
     return functools.wraps(test)(lambda **fixtures: asyncio.run(test(**fixtures)))
-
-
-async def follow(name, drill, **parameters):
-    """Run a runbook on the drill's service. Each command that is not given fails."""
-    names = {}
-    for cell in nbformat.read(RUNBOOKS / f"{name}.ipynb", 4).cells:
-        if cell.cell_type == "code":
-            result = eval(compile(cell.source, name, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names)
-            if inspect.isawaitable(result):
-                await result
-            if "parameters" in cell.metadata.get("tags", ()):
-                names |= {each: "false" for each in names if each.endswith("_command")}
-                names |= {"url": drill.url, "token_file": drill.token_file, "approve": True, "store": drill.store}
-                names |= {"log_command": drill.command("log"), "steady_seconds": 1, **parameters}
-    names["incident"].close()
 
 
 @pytest.mark.parametrize("field", ["event", "event.action", "EventName"])
@@ -105,7 +85,7 @@ async def test_a_wrong_path_is_not_taken_for_a_damaged_store(incident, tmp_path)
 @in_a_loop
 async def test_no_runbook_changes_a_healthy_run(drill, capsys):
     await drill.start(GRAPH, "--checkpoint-every", "10")
-    for name in NAMES:
+    for name in RUNBOOKS:
         await follow(name, drill)
         printed = capsys.readouterr().out
         assert ("It is over: " in printed, "\n$ " in printed) == (True, False), name
@@ -117,20 +97,23 @@ async def test_no_runbook_changes_a_healthy_run(drill, capsys):
 async def test_a_wrong_address_or_log_command_gets_no_service_started(drill, capsys, monkeypatch):
     monkeypatch.setattr(incident_module, "PATIENCE", 0)
     await drill.start()
-    for name in ("it_starts_again_and_again", "a_poison_item"):
-        await follow(name, drill, url=f"http://127.0.0.1:{drill.reserve_port()}", steady_seconds=5)
+    wrong = {"url": f"http://127.0.0.1:{drill.reserve_port()}", "steady_seconds": 5, "watch_seconds": 5}
+    for name in ("it_starts_again_and_again", "the_service_is_down"):
+        await follow(name, drill, **wrong, store="")
         assert "Its log grows" in capsys.readouterr().out
+        await follow(name, drill, **wrong)
+        assert "Follow the runbook commands_cannot_reach_the_run" in capsys.readouterr().out
     await drill.do(drill.command("stop"))
-    for name in ("the_process_was_killed", "a_drain_timed_out"):
-        await follow(name, drill, log_command="cat misspelt.log")
-        assert "log_command has failed" in capsys.readouterr().out
+    await follow("the_service_is_down", drill, log_command="cat misspelt.log")
+    assert "log_command has failed" in capsys.readouterr().out
 
 
 @pytest.mark.long
 @in_a_loop
 async def test_a_store_with_one_damaged_checkpoint_is_not_replaced(drill):
     await drill.start()
-    await drill.do(drill.command("stop"))
+    os.kill(drill.pid(), signal.SIGKILL)
+    await drill.exit_code()
     max(drill.folder.glob("checkpoints/*/count.bin"), key=lambda file: int(file.parent.name)).write_bytes(b"")
     assert await intact(drill.incident, drill.store) == "some"
     await follow("a_damaged_checkpoint", drill, start_command=drill.command("start"))

@@ -1,27 +1,27 @@
 """The cases that the fire drills of a service that stays up do not reach. The notebooks' own cells decide."""
 
-import ast
 import asyncio
-import inspect
 import itertools
 import socket
 import time
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-import nbformat
 import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import UnreachableError
 from streamweave_lab.runbooks import Incident, orders, troubled_shops
+from streamweave_lab.runbooks.confirming import examine
+from streamweave_lab.runbooks.diagnosis import Cause
 from streamweave_lab.runbooks.questions import folded_nodes, obstacle
 from streamweave_lab.runbooks.trend import Over, Trend
+from streamweave_lab.runbooks.waiting import wait_until
+from tests.notebooks import cells
+from tests.notebooks.cells import write_settings
 from tests.status.in_splits import Topic
 
 pytestmark = pytest.mark.systems
-
-RUNBOOKS = Path(__file__).parents[2] / "notebooks" / "runbooks"
 
 
 class Settings(troubled_shops.ShopConfig):
@@ -33,10 +33,6 @@ def folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("token").write_text("a-token-for-the-tests")
     write_settings("")
-
-
-def write_settings(text):
-    Path("shop.toml").write_text(f"schema_version = 1\n{text}\n")
 
 
 @asynccontextmanager
@@ -52,42 +48,7 @@ async def served(graph, **options):
 
 
 async def proposed(name, incident, **parameters):
-    """Return the commands that a runbook proposes. Unless it is given, the value of a command is its own name."""
-    names, commands = {}, []
-    for cell in nbformat.read(RUNBOOKS / f"{name}.ipynb", 4).cells:
-        if cell.source.startswith("## It is over"):
-            break
-        if ".apply(" in cell.source:
-            commands += names["change"].commands
-        elif cell.cell_type == "code" and not cell.source.startswith(("await incident.look", "await incident.console")):
-            result = eval(compile(cell.source, name, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names)
-            if inspect.iscoroutine(result):
-                await result
-        if "parameters" in cell.metadata.get("tags", ()):
-            names |= {each: each for each in names if each.endswith("_command")}
-            names |= {"url": incident.url, "token_file": "token", "watch_seconds": 0.3} | parameters
-    return commands
-
-
-@pytest.mark.parametrize(
-    "name",
-    [
-        "the_frontier_stands_still",
-        "backpressure",
-        "items_are_refused",
-        "a_reload_was_refused",
-        "metrics_are_folded",
-        "commands_cannot_reach_the_run",
-    ],
-)
-def test_nothing_is_proposed_for_a_healthy_run_even_after_a_change_and_with_an_edited_file(name):
-    async def main():
-        async with served(orders.graph(), store=sw.FolderStore("store")) as (run, incident):
-            await run.configure(per_second=60)
-            write_settings("highest_price = 200")
-            assert await proposed(name, incident) == []
-
-    asyncio.run(main())
+    return await cells.proposed(name, url=incident.url, token_file="token", **parameters)
 
 
 @pytest.mark.parametrize(
@@ -110,6 +71,7 @@ def test_errors_that_outlast_a_rollback_do_not_lead_to_a_second_one():
         async with served(troubled_shops.priced()) as (run, incident):
             await run.configure(per_second=60)
             await run.rollback()
+            await incident.until("items are refused", lambda status: status.node("check").errors)
             assert await proposed("items_are_refused", incident, repair_command="", deploy_command="") == []
             assert await proposed("items_are_refused", incident) == ["repair_command"]
 
@@ -125,13 +87,14 @@ def test_a_silent_source_is_blamed_only_if_the_run_waits_for_it(idle_after, want
         busy.time, silent.idle_after = (lambda order: 100_000 + order / 1000), idle_after
         days = sw.Window("days", sw.count(), sw.Tumbling(seconds=86400))
         async with served(sw.Graph("shop", busy >> days, silent >> days >> sw.Count("closed"))) as (_, incident):
-            await incident.until("it is silent", lambda status: status.node("payments").quiet_seconds > 3)
+            await incident.until("it is silent", lambda status: status.node("payments").quiet_seconds > 6)
             assert await proposed("the_frontier_stands_still", incident, silent_seconds=3) == wanted
+            assert await proposed("the_frontier_stands_still", incident, silent_seconds=600) == []
 
     asyncio.run(main())
 
 
-def test_a_quiet_split_is_blamed_only_if_the_others_are_far_ahead(capsys):
+def test_a_quiet_split_that_holds_the_others_back_is_blamed(capsys):
     async def keep_coming(times):
         while True:
             times.append(await asyncio.sleep(0.1, 200))
@@ -141,9 +104,9 @@ def test_a_quiet_split_is_blamed_only_if_the_others_are_far_ahead(capsys):
         feed = asyncio.create_task(keep_coming(south))
         async with served(sw.Graph("shop", source >> sw.Count("seen"))) as (_, incident):
             await incident.until("it stands still", lambda status: status.standstill)
-            assert await proposed("the_frontier_stands_still", incident) == []
-            assert await proposed("the_frontier_stands_still", incident, silent_seconds=60) == ["repair_command"]
-            assert "quiet split 'north'" in capsys.readouterr().out
+            await wait_until("it has lasted", lambda: proposed("the_frontier_stands_still", incident), 30)
+            assert await proposed("the_frontier_stands_still", incident) == ["repair_command"]
+            assert "'north'" in capsys.readouterr().out
         feed.cancel()
 
     asyncio.run(main())
@@ -164,10 +127,27 @@ def test_a_time_in_the_future_is_named_and_a_resume_from_before_it_is_the_remedy
             )
             await run.checkpoint()
             assert await proposed("the_frontier_stands_still", incident) == ["deploy_command"]
-            assert "at times: time in the future" in capsys.readouterr().out
+            assert await proposed("items_are_lost", incident) == []
+            assert "time in the future in times" in capsys.readouterr().out
         async with served(shop(ahead=60), store=store, resume=1) as (_, incident):
             status = await incident.until("it has passed that item", lambda status: (status.frontier or 0) > 1e9 + 20)
             assert status.frontier < 2e9
+
+    asyncio.run(main())
+
+
+def test_errors_from_before_a_change_do_not_lead_to_its_rollback():
+    async def main():
+        write_settings("highest_price = 0")
+        async with served(troubled_shops.priced()) as (run, incident):
+
+            async def has_seen_them():
+                return (await examine(incident, 0.2)).confirms(Cause.REFUSED_ITEMS)
+
+            await wait_until("the run has noted errors", has_seen_them)
+            await incident.until("they are in its past", lambda status: status.uptime > 2.5)
+            await run.configure(per_second=60)
+            assert await proposed("items_are_refused", incident, repair_command="", deploy_command="") == []
 
     asyncio.run(main())
 

@@ -1,9 +1,11 @@
-"""The runbooks as the person on call uses them. nbval runs their fire drills."""
+"""The runbooks as the person on call uses them. nbval runs the first fire drill of each."""
 
 import ast
+import asyncio
 import re
 import subprocess
 import sys
+from contextlib import closing
 from itertools import pairwise
 from pathlib import Path
 
@@ -11,11 +13,17 @@ import nbformat
 import pytest
 from nbclient import NotebookClient
 
+from streamweave_lab.ops.deploy.alerts import PROCEDURES
+from streamweave_lab.runbooks import catalog
 from streamweave_lab.runbooks.catalog import NOTEBOOK_OF
+from streamweave_lab.runbooks.diagnosis import Cause
+from streamweave_lab.runbooks.faults import start_drill
+from tests.notebooks.cells import address_of, follow, proposed
 
 ROOT = Path(__file__).parents[2]
 RUNBOOKS = sorted((ROOT / "notebooks" / "runbooks").glob("[a-z]*.ipynb"))
-DAILY = ("the_process_was_killed",)
+ALSO_RIGHT = {"shards_have_different_configurations": {"not_ready"}}  # a call hangs there
+DAILY = ("the_service_is_down",)
 
 
 def tags(cell):
@@ -26,10 +34,24 @@ def printed(cells):
     return "".join(output.get("text", "") for cell in cells for output in cell.get("outputs", ()))
 
 
-def test_each_procedure_has_a_runbook():
-    parts = re.split(r"(?m)^###? ", (ROOT / "docs" / "failures.md").read_text(encoding="utf-8"))
-    titles = [part.partition("\n")[0] for part in parts if "**It is over when**" in part]
-    assert {re.sub(r"\W+", "_", title.lower()) for title in titles} < set(NOTEBOOK_OF)
+def test_the_catalog_has_each_notebook_and_each_alert():
+    assert {path.stem for path in RUNBOOKS} == set(catalog.RUNBOOKS)
+    assert set(PROCEDURES) <= set(NOTEBOOK_OF)
+    assert {cause.runbook for cause in Cause} - {""} <= set(catalog.RUNBOOKS)
+
+
+@pytest.mark.parametrize("path", RUNBOOKS, ids=lambda path: path.stem)
+def test_a_runbook_names_only_runbooks_that_exist(path):
+    text = "\n".join(cell.source for cell in nbformat.read(path, 4).cells)
+    assert set(re.findall(r"the runbook (\w+_\w+)", text)) <= set(catalog.RUNBOOKS)
+    assert set(re.findall(r'(?:refer|start_drill)\("(\w+)"', text)) == {path.stem}
+    for link in re.findall(r"\]\(([^)#]+)", text):
+        assert (path.parent / link).exists(), link
+
+
+def test_a_drill_of_another_runbook_is_refused():
+    with pytest.raises(ValueError, match="one of not_ready, a_call_hangs"):
+        asyncio.run(start_drill("not_ready", "a_poison_item"))
 
 
 @pytest.mark.parametrize("path", RUNBOOKS, ids=lambda path: path.stem)
@@ -38,12 +60,12 @@ def test_the_procedure_knows_nothing_of_the_drill_and_shows_each_change_a_cell_b
     assert "parameters" in tags(cells[0])
     for before, cell in pairwise(cells[1:]):
         if "drill" in tags(cell):
-            (statement,) = ast.parse(cell.source).body
-            assert ast.unparse(statement).startswith(("if drill:", "drill = None if url else"))
+            for statement in ast.parse(cell.source).body:
+                assert ast.unparse(statement).startswith(("if drill:", "drill = None if url or store else"))
         elif "incident" not in tags(cell):
             assert "drill" not in cell.source
         if ".apply(" in cell.source:
-            assert ("propose" in before.source, "propose" in cell.source) == (True, False)
+            assert ("change = " in before.source, "change = " in cell.source) == (True, False)
     assert "It is over: " in printed(cells)
     assert "No order is lost" in printed(cells[-1:])
 
@@ -82,3 +104,20 @@ print(json.dumps({{name: globals()[name] for name in {names}}} | own))"""
             if number > begin and "drill" in tags(cell):
                 service.execute_cell(cell, number)
     assert "No order is lost" in printed(book.cells[-1:])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fault", [fault for faults in catalog.RUNBOOKS.values() for fault in faults])
+def test_each_fault_is_repaired_by_its_runbook_and_no_other_proposes_a_command(fault, capsys):
+    async def main():
+        own = NOTEBOOK_OF[fault]
+        with closing(await start_drill(own, fault)) as drill:
+            drill.fill_in(parameters := {})
+            for other in catalog.RUNBOOKS.keys() - {own} - ALSO_RIGHT.get(fault, set()):
+                assert await proposed(other, **address_of(drill), wanted_workers=0) == [], capsys.readouterr().out
+            await follow(own, drill, **parameters)
+            said = capsys.readouterr().out
+            assert ("\n$ " in said, "It is over: " in said) == (True, True), said
+            await drill.finish()
+
+    asyncio.run(main())

@@ -23,11 +23,15 @@ def copy_all(root: Path, folder: Path, parameters: Mapping[str, str] | None = No
         if original.suffix != ".ipynb":
             shutil.copyfile(original, target)
         elif not target.exists():
-            notebook = read(original)
-            for cell in notebook["cells"]:
-                if parameters and "parameters" in cell["metadata"].get("tags", ()):
-                    cell["source"] = _filled_in("".join(cell["source"]), parameters)
-            write(notebook, target)
+            write(with_parameters(read(original), parameters or {}), target)
+
+
+def with_parameters(notebook: dict[str, Any], parameters: Mapping[str, str]) -> dict[str, Any]:
+    """Fill in those of a notebook's empty parameters that are given, and return it."""
+    for cell in notebook["cells"]:
+        if parameters and "parameters" in cell["metadata"].get("tags", ()):
+            cell["source"] = _filled_in("".join(cell["source"]), parameters)
+    return notebook
 
 
 def _filled_in(source: str, values: Mapping[str, str]) -> str:
