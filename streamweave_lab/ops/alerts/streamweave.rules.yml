@@ -323,7 +323,9 @@ groups:
           )
             or
           (
-              streamweave_progress_newest offset 10m unless streamweave_progress_frontier
+              streamweave_progress_newest and streamweave_progress_newest offset 10m
+            unless
+              streamweave_progress_frontier
             and on (job, instance, graph_id)
               streamweave_run_state{streamweave_run_state="running"} == 1
           )
@@ -349,8 +351,8 @@ groups:
           runbook: streamweave-lab runbook StreamweaveTimeInFuture
           summary: "{{ $labels.node_id }} in {{ $labels.graph_id }} has sent an event time in the future"
           description: >-
-            All later items are late, and a restart does not help. `streamweave-lab explain` names the time. Copy the
-            store now, because only its earlier checkpoints are right.
+            Its later items count as late, and a restart does not help. `streamweave-lab explain` names the time. Copy
+            the store now, because only its earlier checkpoints are right.
 
       - alert: StreamweaveBackpressure
         # A run that works off its input as fast as it can is well: its backlog shrinks, or its end comes nearer. A
