@@ -43,6 +43,10 @@ class Book:
         self._shelf.append(page.name, data)
         self._sizes[page] = self._sizes.get(page, 0) + len(data)
 
+    def is_still_open(self) -> bool:
+        """Return whether the last page of the new run is as it has left it, so that no other run has its number."""
+        return self._open in self._sizes and self._shelf.sizes().get(self._open.name) == self._sizes[self._open]
+
     def forget_runs(self, bad_before: int) -> None:
         """Delete the middle of a crash loop of `bad_before` runs, and the oldest runs if there are too many."""
         middle = range(self.run - bad_before + FIRST_OF_LOOP, self.run - LAST_OF_LOOP)

@@ -159,7 +159,11 @@ class Writer:
         assert pulse is not None  # noqa: S101 - it is why this was called
         is_written, is_first = False, not self._has_written
         try:
-            if (book := self._open()) is None:
+            book = self._open()
+            has_lease = book is not None
+            if book is None and pulse.how != "running" and self._book is not None and self._book.is_still_open():
+                book = self._book  # without its end, a run that has lost its lease would seem to have been killed
+            if book is None:
                 return
             self._check_room()
             whole = self._in_series(replace(pulse, number=book.run))
@@ -171,7 +175,7 @@ class Writer:
                     self._waiting[:0], self._pulse = entries, self._pulse or pulse
         if is_first:
             book.forget_starts()
-        if is_first or not self._is_closed:  # after its end the run has no lease
+        if has_lease and (is_first or not self._is_closed):  # after its end the run has no lease
             book.forget_runs(whole.bad_before)
             book.make_room()
 

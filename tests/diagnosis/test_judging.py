@@ -183,6 +183,10 @@ def test_a_kill_loop_is_over_when_a_process_has_outlived_the_others(healthy, upt
     assert (found.cause, found.findings[0].is_over if found.findings else None) == (cause, is_over)
 
 
+def test_the_last_end_is_not_the_cause_while_a_later_process_has_the_store():
+    assert judge(Sight(NOW, recorded_ends=(RunEnd("drained", heard_at=NOW - 60),), is_held=True)).cause == "unknown"
+
+
 def test_a_job_that_is_started_again_each_time_it_has_finished_is_a_restart_loop():
     ends = tuple(RunEnd("finished", started_at=NOW - ago, heard_at=NOW - ago + 5) for ago in (60, 40, 20))
     assert [judge(Sight(NOW, recorded_ends=some)).cause for some in (ends, ends[:1])] == ["restart loop", "finished"]

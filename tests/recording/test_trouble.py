@@ -172,4 +172,5 @@ def test_a_run_that_has_lost_its_lease_leaves_the_record_of_its_successor_alone(
         assert theirs == {page: page.read_bytes() for page in pages(store) if ".000001-" not in page.name} != {}
 
     asyncio.run(main())
+    assert [run.end.how for run in sw.read_record(store).runs] == ["stopped", "finished"]
     assert ended(shop(), store).status().previous_run.how == "finished"

@@ -73,6 +73,8 @@ def _blind_spots(sight: Sight, findings: list[Finding]) -> Iterator[str]:
         return
     if sight.address_problem:
         yield f"{sight.address_problem}; only the store or the log of the service can say why"
+    elif sight.live is None and sight.is_held:
+        yield "a process has the store, but keeps no record there yet; give its address"
     elif (run := sight.live) is None:
         yield "no figures of a running process were found; give the address or the store of the service"
     elif not run.last.ready:

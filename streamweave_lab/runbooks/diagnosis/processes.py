@@ -41,6 +41,8 @@ def process_findings(sight: Sight) -> Iterator[Finding]:
         yield from _before_this_run(sight, last)
     elif last.how == "killed" and sight.is_held:
         yield from _silent_but_alive(sight, last)
+    elif sight.is_held and sight.status is None:
+        return  # a later process has the store, and its run has not begun
     elif finding := _ended(_series(sight.ends), until=None):
         yield finding
 
