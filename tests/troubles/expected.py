@@ -58,7 +58,7 @@ EXPECTED = {
     "gaps in the input": _expect(ItemsLost=4),
     "a node that restarts": _expect("Errors", NodeRestarting=10, ItemsLost=4),
     "a node that supervision stops": _expect("ItemsLost ItemsLate ResultsCut", Unreachable=4),
-    "a poison item": _expect("EndedBadly Restarting", Unreachable=5),
+    "a poison item": _expect("Failed EndedBadly Restarting", Unreachable=5),
     "a failed run": _expect("EndedBadly", Failed=2),
     "the server of a source is away": _expect(BrokerAway=4, NotReady=7),
     "a server that comes and goes": _expect("BrokerAway", NotReady=22),
