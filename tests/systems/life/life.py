@@ -143,7 +143,7 @@ class Life:
         self.prometheus.scrape_for(105)
         self.prometheus.scrape()
         self.prometheus.must_fire("StreamweaveUnreachable")
-        self._sales.sell(300)
+        self._sales.sell(100)
         self._start(scrape=False)
 
     def reload(self) -> None:

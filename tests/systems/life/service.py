@@ -56,7 +56,7 @@ class Service:
         self.http = httpx.Client(base_url=self._url, headers=bearer, trust_env=False, timeout=PATIENCE)
         self.sales = Sales(self.data / "sales.jsonl", seed)
         self.systemd = Systemd(root)
-        self._has_had_workers = False
+        self._has_had_workers, self._sold_at = False, 0.0
         self.configure()
 
     def close(self) -> None:
@@ -133,17 +133,24 @@ class Service:
             self.sales.sell()
             sleep(min(left, 0.03))
 
+    def _wait_a_little(self, since: float) -> None:
+        """Sell less and less often while a wait lasts, so that a slow machine does not get more work."""
+        if monotonic() - self._sold_at > max(0.05, (monotonic() - since) / 10):
+            self._sold_at = monotonic()
+            self.sales.sell()
+        sleep(0.02)
+
     def until(self, what: str, condition: Callable[[], object], *, selling: bool = True) -> None:
         """Wait for something while the process lives. Raises: TimeoutError."""
-        give_up = monotonic() + PATIENCE
+        began = monotonic()
         while not condition():
             code = self.systemd.exit_code()
             assert code is None, f"the service ended with {code} before {what}"
-            if monotonic() > give_up:
+            if monotonic() > began + PATIENCE:
                 raise TimeoutError(f"waited in vain until {what}")
             self.systemd.is_ready()  # the process can send only a few notices that nobody reads
             if selling:
-                self.sell_for(0.03)
+                self._wait_a_little(began)
             else:
                 sleep(0.1)
 
@@ -152,10 +159,10 @@ class Service:
 
     def until_ended(self, *codes: int) -> None:
         """Wait for the end of the process, which must come within the unit's time and with one of these exit codes."""
-        give_up = monotonic() + self.systemd.stop_seconds
+        began = monotonic()
         while (code := self.systemd.exit_code()) is None:
-            assert monotonic() < give_up, "the service did not end within TimeoutStopSec"
-            self.sell_for(0.03)
+            assert monotonic() < began + self.systemd.stop_seconds, "it did not end within TimeoutStopSec"
+            self._wait_a_little(began)
         assert code in codes, f"the service ended with {code}"
 
     def stop(self) -> None:
