@@ -42,7 +42,7 @@ def main() -> int:
             options=["--on-term", asked.on_term] if asked.on_term else [],
             say=say,
         )
-    except (AssertionError, TimeoutError) as error:
+    except AssertionError as error:
         say(f"FAILED: {error}\nThe service's log is {folder / 'journal'}, and its other files are next to it.")
         seed = [] if "--seed" in sys.argv else ["--seed", str(asked.seed)]
         say(f"To repeat it: {parser.prog} {shlex.join([*sys.argv[1:], *seed])}")

@@ -8,12 +8,12 @@ from contextlib import closing
 from itertools import count
 from pathlib import Path
 from random import Random
-from time import monotonic
+from time import monotonic, sleep
 from typing import NamedTuple
 
 from tests.systems.life.alerts import Prometheus
 from tests.systems.life.sales import CUSTOMERS, Row, damage, read_output, results
-from tests.systems.life.service import Service, Size
+from tests.systems.life.service import PATIENCE, Service, Size
 
 ONE_LOOP = Size()
 ON_WORKERS = [Size(2), Size(2, 2), Size(2, 3), Size(2, 5), Size(1, 4), Size(3, 4)]
@@ -81,7 +81,8 @@ class Life:
         """Return the next kind of event. A life soon returns to where it began: one loop, or workers."""
         if bool(self._size.workers) != bool(self._home.workers) and self._random.random() < 0.3:
             return "resize"
-        kinds = [kind for kind in WEIGHTS if self._size.workers or "worker" not in kind]
+        needless = "checkpoint" if self._size.workers else "kill_worker"
+        kinds = [kind for kind in WEIGHTS if not kind.startswith(needless)]
         return self._random.choices(kinds, [WEIGHTS[kind] for kind in kinds])[0]
 
     def play(self, event: Event) -> str:
@@ -115,22 +116,24 @@ class Life:
         The kinds of rows in `but` may still be due: the table shows rows only at a checkpoint, and baskets take time.
         """
         self._sales.finish_line()
-        expected, due = results(self._sales.all, self._sales.rises), {}
+        expected = results(self._sales.all, self._sales.rises)
+        fewest, give_up = math.inf, math.inf
+        while due := self._due(expected, but):
+            if (rows := sum(map(len, due.values()))) < fewest:  # a replay may take any time while it advances
+                fewest, give_up = rows, monotonic() + PATIENCE
+            if monotonic() > give_up:
+                raise DamageError(due)
+            self._service.check_alive("the output was complete")
+            sleep(0.1)
 
-        def is_settled() -> bool:
-            found = damage(read_output(self._service.data), expected, self._given_up)
-            if wrong := {what: found[what] for what in ("cut", "wrong", "invented") if what in found}:
-                raise DamageError(wrong)
-            for what in ("lost", "not taken back"):
-                found[what] = [row for row in found.get(what, ()) if row.kind not in but]
-            due.clear()
-            due.update({what: rows for what, rows in found.items() if rows})
-            return not due
-
-        try:
-            self._service.until("the output was complete", is_settled, selling=False)
-        except TimeoutError:
-            raise DamageError(due) from None
+    def _due(self, expected: set[Row], but: Sequence[str]) -> dict[str, list[Row]]:
+        """Return the differences that may still pass. Raises: DamageError for the others."""
+        found = damage(read_output(self._service.data), expected, self._given_up)
+        if wrong := {what: found[what] for what in ("cut", "wrong", "invented") if what in found}:
+            raise DamageError(wrong)
+        for what in ("lost", "not taken back"):
+            found[what] = [row for row in found.get(what, ()) if row.kind not in but]
+        return {what: rows for what, rows in found.items() if rows}
 
     # --- Events ---
 
@@ -322,7 +325,7 @@ def live(
     `mishaps` is the share of upgrades, returns and resizes that are killed, and of returns that pass the last
     savepoint. `options` are for `deploy systemd`.
 
-    Raises: DamageError if the output is wrong, and AssertionError or TimeoutError if anything else is.
+    Raises: DamageError if the output is wrong, and AssertionError if anything else is.
     """
     began = monotonic()
     with closing(Service(folder, seed, options)) as service:

@@ -140,19 +140,18 @@ class Service:
             self.sales.sell()
         sleep(0.02)
 
-    def until(self, what: str, condition: Callable[[], object], *, selling: bool = True) -> None:
-        """Wait for something while the process lives. Raises: TimeoutError."""
+    def check_alive(self, before: str) -> None:
+        code = self.systemd.exit_code()
+        assert code is None, f"the service ended with {code} before {before}"
+        self.systemd.is_ready()  # the process can send only a few notices that nobody reads
+
+    def until(self, what: str, condition: Callable[[], object]) -> None:
+        """Wait for something while the process lives."""
         began = monotonic()
         while not condition():
-            code = self.systemd.exit_code()
-            assert code is None, f"the service ended with {code} before {what}"
-            if monotonic() > began + PATIENCE:
-                raise TimeoutError(f"waited in vain until {what}")
-            self.systemd.is_ready()  # the process can send only a few notices that nobody reads
-            if selling:
-                self._wait_a_little(began)
-            else:
-                sleep(0.1)
+            self.check_alive(what)
+            assert monotonic() < began + PATIENCE, f"waited in vain until {what}"
+            self._wait_a_little(began)
 
     def until_ready(self) -> None:
         self.until("it was ready", self.systemd.is_ready)
