@@ -15,7 +15,8 @@ from time import time
 import httpx
 import yaml
 
-RESTARTS, RESTARTS_WITHIN = 3, 30 * 60
+FEW_RESTARTS, MANY_RESTARTS, RESTARTS_WITHIN = 2, 5, 30 * 60
+"""More than a few restarts may raise an alert, depending on how the runs ended. More than many must."""
 _STARTED = "streamweave_run_started_timestamp_seconds"
 
 
@@ -28,9 +29,10 @@ class Prometheus:
         self._interval = int(self._config["global"]["scrape_interval"].removesuffix("s"))
         (self._job,) = self._config["scrape_configs"]
         self._samples: dict[str, dict[int, float]] = defaultdict(dict)
-        self._starts: dict[float, int] = {}
-        """The first scrape of each run, by the time at which it began."""
+        self._first_scrapes: dict[float, int] = {}
+        """The first scrape that has shown a start or an event, by its real time."""
         self._last_scrapes: dict[float, int] = {}
+        """The last scrape of each run, by the real time of its start."""
         self.due: dict[str, set[int]] = defaultdict(set)
         self._excused: dict[str, set[int]] = defaultdict(set)
         self.scrapes = 0
@@ -64,17 +66,18 @@ class Prometheus:
     def _expect_restarting(self) -> None:
         """Count the runs that the scrapes of the last 30 minutes have seen. The oldest scrape may count or not."""
         oldest = self.scrapes - 1 - RESTARTS_WITHIN // self._interval
-        if sum(last > oldest for last in self._last_scrapes.values()) > RESTARTS:
+        if sum(last > oldest for last in self._last_scrapes.values()) - 1 > MANY_RESTARTS:
             self.must_fire("StreamweaveRestarting")
-        elif sum(last >= oldest for last in self._last_scrapes.values()) > RESTARTS:
+        elif sum(last >= oldest for last in self._last_scrapes.values()) - 1 > FEW_RESTARTS:
             self._excused["StreamweaveRestarting"].add(self.scrapes - 1)
 
     def _on_this_clock(self, series: str, value: float) -> float:
         if series.startswith(_STARTED):
             self._last_scrapes[value] = self.scrapes
-            return self._starts.setdefault(value, self.scrapes) * self._interval
-        if "_timestamp_seconds" in series:
+        if series.startswith("streamweave_checkpoint_last_committed_timestamp_seconds"):
             return round(self.scrapes * self._interval - (time() - value), 3)
+        if "_timestamp_seconds" in series:
+            return self._first_scrapes.setdefault(value, self.scrapes) * self._interval
         return value
 
     def _add(self, series: str, value: float) -> None:

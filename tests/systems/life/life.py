@@ -146,6 +146,7 @@ class Life:
         self.prometheus.scrape_for(105)
         self.prometheus.scrape()
         self.prometheus.must_fire("StreamweaveUnreachable")
+        self.prometheus.may_fire("StreamweaveUnreachable", 300)
         self._sales.sell(100)
         self._start(scrape=False)
 
@@ -195,6 +196,7 @@ class Life:
         self._service.install(self._version, self._size)
         self._service.rehearse("--resume", savepoint.name)
         self._restart_with_mishaps(f"--resume={savepoint.name}")
+        self.prometheus.may_fire("StreamweaveDataWarning", 900)  # the sinks warn of what they take back or keep
         for each in (savepoint, *later):
             self._service.on_store("delete", each.name)
 
@@ -205,14 +207,15 @@ class Life:
         self._notes.insert(0, f"to {self._size}")
 
     def kill(self) -> None:
-        self._service.kill()
+        self._kill()
         self._start()
+        self.prometheus.scrape()
+        self.prometheus.must_fire("StreamweaveEndedBadly")
 
     def kill_in_start(self) -> None:
-        self._service.kill()
+        self._kill()
         self._nearly_start()
-        self._service.kill()
-        self._start()
+        self.kill()
 
     def stop_in_start(self) -> None:
         self._service.stop()
@@ -232,8 +235,7 @@ class Life:
     def kill_after_reload(self) -> None:
         self._begin_reload()
         self._service.sell_for(self._random.choice([0.002, 0.02, 0.2]))
-        self._service.kill()
-        self._start()
+        self.kill()
 
     def kill_worker(self) -> None:
         self._kill_worker_after(lambda: None)
@@ -264,6 +266,11 @@ class Life:
         self._service.until_ready()
         self._start_seconds = monotonic() - began
 
+    def _kill(self, *other_codes: int) -> None:
+        self._service.kill(*other_codes)
+        self.prometheus.may_fire("StreamweaveEndedBadly", 915)
+        self.prometheus.may_fire("StreamweaveRestarting", 615)  # if three runs in a row were killed, even unseen
+
     def _nearly_start(self, *once: str) -> None:
         """Start, and return near the end of the start, where it changes the store and the output."""
         self._systemd.start(*once)
@@ -288,7 +295,7 @@ class Life:
     def _stop_and_kill(self) -> None:
         self._systemd.stop()
         self._service.sell_for(self._random.uniform(0, 0.5 if self._size.workers else 0.03))
-        self._service.kill(0)
+        self._kill(0)
 
     def _restart_with_mishaps(self, *once: str) -> None:
         if self._random.random() < self._mishaps:
@@ -299,7 +306,7 @@ class Life:
         if self._random.random() < self._mishaps:
             self._notes.append("killed in its start")
             self._nearly_start(*once)
-            self._service.kill()
+            self._kill()
         self._start(*once)
 
     def _begin_reload(self) -> None:

@@ -23,8 +23,8 @@ RIGHT = Row("minute", "a1", 60, 3, 12)
 @pytest.mark.systems
 def test_a_short_life_on_one_loop_and_on_two_workers_changes_no_result(tmp_path):
     life = live(tmp_path, SHORT_LIFE, seed=1, mishaps=0)
-    alerts = {f"Streamweave{name}" for name in ("ReloadFailed", "Restarting", "Unreachable", "WorkerLost")}
-    assert life.prometheus.due.keys() == alerts
+    fired = {alert.removeprefix("Streamweave") for alert in life.prometheus.due}
+    assert fired == {"EndedBadly", "ReloadFailed", "Restarting", "Unreachable", "WorkerLost"}
 
 
 @pytest.mark.long
