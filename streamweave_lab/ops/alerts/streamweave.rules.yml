@@ -511,12 +511,12 @@ groups:
             --on-term suspend, so that its windows stay open.
 
       - alert: StreamweaveDataWarning
-        # The warnings about input, output and state that have no alert of their own.
+        # The warnings about input, output and state that have no alert of their own. Going back is a planned step.
         expr: |
           event:streamweave_recent:timestamp{
             level!="info",
             event=~"(data|source|sink|store|record)[.].*|node.(state_lost|stopped|worker_lost)|run.began_anew",
-            event!~".*[.](gap|lines_lost|file_removed|result_split|waiting|retrying|quiet_split)"
+            event!~".*[.](gap|lines_lost|file_removed|result_split|waiting|retrying|quiet_split|going_back)"
           }
         labels:
           severity: info

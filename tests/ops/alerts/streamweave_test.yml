@@ -505,3 +505,13 @@ tests:
                 Some shards have not taken the newest version. A shard takes it after the items that it already has,
                 so it may be slow or blocked. A missing shard takes it at its next start. `streamweave-lab top` shows
                 the version of each shard.
+
+  - name: a warning about output fires an alert, but not that of going back to a savepoint
+    interval: 1m
+    input_series:
+      - {series: 'streamweave_last_event_timestamp_seconds{graph_id="g", event="sink.going_back", level="warning"}', values: '0x5'}
+      - {series: 'streamweave_last_event_timestamp_seconds{graph_id="g", event="sink.rows_kept", level="warning"}', values: '0x5'}
+    promql_expr_test:
+      - expr: count by (event) (ALERTS)
+        eval_time: 5m
+        exp_samples: [{labels: '{event="sink.rows_kept"}', value: 1}]
