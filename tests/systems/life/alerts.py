@@ -18,6 +18,7 @@ import yaml
 FEW_RESTARTS, MANY_RESTARTS, RESTARTS_WITHIN = 2, 5, 30 * 60
 """More than a few restarts may raise an alert, depending on how the runs ended. More than many must."""
 _STARTED = "streamweave_run_started_timestamp_seconds"
+_COMMITTED = "streamweave_checkpoint_last_committed_timestamp_seconds"
 
 
 class Prometheus:
@@ -43,10 +44,12 @@ class Prometheus:
         except httpx.TransportError:
             text = ""
         self._add("up", bool(text))
-        for line in text.splitlines():
-            if not line.startswith("#"):
-                series, _, value = line.rpartition(" ")
-                self._add(series, self._on_this_clock(series, float(value)))
+        values = dict(line.rsplit(" ", 1) for line in text.splitlines() if not line.startswith("#"))
+        for series in [each for each in values if each.startswith(_STARTED)]:
+            # Before the first checkpoint, the rule takes the age of the run, which must be the real one too.
+            values.setdefault(series.replace(_STARTED, _COMMITTED), values[series])
+        for series, value in values.items():
+            self._add(series, self._on_this_clock(series, float(value)))
         self.scrapes += 1
         self._expect_restarting()
 
@@ -74,7 +77,7 @@ class Prometheus:
     def _on_this_clock(self, series: str, value: float) -> float:
         if series.startswith(_STARTED):
             self._last_scrapes[value] = self.scrapes
-        if series.startswith("streamweave_checkpoint_last_committed_timestamp_seconds"):
+        if series.startswith(_COMMITTED):
             return round(self.scrapes * self._interval - (time() - value), 3)
         if "_timestamp_seconds" in series:
             return self._first_scrapes.setdefault(value, self.scrapes) * self._interval
