@@ -15,6 +15,7 @@ from streamweave_lab.cli.options import json_option, process_options
 from streamweave_lab.cli.outcome import Exit
 from streamweave_lab.cli.output import put_json, say
 from streamweave_lab.cli.stores import PLACES, store_at
+from streamweave_lab.ops.service_store import refuse_if_left
 from streamweave_lab.runbooks import diagnosis
 
 
@@ -45,6 +46,7 @@ def diagnose(
         url = f"http://{url}"
     if store and "://" in store:
         store_at(store).close()  # it refuses a password on the command line
+    refuse_if_left(store or "")
     looking = diagnosis.diagnose(
         url or "",
         store or "",

@@ -12,6 +12,7 @@ import streamweave_lab as sw
 from streamweave_lab.cli.options import json_option
 from streamweave_lab.cli.output import put_json, say
 from streamweave_lab.cli.stores import PLACES, store_at
+from streamweave_lab.ops.service_store import refuse_if_left
 from streamweave_lab.recording.reading import Record, index_of_run, read_record
 
 
@@ -48,6 +49,7 @@ def report(path: str, name: str | None, number: int | None, file: Path | None, o
 
 
 def _record_at(path: str, name: str | None) -> Record:
+    refuse_if_left(path)
     if "://" not in path:  # without opening the store, which may be damaged
         return read_record(path, name)
     with closing(store_at(path)) as store:

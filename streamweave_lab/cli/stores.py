@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 import click
 
 from streamweave_lab.errors import StateError
+from streamweave_lab.ops.service_store import refuse_if_left
 from streamweave_lab.state import places
 from streamweave_lab.state.places import KEEP, PLACES
 from streamweave_lab.state.store import Store
@@ -20,9 +21,10 @@ from streamweave_lab.state.store import Store
 def store_at(path: str, keep: int = KEEP) -> Store:
     """Return the store at `path`, which may still be missing. It keeps the newest `keep` checkpoints of a graph.
 
-    Raises: StateError for a file that is not a SQLite file, a path that cannot be a store, or a URL with a password;
-    MissingExtraError.
+    Raises: StateError for a file that is not a SQLite file, a path that cannot be a store, a folder that its service
+    has left, or a URL with a password; MissingExtraError.
     """
+    refuse_if_left(path)
     store = places.store_at(path, keep)
     if path.startswith(("postgresql://", "postgres://")) and (urlsplit(path).password or "password=" in path):
         raise StateError(

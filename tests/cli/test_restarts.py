@@ -157,8 +157,9 @@ def test_a_service_that_moves_to_sqlite_keeps_its_windows_and_savepoints_and_can
     assert [json.loads(line)["value"] for line in Path("out.jsonl").read_text().splitlines()] == [120]
     assert [each.name for each in list_savepoints("checkpoints.db", "shop")] == ["before"]
 
-    done = run("checkpoints", [])
-    assert (done.exit_code, "deploy systemd --sqlite" in done.output) == (Exit.BAD_CONFIG, True)
+    for command in ("run app.py:graph --checkpoint", "diagnose --store", "checkpoints list", "report --list"):
+        done = call(f"{command} checkpoints")
+        assert (done.exit_code, "keeps its state in checkpoints.db" in done.output) == (Exit.BAD_CONFIG, True)
 
 
 def test_a_store_that_a_run_still_uses_is_not_copied(call):
