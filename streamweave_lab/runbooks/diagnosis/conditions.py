@@ -185,9 +185,10 @@ def _pace(status: Status) -> Iterator[Condition]:
         each = f"it needs {node.seconds_each:.3g} s for an item" if node.seconds_each else ""
         evidence = tuple(filter(None, (bottleneck(status).sentence, each, *lags, *hot_shard_warnings(status))))
         backlog = sum(source.backlog or 0 for source in sources)
-        yield Condition(Cause.SLOW_NODE, slow, evidence, 1, is_hint=all(map(_reads_a_stock, sources)), backlog=backlog)
+        is_job, age = all(map(_reads_a_stock, sources)), max(map(_age, sources), default=inf)
+        yield Condition(Cause.SLOW_NODE, slow, evidence, 1, is_hint=is_job, backlog=backlog, age=age)
     for node in filter(falls_behind, sources):
-        age = inf if node.backlog_seconds is None else node.backlog_seconds
+        age = _age(node)
         yield Condition(
             Cause.LAG_GROWS,
             node.name,
@@ -196,6 +197,10 @@ def _pace(status: Status) -> Iterator[Condition]:
             backlog=node.backlog or node.backlog_seconds or 0,
             age=age,
         )
+
+
+def _age(source: NodeStatus) -> float:
+    return inf if source.backlog_seconds is None else source.backlog_seconds
 
 
 def _has_full_input(status: Status, node: NodeStatus) -> bool:

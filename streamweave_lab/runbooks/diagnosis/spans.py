@@ -78,7 +78,8 @@ def _finding(sight: Sight, run: PastRun, span: _Span) -> Finding | None:
         return None
     if cause is Cause.LAG_GROWS and (span.growth <= 0 or condition.age < LONG * sight.patience):
         return None
-    is_hint = condition.is_hint or (cause is Cause.SLOW_NODE and span.growth < 0)
+    keeps_up = span.growth < 0 or condition.age < 2 * sight.patience
+    is_hint = condition.is_hint or (cause is Cause.SLOW_NODE and keeps_up)
     ended = None if is_going_on else until
     return Finding(cause, condition.evidence, condition.node, condition.workers, since, ended, is_hint=is_hint)
 
