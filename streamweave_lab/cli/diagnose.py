@@ -66,7 +66,9 @@ def diagnose(
         if found.runbook:
             given = {"--url": url, "--token-file": token_file, "--ca": ca, "--store": store, "--graph": name}
             options = [str(word) for pair in given.items() if pair[1] for word in pair]
-            say(f"\nOpen the runbook with: {shlex.join(['streamweave-lab', 'runbook', found.runbook, *options])}")
+            fault = found.cause.fault
+            say(f"\nRead what to do in the manual: docs/failures.md#{fault.replace('_', '-')}")
+            say(f"Or open the runbook with: {shlex.join(['streamweave-lab', 'runbook', fault, *options])}")
     if found.cause == diagnosis.Cause.UNKNOWN:
         sys.exit(Exit.TRY_AGAIN)
     sys.exit(Exit.FAILED if found.is_trouble else Exit.DRAINED)

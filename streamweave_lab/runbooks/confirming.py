@@ -49,10 +49,12 @@ class Examination:
         That other may be any cause that stops the work, or `unless`.
         """
         roots = _STOPPING if unless is None else _STOPPING | {unless}
-        found = self.diagnosis.confirms(*causes, *roots)
+        # A process that a hang has ended must be started again all the same.
+        findings = tuple(each for each in self.diagnosis.findings if each.explains not in causes)
+        found = replace(self.diagnosis, findings=findings).confirms(*causes, *roots)
         if found is None or found.cause not in causes:
             return None
-        return found if self.status is not None or found.cause in _WITHOUT_ANSWER else None
+        return found if self.status is not None or (found.explains or found.cause) in _WITHOUT_ANSWER else None
 
     def refer(self, runbook: str) -> Change:
         """Propose no command. Say what was found instead, and where the reader of `runbook` goes on."""

@@ -95,6 +95,7 @@ def test_every_cause_has_one_row_which_leads_to_the_procedure_of_its_runbook():
     assert sorted(cause for cause, _ in rows) == sorted(set(Cause) - {Cause.HEALTHY, Cause.UNKNOWN})
     for cause, anchor in rows:
         assert cause.runbook in ("", NOTEBOOK_OF[anchor.replace("-", "_")]), cause
+        assert cause.fault in ("", anchor.replace("-", "_")), cause
 
 
 def test_every_procedure_has_a_row_and_says_how_to_confirm_it_what_to_do_and_how_it_ends():

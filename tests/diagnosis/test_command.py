@@ -63,8 +63,9 @@ def test_each_kind_of_store_says_why_its_run_is_down(tmp_path, request, monkeypa
     )
     ended(shop({}), place)
     said = ask("--store", place, "--json")
-    found = json.loads(said.stdout)
+    found, text = json.loads(said.stdout), ask("--store", place).stdout
     assert (said.exit_code, found["cause"], found["runbook"]) == (70, "node failed", "it_starts_again_and_again")
+    assert "docs/failures.md#a-poison-item\nOr open the runbook with: streamweave-lab runbook a_poison_item " in text
     assert (found["findings"][0]["node"], found["findings"][0]["is_over"]) == ("read", False)
     assert "KeyError('price')" in found["findings"][0]["evidence"][0]
 

@@ -14,9 +14,12 @@ import streamweave_lab as sw
 from streamweave_lab.engine.resuming import closed_early
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.catalog import RUNBOOKS
+from streamweave_lab.runbooks.confirming import Examination
 from streamweave_lab.runbooks.diagnosis import Cause, Sight, judge
 from streamweave_lab.runbooks.diagnosis.looking import with_store
+from streamweave_lab.runbooks.diagnosis.spans import lasting_findings
 from streamweave_lab.runbooks.endings import last_ending, process_ends
+from streamweave_lab.runbooks.incident import Incident, Output
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.run_end import RunEnd
 from streamweave_lab.testing.loop import run_virtual
@@ -199,6 +202,102 @@ def test_the_store_of_a_finished_job_tells_what_it_lost_and_is_left_as_it_was(tm
     found = judge(with_store(Sight(NOW), str(tmp_path), None))
     assert [each.cause for each in found.findings] == ["refused items", "finished"]
     assert {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()} == before
+
+
+def orderly(how, count):
+    return tuple(RunEnd(how, started_at=NOW - 20 * n - 10, heard_at=NOW - 20 * n) for n in range(count, 0, -1))
+
+
+def after(sight, ends):
+    """Return the sight of a run that has begun just after these ends."""
+    status = sight.status.model_copy(update={"started_at": NOW - 15, "taken_at": NOW, "uptime": 15})
+    return Sight(NOW, status, recorded_ends=ends)
+
+
+@pytest.mark.parametrize("how", ["suspended", "drained"])
+def test_planned_ends_are_a_loop_only_at_the_sixth_new_start_as_for_the_alert(healthy, how):
+    up = [judge(after(healthy, orderly(how, count))).cause for count in (3, 5, 6)]
+    down = [judge(Sight(NOW, recorded_ends=orderly(how, count))).cause for count in (3, 6, 7)]
+    assert (up, down) == (["healthy", "healthy", "restart loop"], [*["ended on purpose"] * 2, "restart loop"])
+
+
+@pytest.mark.parametrize(("how", "later"), [("killed", "kill loop"), ("suspended", "ended on purpose")])
+def test_a_loop_says_that_the_service_is_down_now(healthy, how, later):
+    ends = orderly(how, 7)
+    assert judge(Sight(NOW, recorded_ends=ends)).findings[0].evidence[0] == "the service is down now"
+    assert "is down" not in str(judge(after(healthy, ends)))
+    assert judge(Sight(NOW + 3600, recorded_ends=ends)).cause == later
+
+
+def test_wrong_results_come_before_a_kill_that_is_over_and_two_shares_are_told_apart():
+    sight = watched(orders(time=lambda n: n - 30 * (40 <= n < 45)) >> tens() >> sw.Count("out"))
+    found = judge(replace(sight, recorded_ends=(RunEnd("killed", heard_at=sight.now - 200),)))
+    assert [(each.cause, each.is_over) for each in found.findings] == [("late items", True), ("killed", True)]
+    assert found.findings[0].evidence[0].endswith("came late in tens while the trouble lasted")
+    assert found.findings[0].evidence[1].startswith("in all, 5 of 12")
+
+
+@pytest.mark.parametrize(("bad", "is_over"), [({113}, True), ({113, 117}, False)])
+def test_one_skipped_item_is_not_going_on(bad, is_over):
+    check = sw.Map("check", lambda n: 1 / (n not in bad))
+    found = judge(watched(orders() >> check >> sw.Count("out"), supervise={"check": "skip"}))
+    assert (found.cause, found.findings[0].is_over, found.is_trouble) == ("refused items", is_over, True)
+
+
+def hanging(at):
+    async def price(n):
+        await asyncio.sleep(1e6 if n == at else 0.01)
+
+    return orders() >> sw.MapAsync("price", price, concurrency=2) >> sw.Count("out")
+
+
+def test_a_node_whose_call_hangs_is_not_also_slow():
+    sight = watched(hanging(20))
+    assert "slow node" in {each.cause for each in lasting_findings(sight)}
+    found = judge(sight)
+    assert [each.cause for each in (*found.findings, *found.hints)] == ["hanging item"]
+    assert "Next runbook: a_call_hangs (in the notebook not_ready)" in str(found)
+
+
+@pytest.mark.parametrize("waited", [8, 60])
+def test_a_hang_that_made_a_suspend_time_out_is_the_root_and_is_over_only_if_the_next_run_works(tmp_path, waited):
+    async def main():
+        run, moments = sw.Graph("shop", hanging(0)).start(store=sw.FolderStore(tmp_path)), []
+        await asyncio.sleep(waited)
+        suspending = asyncio.ensure_future(run.suspend(timeout=30))
+        while not suspending.done():
+            moments.append(run.status())
+            await asyncio.sleep(4)
+        return PastRun(RunEnd("not_suspended", heard_at=-1), run.status(), tuple(moments))
+
+    def restarted(path):
+        sight = watched(path, seconds=15)
+        return judge(replace(sight, past=(hung,), status=sight.status.model_copy(update={"started_at": 1.0})))
+
+    hung = run_virtual(main())
+    down = judge(Sight(100, past=(hung,)))
+    assert [(each.cause, each.is_over) for each in down.findings] == [
+        ("hanging item", False),
+        (Cause.END_TIMED_OUT, False),
+    ]
+    seen = Examination(Incident("127.0.0.1:1"), down, None, Output(0, ""))
+    assert (seen.confirms(Cause.HANGING_ITEM), seen.confirms(Cause.END_TIMED_OUT)) == down.findings
+    again, works = ([(each.cause, each.is_over) for each in restarted(hanging(at)).findings] for at in (0, None))
+    assert again == [("hanging item", False), (Cause.END_TIMED_OUT, True)]
+    assert works == [(Cause.END_TIMED_OUT, True), ("hanging item", True)]
+
+
+@pytest.mark.usefixtures("patient_record")
+def test_a_store_of_another_run_or_graph_is_named_and_left_out(tmp_path, healthy):
+    ended(shop({}), sw.FolderStore(tmp_path))
+    began = sw.read_record(tmp_path).ends[-1].started_at
+    looks = {"own": {"started_at": began}, "run": {}, "graph": {"graph": "till"}}
+    sights = {name: replace(healthy, status=healthy.status.model_copy(update=each)) for name, each in looks.items()}
+    own, run, graph = (with_store(each, str(tmp_path), "shop") for each in sights.values())
+    assert (own.doubts, len(own.recorded_ends), run.recorded_ends, graph.recorded_ends) == ((), 1, (), ())
+    assert "the address and the store are of different runs" in str(judge(run))
+    assert "the address has the graph 'till'" in str(judge(graph))
+    assert "'till'" in with_store(sights["graph"], str(tmp_path), "till").doubts[0]
 
 
 # --- How a process ended ---

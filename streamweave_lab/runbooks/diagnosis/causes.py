@@ -5,28 +5,33 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Self
 
+from streamweave_lab.runbooks.catalog import NOTEBOOK_OF
+
 
 class Cause(StrEnum):
     """A cause. One that can bring about another stands before it, so the first of several is the root."""
 
+    fault: str
+    """Its heading in docs/failures.md, as `streamweave-lab runbook` takes it; empty if there is nothing to do."""
     runbook: str
-    """The notebook to open next; empty if there is nothing to do."""
+    """The notebook of that fault."""
 
-    def __new__(cls, name: str, runbook: str = "") -> Self:
+    def __new__(cls, name: str, fault: str = "") -> Self:
         """Make a member that equals its name."""
         member = str.__new__(cls, name)
-        member._value_, member.runbook = name, runbook
+        member._value_, member.fault = name, fault
+        member.runbook = NOTEBOOK_OF[fault] if fault else ""
         return member
 
     # The process
     DISK_FULL = "disk full", "the_disk_is_full"
     DAMAGED_CHECKPOINT = "damaged checkpoint", "a_damaged_checkpoint"
     START_REFUSED = "start refused", "it_does_not_start"
-    NODE_FAILED = "node failed", "it_starts_again_and_again"
+    NODE_FAILED = "node failed", "a_poison_item"
     KILL_LOOP = "kill loop", "it_starts_again_and_again"
-    KILLED = "killed", "the_service_is_down"
-    RUN_FAILED = "run failed", "the_service_is_down"
-    END_TIMED_OUT = "drain or suspend timed out", "the_service_is_down"
+    KILLED = "killed", "the_process_was_killed"
+    RUN_FAILED = "run failed", "the_process_was_killed"
+    END_TIMED_OUT = "drain or suspend timed out", "a_drain_timed_out"
     RESTART_LOOP = "restart loop", "it_starts_again_and_again"
     FROZEN = "frozen process", "not_ready"
 
@@ -36,24 +41,24 @@ class Cause(StrEnum):
     STORE_LOST = "store lock lost", "the_checkpoint_is_too_old_or_fails"
     STORE_AWAY = "store away", "the_checkpoint_is_too_old_or_fails"
     SHARD_CRASHES = "shard crashes", "a_shard_is_missing"
-    NO_WORKER = "no worker", "a_shard_is_missing"
+    NO_WORKER = "no worker", "the_quorum_is_lost"
     SHARD_MISSING = "missing shard", "a_shard_is_missing"
 
     # What keeps items from moving
     BLOCKED_LOOP = "blocked loop", "not_ready"
     PAUSED = "paused", "not_ready"
     SERVER_AWAY = "server away", "the_broker_is_away"
-    HANGING_ITEM = "hanging item", "not_ready"
+    HANGING_ITEM = "hanging item", "a_call_hangs"
     STUCK = "edges wait for each other", "not_ready"
     CHECKPOINT_FAILS = "checkpoint fails", "the_checkpoint_is_too_old_or_fails"
     NODE_STOPPED = "node stopped", "items_are_lost"
     NODE_RESTARTS = "node restarts", "items_are_lost"
     FUTURE_TIME = "time in the future", "the_frontier_stands_still"
     QUIET_SPLIT = "quiet split", "the_frontier_stands_still"
-    SILENT_SOURCE = "silent source", "the_frontier_stands_still"
+    SILENT_SOURCE = "silent source", "a_source_is_silent"
     SAME_TIME = "same time", "the_frontier_stands_still"
     SLOW_NODE = "slow node", "backpressure"
-    LAG_GROWS = "growing lag", "backpressure"
+    LAG_GROWS = "growing lag", "the_lag_grows"
     CONFIG_SKEW = "configuration skew", "shards_have_different_configurations"
     CHECKPOINT_OLD = "checkpoint too old", "the_checkpoint_is_too_old_or_fails"
     STARTING = "starting", "not_ready"
@@ -72,8 +77,8 @@ class Cause(StrEnum):
 
     # The rest
     RELOAD_REFUSED = "reload refused", "a_reload_was_refused"
-    WORKER_LOST = "worker lost", "add_a_worker"
-    ENDED = "ended on purpose", "the_service_is_down"
+    WORKER_LOST = "worker lost", "a_worker_has_died"
+    ENDED = "ended on purpose", "the_process_was_killed"
     TOKEN_REFUSED = "token refused", "commands_cannot_reach_the_run"
     UNREACHABLE = "unreachable", "commands_cannot_reach_the_run"
     METRICS_FOLDED = "metrics folded", "metrics_are_folded"
@@ -97,6 +102,8 @@ OF_RESULTS = _between(Cause.REFUSED_ITEMS, Cause.DOUBTFUL_DATA) | {Cause.FUTURE_
 """The causes whose harm stays when they are over."""
 OF_PROCESSES = _between(Cause.DISK_FULL, Cause.RESTART_LOOP) | {Cause.WORKER_LOST}
 """The causes that a supervisor may have repaired before anybody looks. They are still named for a while."""
+REPAIRED = OF_PROCESSES - {Cause.DISK_FULL, Cause.DAMAGED_CHECKPOINT, Cause.END_TIMED_OUT}
+"""The causes that leave no harm of their own when they are over."""
 CHANGES = _between(Cause.NEW_CODE, Cause.WENT_BACK)
 """What somebody has done. It is neither going on nor over."""
 HARMLESS = frozenset({Cause.HEALTHY, Cause.FINISHED, Cause.ENDED})

@@ -87,6 +87,8 @@ def _finding(sight: Sight, run: PastRun, node: NodeStatus, counter: _Counter, ri
     count = rise.last.hit - rise.before.hit
     taken = max(count, rise.last.taken - rise.before.taken)
     said = f"{count:,} of {how_many(taken, 'item')} ({100 * count / taken:.3g} %) {counter.said} in {node.name}"
+    if counter.cause is Cause.LATE_ITEMS:  # the advice that follows has another share
+        said += " while the trouble lasted"
     if rise.before.hit:
         said += f", after {rise.before.hit:,} earlier ones"
     losses = [each for each in losses_of_node(node.name, node.dropped, node.dropped_by) if each.cause in counter.losses]
@@ -107,7 +109,7 @@ def _details(status: Status, node: NodeStatus, cause: Cause) -> list[str]:
     if cause is Cause.REFUSED_ITEMS:
         return [str(each) for each in node.refusals[:3]]
     if cause is Cause.LATE_ITEMS:
-        return [each.sentence for each in all_lateness(status) if each.node == node.name]
+        return [f"in all, {each.sentence}" for each in all_lateness(status) if each.node == node.name]
     return []
 
 
@@ -131,6 +133,7 @@ def _rise(sight: Sight, run: PastRun, name: str, count: Callable[[NodeStatus], i
         steps.insert(0, (_Reading(run.last.started_at or 0.0, 0, 0), readings[0]))
     if not steps:
         return None
+    is_single = sum(after.hit - before.hit for before, after in steps) == 1
     if len(steps) > 1 and steps[0][0].taken == 0 and steps[0][1] is readings[0]:
         steps = steps[1:]  # that share may be of weeks, and would hide what happens now
     (before, first), last, end = steps[0], steps[-1][1], readings[-1]
@@ -138,6 +141,8 @@ def _rise(sight: Sight, run: PastRun, name: str, count: Callable[[NodeStatus], i
     usual_seconds = max((later[1].at - earlier[1].at for earlier, later in pairwise(steps)), default=0.0)
     has_passed_enough = end.taken - last.taken >= min(_USUAL_GAPS * max(1.0, usual_items), 5 / _FEW)
     has_stopped = has_passed_enough and end.at - last.at >= max(sight.patience, 2 * usual_seconds)
+    if is_single and end.taken - before.taken > _USUAL_GAPS:  # one among others is an event, and does not go on
+        has_stopped = True
     return _Rise(before, last, end, first.at, has_stopped)
 
 

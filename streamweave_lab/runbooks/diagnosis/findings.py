@@ -28,6 +28,8 @@ class Finding:
     """Whether it touches so few items that any other finding comes first."""
     is_hint: bool = False
     """Whether it is only worth knowing: a healthy run may have it too."""
+    explains: Cause | None = None
+    """The end of a process that it has brought about."""
 
     @property
     def runbook(self) -> str:
@@ -89,6 +91,7 @@ class Diagnosis:
         """Return all of it as plain values."""
         return {
             "cause": self.cause,
+            "fault": self.cause.fault or None,
             "runbook": self.runbook or None,
             "graph": self.graph or None,
             "is_trouble": self.is_trouble,
@@ -105,7 +108,7 @@ class Diagnosis:
         name = f"{self.graph}: " if self.graph else ""
         yield f"{name}{self.findings[0] if self.findings else self.cause}"
         if self.runbook:
-            yield f"Next runbook: {self.runbook}"
+            yield f"Next runbook: {_runbook_of(self.cause)}"
         sections = {
             "Further findings": [*map(_with_runbook, self.findings[1:])],
             "Hints": [*map(_with_runbook, self.hints)],
@@ -119,9 +122,17 @@ class Diagnosis:
 
 
 def _with_runbook(finding: Finding) -> str:
-    return f"{finding}\n  runbook: {finding.runbook}" if finding.runbook else str(finding)
+    return f"{finding}\n  runbook: {_runbook_of(finding.cause)}" if finding.runbook else str(finding)
+
+
+def _runbook_of(cause: Cause) -> str:
+    return cause.fault if cause.fault == cause.runbook else f"{cause.fault} (in the notebook {cause.runbook})"
 
 
 def _as_json(finding: Finding) -> dict[str, Any]:
     fields = {name: value for name, value in asdict(finding).items() if name not in ("is_minor", "is_hint")}
-    return fields | {"is_over": finding.is_over, "runbook": finding.runbook or None}
+    return fields | {
+        "is_over": finding.is_over,
+        "fault": finding.cause.fault or None,
+        "runbook": finding.runbook or None,
+    }

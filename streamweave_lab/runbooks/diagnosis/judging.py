@@ -6,10 +6,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from math import inf
 
-from streamweave_lab.runbooks.diagnosis.causes import OF_PROCESSES, OF_RESULTS, Cause
+from streamweave_lab.runbooks.diagnosis.causes import OF_PROCESSES, OF_RESULTS, REPAIRED, Cause
 from streamweave_lab.runbooks.diagnosis.counts import counted_findings
 from streamweave_lab.runbooks.diagnosis.events import event_findings
 from streamweave_lab.runbooks.diagnosis.findings import Diagnosis, Finding
+from streamweave_lab.runbooks.diagnosis.hangs import with_hangs_as_roots
 from streamweave_lab.runbooks.diagnosis.processes import process_findings
 from streamweave_lab.runbooks.diagnosis.sight import Sight
 from streamweave_lab.runbooks.diagnosis.spans import lasting_findings, silent_sources
@@ -26,7 +27,7 @@ _MOST_HINTS = 8
 
 def judge(sight: Sight) -> Diagnosis:
     """Return the cause that this sight shows; "healthy" if it shows a run without trouble; otherwise "unknown"."""
-    found = _one_of_each(finding for rule in _RULES for finding in rule(sight))
+    found = with_hangs_as_roots(sight, _one_of_each(finding for rule in _RULES for finding in rule(sight)))
     hints = [replace(each, is_hint=True) for each in found if _is_hint(sight, each)]
     findings = sorted((each for each in found if not _is_hint(sight, each)), key=_rank)
     hints.sort(key=lambda each: -(each.until or sight.now))
@@ -58,13 +59,18 @@ def _is_hint(sight: Sight, finding: Finding) -> bool:
     if finding.cause in OF_RESULTS or finding.cause is Cause.NODE_RESTARTS:
         last_seen = sight.runs[-1].end.heard_at if sight.runs else None
         return (last_seen or sight.now) - finding.until > _DAY
-    return finding.cause not in OF_PROCESSES | {Cause.STORE_LOST} or sight.now - finding.until > _RECENT_SECONDS
+    cause = finding.explains or finding.cause
+    return cause not in OF_PROCESSES | {Cause.STORE_LOST} or sight.now - finding.until > _RECENT_SECONDS
 
 
-def _rank(finding: Finding) -> tuple[bool, bool, bool, int, float]:
-    """Sort what is going on before what is over, a root before its effects, and the earlier of equals first."""
+def _rank(finding: Finding) -> tuple[float, ...]:
+    """Sort what is going on before what is over, harm before none, a root before its effects, and then by age."""
     is_no_trouble = finding.cause is Cause.FINISHED
-    return is_no_trouble, finding.is_over, finding.is_minor, _ORDER[finding.cause], finding.since or 0.0
+    is_repaired = finding.is_over and finding.cause in REPAIRED
+    place = _ORDER[finding.explains or finding.cause]
+    # Once the next run works, the root needs no repair, and what the end has dropped matters more.
+    is_second = finding.is_over if finding.explains else not finding.is_over
+    return is_no_trouble, finding.is_over, is_repaired, finding.is_minor, place, is_second, finding.since or 0.0
 
 
 def _blind_spots(sight: Sight, findings: list[Finding]) -> Iterator[str]:

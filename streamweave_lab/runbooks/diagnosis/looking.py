@@ -13,7 +13,8 @@ from streamweave_lab.http import client, decoding
 from streamweave_lab.http.client import HttpClient, RefusedRequest
 from streamweave_lab.http.remote_run import read_status
 from streamweave_lab.recording.past import PastRun, recent_past_in
-from streamweave_lab.recording.reading import holder_of, read_record
+from streamweave_lab.recording.reading import Record, holder_of, read_record
+from streamweave_lab.recording.recorder import BEHIND_SECONDS
 from streamweave_lab.runbooks.diagnosis.findings import Diagnosis
 from streamweave_lab.runbooks.diagnosis.judging import judge
 from streamweave_lab.runbooks.diagnosis.obstacles import obstacle_of
@@ -99,6 +100,9 @@ def with_store(sight: Sight, place: str, graph: str | None) -> Sight:
         if "://" in place and is_outage(error):
             sight = replace(sight, store_problem=str(error))
         return replace(sight, doubts=(*sight.doubts, f"the store tells nothing: {error}"))
+    if sight.status is not None and (other := _other_run(sight.status, record)):
+        said = f"the store is left out, because the address and the store are of different runs: {other}"
+        return replace(sight, doubts=(*sight.doubts, said))
     past = recent_past_in(record).runs
     sight = _noted(sight, f"the record in {record.where}: {_extent(past)}")
     # The process that answers has the same earlier runs, and more of its own last minutes.
@@ -111,6 +115,20 @@ def with_store(sight: Sight, place: str, graph: str | None) -> Sight:
             with closing(shelf):
                 sight = replace(sight, free_bytes=shelf.free_bytes())
     return sight
+
+
+def _other_run(status: Status, record: Record) -> str:
+    """Return what shows that a record is not that of the run with this Status; nothing if it may be."""
+    if record.graph != status.graph:
+        return f"the address has the graph {status.graph!r}, and {record.where} has {record.graph!r}"
+    if status.started_at is None or status.uptime < BEHIND_SECONDS or record.problems:
+        return ""
+    if any(end.started_at == status.started_at for end in record.ends):
+        return ""
+    return (
+        f"the run at the address began at {instant(int(status.started_at))}, and is not in {record.where}, whose last "
+        f"run {record.ends[-1].sentence}. Give the run's --checkpoint; if this is it, the run writes no record there"
+    )
 
 
 def _damage(store: Store, graph: str) -> str:

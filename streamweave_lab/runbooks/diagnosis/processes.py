@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import takewhile
 
 from streamweave_lab.recording.recorder import BEHIND_SECONDS, IDLE_SECONDS
@@ -17,6 +18,8 @@ from streamweave_lab.status.run_end import RunEnd
 
 LOOP_SECONDS = 1800.0
 """Ends within this time are one loop, as for the alert StreamweaveRestarting."""
+_LOOP_ENDS, _PLANNED_LOOP_ENDS = 3, 6
+"""So many orderly ends are a loop. As for that alert, a few suspends and drains are only upgrades."""
 _CAUSES: dict[Kind, Cause] = {
     "killed": Cause.KILLED,
     "node_failed": Cause.NODE_FAILED,
@@ -43,8 +46,27 @@ def process_findings(sight: Sight) -> Iterator[Finding]:
         yield from _silent_but_alive(sight, last)
     elif sight.is_held and sight.status is None:
         return  # a later process has the store, and its run has not begun
-    elif finding := _ended(_series(sight.ends), until=None):
-        yield finding
+    else:
+        yield from _down(sight)
+
+
+def _down(sight: Sight) -> Iterator[Finding]:
+    """Yield why no run works now."""
+    series = _series(sight.ends)
+    stays_down = sight.now - (series[-1].heard_at or sight.now) > SETTLED_SECONDS
+    # The alert counts starts, and none has followed the last end.
+    is_no_loop = stays_down or (_are_planned(series) and len(series) <= _PLANNED_LOOP_ENDS)
+    if is_no_loop and kind_of(series[-1]) == "planned":
+        series = series[-1:]
+    if (finding := _ended(series, until=None)) is None:
+        return
+    if finding.cause in (Cause.KILL_LOOP, Cause.RESTART_LOOP):
+        finding = replace(finding, evidence=("the service is down now", *finding.evidence))
+    yield finding
+
+
+def _are_planned(series: Sequence[RunEnd]) -> bool:
+    return all(end.how in ("suspended", "drained") for end in series)
 
 
 def _access(sight: Sight) -> Iterator[Finding]:
@@ -130,6 +152,6 @@ def _cause_of(series: Sequence[RunEnd]) -> Cause | None:
             return Cause.DAMAGED_CHECKPOINT
     if cause is Cause.KILLED and len(series) > 1:
         return Cause.KILL_LOOP
-    if cause is Cause.ENDED and len(series) > 2:
+    if cause is Cause.ENDED and len(series) >= (_PLANNED_LOOP_ENDS if _are_planned(series) else _LOOP_ENDS):
         return Cause.RESTART_LOOP
     return Cause.FINISHED if cause is Cause.ENDED and last.how == "finished" else cause
