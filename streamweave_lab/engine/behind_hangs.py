@@ -13,16 +13,21 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.reports import Checkpointed
 
 _LOOK_SECONDS = 0.5
+_CHECKPOINT_SECONDS = 300.0
+"""For so long a requested checkpoint waits in any case: a call that counts as hanging may only be slow."""
 _GOING_ON: set[asyncio.Future[Any]] = set()
 """Work for which nobody waits any more. The event loop holds its tasks only weakly."""
 
 
 async def checkpoint_unless_hanging(run: Execution, taking: Coroutine[Any, Any, Checkpointed]) -> Checkpointed:
     """Return the report of `taking`, or one that names the call for which its barrier waits."""
-    if hangs := run.hangs():
+    is_shard = run.graph._whole is not None  # its coordinator cannot wait long for an answer
+    if is_shard and (hangs := run.hangs()):
         taking.close()
         return Checkpointed(False, problem=str(hangs[0]))
     taken = _go_on(taking)
+    if not is_shard and run.call_watches:
+        await asyncio.wait([taken], timeout=_CHECKPOINT_SECONDS)
     hang = await _first_hang(run, taken)
     return taken.result() if hang is None else Checkpointed(False, problem=str(hang))
 

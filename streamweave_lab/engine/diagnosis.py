@@ -7,7 +7,7 @@ from math import inf
 from typing import NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.core.async_node import SelectiveRunner
+from streamweave_lab.engine.core.async_node import AsyncRunner, SelectiveRunner
 from streamweave_lab.engine.core.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.core import Core
@@ -96,7 +96,8 @@ def diagnose(
             for each, edge in zip(core.channels, edges, strict=True)
         ]
     away = {name for name, server in servers.items() if server.is_reachable is False}
-    bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes if node.slots is None), away)
+    hanging = {each.node.name for each in core.states if isinstance(each, AsyncRunner) and each.calls.hang}
+    bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes if node.slots is None), away, hanging)
     standstill = _standstill(core, splits) if state == "running" else None
     to_drain = work_ahead(workloads(core, recent, None))
     return Diagnosis(nodes, edges, recent, bottleneck, standstill, to_drain, _holding_split(core, splits))

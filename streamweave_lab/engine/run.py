@@ -163,8 +163,8 @@ class LocalRun(OwnRun):
     async def checkpoint(self, *, reason: Reason = "demand") -> Checkpointed:
         """Save the state of the whole graph at one barrier, with the positions of its sources.
 
-        The state is copied on the event loop and written in a thread. If that fails, or a call hangs, the report says
-        why and the run continues.
+        The state is copied on the event loop and written in a thread. If that fails, or still waits for a hanging call
+        after five minutes, the report says why and the run continues.
 
         Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
         """

@@ -92,7 +92,8 @@ def message(event: EventStatus, *, items: bool) -> str:
     """Return the event's message. Without `items` it only names an error, whose text may quote the item."""
     if event.event == "run.previous" and not items:
         return _with_type_only(event)
-    if items or not event.event.startswith("node.") or _quotes_no_item(event.traceback):
+    may_quote = event.event.startswith("node.") and event.event != "node.hanging"
+    if items or not may_quote or _quotes_no_item(event.traceback):
         return event.message
     named = _ERROR.sub(r": \1", _with_type_only(event))
     # After a failed node the log may be all that is left of a service, so the message says how to see more.

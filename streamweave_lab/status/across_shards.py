@@ -9,6 +9,7 @@ from typing import Any
 
 from streamweave_lab.graph.shape import split_port
 from streamweave_lab.status.bottleneck import EdgeUse, NodeUse, find_bottleneck
+from streamweave_lab.status.causes import trouble_of
 from streamweave_lab.status.document import EdgeStatus, HoldingSplit, NodeStatus, Standstill, Status
 from streamweave_lab.status.in_flight import Workload, gain_of, work_ahead
 from streamweave_lab.status.splits import has_items, holding_split
@@ -56,7 +57,9 @@ def diagnosis_of(
         for edge in edges
     ]  # fmt: skip
     away = {each.name for each in nodes if each.is_away}
-    node, edge, sentence = find_bottleneck(node_uses, edge_uses, loads.busiest_loop, away) or (None, None, None)
+    hanging = {each.name for each in nodes if (trouble := trouble_of(each)) and trouble[0] == "hanging item"}
+    found = find_bottleneck(node_uses, edge_uses, loads.busiest_loop, away, hanging)
+    node, edge, sentence = found or (None, None, None)
     sources = {each.name: each for each in nodes if each.role == "source"}
     lowest = _lowest_frontier(sources, shards)
     return {

@@ -55,18 +55,21 @@ class Bottleneck(NamedTuple):
 
 
 def find_bottleneck(
-    nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load: float, away: Container[str] = ()
-) -> Bottleneck | None:
+    nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load: float, away: Container[str] = (),
+    hanging: Container[str] = (),
+) -> Bottleneck | None:  # fmt: skip
     """Return the bottleneck; None if all nodes keep up with their input.
 
     `nodes` are in topological order. `loop_load` is the share of the busiest event loop that they use together.
-    `away` has the nodes that cannot reach their servers.
+    `away` has the nodes that cannot reach their servers, and `hanging` those with a call that hangs.
     """
     if held := next((edge for edge in edges if edge.receiver in away and edge.waited >= _NOTABLY), None):
         return Bottleneck(held.receiver, held.name, f"{held.receiver} is the bottleneck: it cannot reach its server")
     found = _by_use(nodes, edges, loop_load)
     if found is not None and found.node in away:
         return found._replace(sentence=f"{found.node} is the bottleneck: it cannot reach its server")
+    if found is not None and found.node in hanging:
+        return found._replace(sentence=f"{found.node} is the bottleneck: a call hangs")
     return found
 
 

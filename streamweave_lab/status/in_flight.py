@@ -52,6 +52,8 @@ class _Barriers(Protocol):
     @property
     def state(self) -> str: ...
     @property
+    def causes(self) -> tuple[str, ...]: ...
+    @property
     def drain(self) -> DrainStatus | None: ...
     @property
     def awaited(self) -> AwaitedStatus | None: ...
@@ -75,6 +77,8 @@ def waiting_in(status: _Barriers) -> Waiting | None:
         return waiting_drain(status.to_drain, drain.seconds, drain.timeout)
     if awaited is None or awaited.ahead is None or awaited.seconds + awaited.ahead.seconds < NOTABLE_SECONDS:
         return None
+    if "hanging_item" in status.causes:  # the usual speed then says nothing about the wait
+        return Waiting(awaited.ahead, f"{BARRIER_NAMES[awaited.purpose]} waits behind a call that hangs")
     return Waiting(awaited.ahead, _waits(BARRIER_NAMES[awaited.purpose], awaited.ahead))
 
 

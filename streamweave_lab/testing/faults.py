@@ -92,6 +92,7 @@ class Delay(Fault):
     def install(self) -> None:
         """Replace the node's turns."""
         self._replace("step", self._step)
+        self._replace("_should_join", lambda *_: False)  # with larger batches it would hardly be slower
 
     def end(self) -> None:
         """End the pause, too."""

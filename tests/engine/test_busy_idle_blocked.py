@@ -190,7 +190,7 @@ def test_the_bottleneck_is_the_first_node_that_is_not_blocked_below_a_blocked_ch
         graph = Graph(
             "chain", (path >> MapAsync("fetch", lasting(60.0), concurrency=1)).capacity(8192) >> Collect("all")
         )
-        run = await after(graph, 30.0)
+        run = await after(graph, 90.0)  # the first call has shown by now how long they take
         assert run.status().bottleneck == wording("fetch is the bottleneck")
         assert run.status().ready  # slow is not broken
         await run.stop()

@@ -15,8 +15,10 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.engine.core import calls
 from streamweave_lab.errors import CallTimeoutError, GraphError, RunFailedError, StateError
+from streamweave_lab.ops.log_records import message
 from streamweave_lab.status import health
 from streamweave_lab.status.explain import explain
+from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.testing.loop import run_virtual
 from tests.ledger import Ledger, To, numbered
 
@@ -390,5 +392,19 @@ def test_a_change_that_waits_for_a_checkpoint_behind_the_call_is_refused(tmp_pat
         assert (await run.checkpoint()).committed
         await run.stop()
         assert set(run["good"].items) == {1}
+
+    run_virtual(main())
+
+
+def test_the_log_the_bottleneck_and_a_waiting_checkpoint_all_speak_of_the_hang(tmp_path: Path) -> None:
+    async def main() -> None:
+        run = priced(asyncio.Event()).start(Settings(), store=sw.SqliteStore(tmp_path / "a.db"), checkpoint_every=5)
+        await asyncio.sleep(40)
+        status = run.status()
+        await run.stop()
+        (event,) = [each for each in status.events if each.event == "node.hanging"]
+        assert message(event, items=False).startswith("call hangs: a call has not returned")
+        assert status.bottleneck == "call is the bottleneck: a call hangs"
+        assert waiting_in(status).sentence == "a checkpoint waits behind a call that hangs"
 
     run_virtual(main())

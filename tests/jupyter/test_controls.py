@@ -123,8 +123,9 @@ def test_a_reload_is_shown_before_it_is_applied(tmp_path: Path) -> None:
         assert plan == {
             "changes": [{"field": "limit", "old": "20", "new": "30", "live": True}],
             "refused": (),
-            "notes": (),
+            "notes": run.plan_reload().notes,
         }
+        assert plan["notes"][0].startswith("limit: no node takes it")
         assert run.config == Limits(limit=20)
         applied = (await desk.press("reload-apply"))["report"]
         assert (applied["applied"], applied["version"]) == (True, 2)

@@ -155,7 +155,7 @@ def test_a_node_that_hangs_is_named_also_where_there_is_no_event_time_and_no_ful
     late = of(graph, seconds=31.0)
     said = "has waited more than 30 s for the result of an item (1 of 8 in flight)"
     assert the(late, "trouble").sentence == f"fetch {said}"
-    assert the(late, "bottleneck").sentence == f"{early.sentence}; fetch {said}"
+    assert the(late, "bottleneck").sentence == f"fetch is the bottleneck: a call hangs; fetch {said}"
     assert the(late, "bottleneck").facts["trouble"] == "hanging item"
 
 

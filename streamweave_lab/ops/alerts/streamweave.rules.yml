@@ -120,7 +120,7 @@ groups:
           severity: critical
         annotations:
           runbook: streamweave-lab runbook StreamweaveRestarting
-          summary: "The run of {{ $labels.graph_id }} was started again {{ $value }} times within 30 minutes"
+          summary: "The run of {{ $labels.graph_id }} was started again at least {{ $value }} times within 30 minutes"
           description: >-
             It ends soon after each start, because an item makes it fail, its memory runs out, or its event loop does
             not answer. The log of the previous process (`journalctl --unit`, `kubectl logs --previous`) says which. Its

@@ -155,7 +155,7 @@ tests:
           - exp_labels: {severity: critical, instance: "a:1", graph_id: flights}
             exp_annotations:
               runbook: streamweave-lab runbook StreamweaveRestarting
-              summary: The run of flights was started again 3 times within 30 minutes
+              summary: The run of flights was started again at least 3 times within 30 minutes
               description: >-
                 It ends soon after each start, because an item makes it fail, its memory runs out, or its event loop
                 does not answer. The log of the previous process (`journalctl --unit`, `kubectl logs --previous`) says

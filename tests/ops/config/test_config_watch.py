@@ -32,6 +32,9 @@ class Silent(Replay[int]):
     def poll(self, limit):
         return Wait(60)
 
+    def configure(self, config):
+        self.config = config
+
 
 def silent() -> Graph:
     return Graph("silent", Silent("numbers", [1]) >> Map("abs", abs) >> Collect("all"))
