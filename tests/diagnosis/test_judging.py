@@ -244,6 +244,50 @@ def test_one_skipped_item_is_not_going_on(bad, is_over):
     assert (found.cause, found.findings[0].is_over, found.is_trouble) == ("refused items", is_over, True)
 
 
+def test_a_kill_loop_comes_before_one_skipped_item_even_when_it_is_over():
+    sight = watched(orders() >> sw.Map("check", lambda n: 1 / (n - 7)) >> sw.Count("out"), supervise={"check": "skip"})
+    ends = tuple(RunEnd("killed", started_at=-ago - 5, heard_at=-ago) for ago in (30, 20, 10))
+    found = judge(replace(sight, recorded_ends=ends))
+    assert [(each.cause, each.is_over) for each in found.findings] == [("kill loop", True), ("refused items", True)]
+
+
+@pytest.mark.parametrize(
+    ("passes", "over"),
+    [(lambda n: n < 40, [False]), (lambda n: not 20 < n < 90, [True]), (lambda n: n % 50 == 9, [])],
+    ids=["closed", "was closed", "always strict"],
+)
+def test_a_filter_that_suddenly_lets_nothing_pass_is_a_hint(passes, over):
+    found = judge(watched(orders() >> sw.Filter("big", passes) >> sw.Count("out")))
+    assert (found.cause, [each.is_over for each in found.hints if each.node == "big"]) == ("healthy", over)
+
+
+@pytest.mark.parametrize(("back_to", "cause"), [(2, "healthy"), (3, "time in the future")])
+def test_a_trouble_is_only_a_hint_after_going_back_to_a_checkpoint_from_before_it(tmp_path, back_to, cause):
+    async def life(time, **options):
+        graph = sw.Graph(
+            "shop", orders(time=time) >> tens() >> sw.connectors.JSONLinesFile("out", tmp_path / "out.jsonl")
+        )
+        run, moments = graph.start(store=sw.FolderStore(tmp_path / "store"), checkpoint_every=None, **options), []
+        for step in range(12):
+            await asyncio.sleep(5)
+            if step in (1, 8, 10):
+                await run.checkpoint()
+            moments.append(run.status())
+        await run.stop()
+        return PastRun(RunEnd("suspended", heard_at=moments[-1].taken_at), moments[-1], tuple(moments[:-1]))
+
+    async def main():
+        first = await life(lambda n: 4e9 if n == 20 else n)
+        await asyncio.sleep(1)
+        return first, await life(float, resume=back_to)
+
+    runs = run_virtual(main())
+    found = judge(Sight(runs[1].last.taken_at, runs[1].last, runs))
+    assert (found.cause, found.is_trouble) == (cause, cause != "healthy")
+    assert "went back" in {each.cause for each in found.hints}
+    assert ("which is from before this" in str(found)) == (cause == "healthy")
+
+
 def hanging(at):
     async def price(n):
         await asyncio.sleep(1e6 if n == at else 0.01)

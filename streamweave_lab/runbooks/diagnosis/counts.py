@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import NamedTuple
 
 from streamweave_lab.recording.past import PastRun
@@ -21,6 +21,8 @@ _FEW_UNMATCHED = 0.25
 """Many healthy joins have some items without a partner."""
 _USUAL_GAPS = 5
 """A trouble is over when the node has passed so many times the usual number of items between two that it hit."""
+_MANY_GAPS = 30
+"""A filter has closed when it holds back so many times the usual number of items between two that pass."""
 
 
 class _Counter(NamedTuple):
@@ -81,6 +83,27 @@ def counted_findings(sight: Sight) -> Iterator[Finding]:
                     yield _finding(sight, run, node, counter, rise)
             if node.restarts and (rise := _rise(sight, run, node.name, lambda each: each.restarts)):
                 yield _restarts(sight, run, node, rise)
+
+
+def closed_filters(sight: Sight) -> Iterator[Finding]:
+    """Yield a hint for each filter that used to let items pass, and then let none pass. That may be meant."""
+    if (run := sight.live) is None:
+        return
+    for name in (node.name for node in run.last.nodes if node.kind == "Filter"):
+        readings = [
+            _reading(each, name, lambda node: node.items_out.get("out", 0)) for each in (*run.moments, run.last)
+        ]
+        for passed, group in groupby(readings, lambda each: each.hit):
+            same = list(group)
+            first, last = same[0], same[-1]
+            held_back = last.taken - first.taken
+            if passed and last.at - first.at >= sight.patience and held_back >= _MANY_GAPS * first.taken / passed:
+                said = (
+                    f"{name} let none of {held_back:,} items pass, after {passed:,} of the {first.taken:,} before them"
+                )
+                until = None if last is readings[-1] else last.at
+                evidence = (said, "if that is not meant, check whether its input or its condition has changed")
+                yield Finding(Cause.DOUBTFUL_DATA, evidence, name, since=first.at, until=until, is_hint=True)
 
 
 def _finding(sight: Sight, run: PastRun, node: NodeStatus, counter: _Counter, rise: _Rise) -> Finding:

@@ -7,16 +7,17 @@ from dataclasses import replace
 from math import inf
 
 from streamweave_lab.runbooks.diagnosis.causes import OF_PROCESSES, OF_RESULTS, REPAIRED, Cause
-from streamweave_lab.runbooks.diagnosis.counts import counted_findings
+from streamweave_lab.runbooks.diagnosis.counts import closed_filters, counted_findings
 from streamweave_lab.runbooks.diagnosis.events import event_findings
 from streamweave_lab.runbooks.diagnosis.findings import Diagnosis, Finding
 from streamweave_lab.runbooks.diagnosis.hangs import with_hangs_as_roots
 from streamweave_lab.runbooks.diagnosis.processes import process_findings
+from streamweave_lab.runbooks.diagnosis.returns import with_returns
 from streamweave_lab.runbooks.diagnosis.sight import Sight
 from streamweave_lab.runbooks.diagnosis.spans import lasting_findings, silent_sources
 from streamweave_lab.showing import duration
 
-_RULES = (process_findings, lasting_findings, silent_sources, counted_findings, event_findings)
+_RULES = (process_findings, lasting_findings, silent_sources, counted_findings, closed_filters, event_findings)
 _ORDER = {cause: place for place, cause in enumerate(Cause)}
 _RECENT_SECONDS = 600.0
 """For so long a crash that was repaired is still the cause."""
@@ -27,7 +28,8 @@ _MOST_HINTS = 8
 
 def judge(sight: Sight) -> Diagnosis:
     """Return the cause that this sight shows; "healthy" if it shows a run without trouble; otherwise "unknown"."""
-    found = with_hangs_as_roots(sight, _one_of_each(finding for rule in _RULES for finding in rule(sight)))
+    every = with_returns(sight, (finding for rule in _RULES for finding in rule(sight)))
+    found = with_hangs_as_roots(sight, _one_of_each(every))
     hints = [replace(each, is_hint=True) for each in found if _is_hint(sight, each)]
     findings = sorted((each for each in found if not _is_hint(sight, each)), key=_rank)
     hints.sort(key=lambda each: -(each.until or sight.now))
@@ -66,11 +68,17 @@ def _is_hint(sight: Sight, finding: Finding) -> bool:
 def _rank(finding: Finding) -> tuple[float, ...]:
     """Sort what is going on before what is over, harm before none, a root before its effects, and then by age."""
     is_no_trouble = finding.cause is Cause.FINISHED
-    is_repaired = finding.is_over and finding.cause in REPAIRED
     place = _ORDER[finding.explains or finding.cause]
     # Once the next run works, the root needs no repair, and what the end has dropped matters more.
     is_second = finding.is_over if finding.explains else not finding.is_over
-    return is_no_trouble, finding.is_over, is_repaired, finding.is_minor, place, is_second, finding.since or 0.0
+    return is_no_trouble, finding.is_over, _tier(finding), place, is_second, finding.since or 0.0
+
+
+def _tier(finding: Finding) -> int:
+    """Return 0 for the gravest. A loop that is over is graver than a few lost items, but one crash is not."""
+    if not (finding.is_over and finding.cause in REPAIRED):
+        return 2 if finding.is_minor else 0
+    return 1 if finding.cause in (Cause.KILL_LOOP, Cause.RESTART_LOOP) else 3
 
 
 def _blind_spots(sight: Sight, findings: list[Finding]) -> Iterator[str]:

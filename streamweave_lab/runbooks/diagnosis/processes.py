@@ -109,7 +109,7 @@ def _before_this_run(sight: Sight, running: RunEnd) -> Iterator[Finding]:
         return
     lives = [(end.heard_at or 0.0) - (end.started_at or 0.0) for end in series[1:]]
     seen_at = sight.now if sight.is_alive else running.heard_at or 0.0
-    age = seen_at - (running.started_at or seen_at)
+    age = 0.0 if running.started_at is None else seen_at - running.started_at
     is_looping = bool(lives) and age < min(SETTLED_SECONDS, 2 * max(lives) + sight.patience)
     finding = _ended(series, until=None if is_looping else series[-1].heard_at or sight.now)
     if finding is not None and finding.cause not in (Cause.ENDED, Cause.FINISHED):
