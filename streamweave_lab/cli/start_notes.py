@@ -61,7 +61,7 @@ class StartNotes:
         if self._end is not None:
             how = how_told(self._end.event, self._end.cause)
             if how == "failed" and not self._has_started:
-                self._log("run.refused", "error", self._end.message)
+                self._log("run.refused", "error", as_cli_options(self._end.message))
             self._conclude("refused" if how == "failed" else how, self._failure or self._end.message)
         elif isinstance(error, EndedBySignal):
             self._log("run.stopped", "info", "a signal came before the run began", cause="not_begun")
