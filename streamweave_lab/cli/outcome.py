@@ -35,7 +35,7 @@ def exit_code(status: Status, *, to_end: bool = False) -> Exit:
         return Exit.DROPPED
     if how == "not_suspended" or (status.checkpoint is not None and status.checkpoint.problem):
         return Exit.FAILED
-    if how == "timed_out":  # a worker that does not answer cannot say what it has dropped
+    if how == "timed_out" and status.cluster is not None:  # a silent worker cannot say what it has dropped
         return Exit.DROPPED
     return Exit.TRY_AGAIN if to_end and how != "finished" else Exit.DRAINED
 

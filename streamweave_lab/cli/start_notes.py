@@ -96,6 +96,7 @@ class StartNotes:
         in_terminal = sys.stderr.isatty() and VARIABLE not in os.environ
         with suppress(ConfigError):  # the command reports a wrong log itself
             if self._place is not None and (log := service_log(self._config, None if in_terminal else sys.stderr)):
+                log._writer.reports_failure = False  # the log of the run does that, once
                 with log:
                     at = SYSTEM_CLOCK.wall()
                     announce(self._graph, EventStatus(at=at, event=event, level=level, message=message, **fields))

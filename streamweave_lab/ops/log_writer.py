@@ -36,7 +36,9 @@ class Writer(Generic[T]):
         self._queue: Queue[T | threading.Event | None] = Queue(room)
         """Records; an Event, to be set when it is reached; None, to end."""
         self._waiting = self._no_room = self._refused = self._reported = 0
-        self._has_failed = self._closed = False
+        self._closed = False
+        self.reports_failure = True
+        """Whether to say so on stderr if the next line cannot be written."""
         self._guard = threading.Lock()
         self._thread = threading.Thread(target=self._work, name=f"streamweave log to {name}", daemon=True)
         self._thread.start()
@@ -106,8 +108,8 @@ class Writer(Generic[T]):
             self._write(record)
         except Exception as error:  # the sink is the user's, and must not harm the run
             self._refused += 1
-            if not self._has_failed:
-                self._has_failed = True
+            if self.reports_failure:
+                self.reports_failure = False
                 write_to_stderr(f"the log to {self._name} fails: {error!r}; lost lines are counted, and runs continue")
             return False
         return True

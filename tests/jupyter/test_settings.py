@@ -70,7 +70,11 @@ def test_a_change_is_applied_undone_refused_rolled_back_and_reported(kind, tmp_p
             assert form["history"][0]["who"].endswith("http" if kind == "remote" else "console")
 
             assert [name for name, *_ in form["history"][0]["changes"]] == ["limit", "tags", "output.path"]
-            assert (await page.ask("settings-restore", version=1, seen=2))["notes"] == []
+            notes = (await page.ask("settings-restore", version=1, seen=2))["notes"]
+            assert [note.partition(",")[0] for note in notes] == [
+                "tags: no node takes it",
+                "output.path: no node takes it",
+            ]
             assert (await page.form())["limit"]["value"] == "50"
 
             wrong = await page.ask("settings-apply", entered={"limit": "nan", "weights": '{"a": "b"}'}, seen=3)
