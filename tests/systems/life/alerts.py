@@ -1,8 +1,8 @@
 """Scrapes the service, and lets promtool judge the scrapes by the deployed rules.
 
 A life of seconds is too short for rules that wait for minutes. So each scrape counts as one interval of the deployed
-Prometheus, however soon it follows the last, and the verdict does not depend on the speed of the machine. The age of a
-checkpoint stays as it really was. Shares of time become too small in this way, so no alert of backpressure can fire.
+Prometheus, however soon it follows the last, and the verdict does not depend on the speed of the machine. A checkpoint
+is old only after a real minute. Shares of time become too small in this way, so no alert of backpressure can fire.
 """
 
 from __future__ import annotations
@@ -44,6 +44,8 @@ class Prometheus:
         except httpx.TransportError:
             text = ""
         self._add("up", bool(text))
+        if not text and self.scrapes in self._excused["StreamweaveUnreachable"]:
+            self.may_fire("StreamweaveUnreachable", 315)  # while it fires, each failed scrape renews keep_firing_for
         values = dict(line.rsplit(" ", 1) for line in text.splitlines() if not line.startswith("#"))
         for series in [each for each in values if each.startswith(_STARTED)]:
             # Before the first checkpoint, the rule takes the age of the run, which must be the real one too.
@@ -78,7 +80,8 @@ class Prometheus:
         if series.startswith(_STARTED):
             self._last_scrapes[value] = self.scrapes
         if series.startswith(_COMMITTED):
-            return round(self.scrapes * self._interval - (time() - value), 3)
+            age = time() - value  # the seconds after a kill of a worker must not be stretched to the rule's minute
+            return round(self.scrapes * self._interval - (age if age > 60 else 0), 3)
         if "_timestamp_seconds" in series:
             return self._first_scrapes.setdefault(value, self.scrapes) * self._interval
         return value
