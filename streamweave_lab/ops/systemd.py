@@ -283,6 +283,7 @@ class NotifySocket:
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self._socket.setblocking(False)
         self._unsent: deque[bytes] = deque(maxlen=100)
+        self._sending = threading.Lock()  # on workers, the end of a reload is reported by another thread
 
     def send(self, *assignments: str) -> None:
         """Send assignments in one message. If the manager has no room now, keep it for later, except WATCHDOG=1."""
@@ -301,8 +302,9 @@ class NotifySocket:
             self._send_kept()
 
     def _send_kept(self) -> None:
-        while self._unsent and self._try_to_send(self._unsent[0]):
-            self._unsent.popleft()
+        with self._sending:
+            while self._unsent and self._try_to_send(self._unsent[0]):
+                self._unsent.popleft()
 
     def _try_to_send(self, message: bytes) -> bool:
         """Return False if the manager has no room now."""

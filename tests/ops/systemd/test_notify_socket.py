@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from threading import Thread
 
 import pytest
 
@@ -78,3 +79,21 @@ def test_a_status_is_one_line_of_a_length_that_systemd_takes(said: str) -> None:
     assert len(line.splitlines()) == 1
     assert len(line.encode()) <= 510
     assert line.startswith("STATUS=")
+
+
+def test_two_threads_that_send_at_once_send_each_message_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    out, sent = NotifySocket("@nobody"), []
+    other = Thread(target=out.send, args=("STATUS=second",))
+
+    def send_while_the_other_does(message: bytes) -> bool:
+        sent.append(message)
+        if len(sent) == 1:
+            other.start()
+            other.join(0.05)
+        return True
+
+    monkeypatch.setattr(out, "_try_to_send", send_while_the_other_does)
+    out.send("READY=1")
+    other.join()
+    out.close()
+    assert sent == [b"READY=1", b"STATUS=second"]
