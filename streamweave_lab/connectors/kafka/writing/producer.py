@@ -131,12 +131,13 @@ class TopicProducer:
         produce, topic, rows, at = self._producer.produce, self._topic, self._rows, self._next
         was_empty = not len(self._producer)
         for at in range(self._next, len(rows)):
-            value, key, headers = (row := rows[at])[:3]
+            row = rows[at]
             try:
-                if headers is None and len(row) == 3:
-                    produce(topic, value, key)
+                if row[-1] is None:  # neither headers nor a time
+                    produce(topic, row[0], row[1])
                 else:
-                    produce(topic, value, key, headers=list(headers or ()), timestamp=next(iter(row[3:]), 0))
+                    value, key, headers, *stamp = row
+                    produce(topic, value, key, headers=list(headers or ()), timestamp=stamp[0] if stamp else 0)
             except BufferError:
                 if at > self._next or not was_empty:
                     break
