@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
+from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic, OffsetSpec
 from ephemeral_port_reserve import reserve
 
 POM = Path(__file__).with_name("kafka.pom.xml")
@@ -177,6 +177,10 @@ class KafkaBroker:
                 cluster = admin.list_topics(topic, timeout=0.5)
                 leaders = [each.leader for found in cluster.topics.values() for each in found.partitions.values()]
                 if cluster.brokers and len(leaders) >= partitions and -1 not in leaders:
+                    # The metadata names a leader before it takes writes, and a retry would change their order.
+                    asked = {TopicPartition(topic, number): OffsetSpec.latest() for number in range(partitions)}
+                    for answer in admin.list_offsets(asked).values() if asked else ():
+                        answer.result(PATIENCE)
                     return
             except KafkaException:
                 pass  # It does not listen yet.

@@ -136,16 +136,15 @@ class TopicProducer:
                 if row[-1] is None:  # neither headers nor a time
                     produce(topic, row[0], row[1])
                 else:
-                    value, key, headers, *stamp = row
-                    produce(topic, value, key, headers=list(headers or ()), timestamp=stamp[0] if stamp else 0)
+                    produce(topic, row[0], row[1], headers=list(row[2] or ()), timestamp=next(iter(row[3:]), 0))
             except BufferError:
                 if at > self._next or not was_empty:
                     break
-                self._failures.append((KafkaError(KafkaError.MSG_SIZE_TOO_LARGE), value, key))  # for the whole queue
+                self._failures.append((KafkaError(KafkaError.MSG_SIZE_TOO_LARGE), *row[:2]))  # for the whole queue
             except KafkaException as error:
                 if error.args[0].name() not in _REFUSALS:
                     raise
-                self._failures.append((error.args[0], value, key))
+                self._failures.append((error.args[0], *row[:2]))
         else:
             at = len(rows)
         has_queued, self._next = at > self._next, at
