@@ -16,7 +16,7 @@ from importlib import import_module
 
 if (getattr(sys.modules["__main__"], "__file__", None) or "").endswith("/streamweave-lab"):
     # The imports below take a while, and a signal that arrives during them must not be lost.
-    import_module("streamweave_lab.cli.early_signals").handle_early_signals()
+    import_module("streamweave_lab.cli.service.early_signals").handle_early_signals()
 
 from typing import TYPE_CHECKING, Any
 
@@ -24,15 +24,15 @@ from streamweave_lab import connectors, errors, operators
 from streamweave_lab.config.model import Config, live
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.completion import complete_nodes as _complete_nodes
+from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.names.expressions import col
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.port import In, Out
 from streamweave_lab.graph.quiet import Quiet
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.graph.supervision import Supervision
 from streamweave_lab.installation import VERSION as _VERSION
-from streamweave_lab.operators.looking.facts import Withheld
+from streamweave_lab.operators.contents.facts import Withheld
 from streamweave_lab.operators.windows.calendar import Calendar
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Sliding, Tumbling
 from streamweave_lab.tracebacks.hooks import shorten_tracebacks as _shorten_tracebacks
@@ -45,17 +45,17 @@ if TYPE_CHECKING:
 
     from streamweave_lab import testing
     from streamweave_lab.actor import acting
-    from streamweave_lab.connectors.base.destination import Destination, Pending, Written
-    from streamweave_lab.connectors.base.destination_sink import DestinationSink
-    from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
-    from streamweave_lab.connectors.base.splits.source import SplitSource
+    from streamweave_lab.connector_base.destination import Destination, Pending, Written
+    from streamweave_lab.connector_base.destination_sink import DestinationSink
+    from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
+    from streamweave_lab.connector_base.splits.source import SplitSource
+    from streamweave_lab.engine.local_run import LocalRun
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.engine.queue import Queue
     from streamweave_lab.engine.registry import runs
-    from streamweave_lab.engine.rehearsal import Rehearsal
-    from streamweave_lab.engine.run import LocalRun
-    from streamweave_lab.http.mounted import Endpoints
-    from streamweave_lab.http.remote_run import RemoteRun
+    from streamweave_lab.engine.resuming.rehearsal import Rehearsal
+    from streamweave_lab.http.client.remote_run import RemoteRun
+    from streamweave_lab.http.server.mounted import Endpoints
     from streamweave_lab.jupyter.opened_record import OpenedRecord
     from streamweave_lab.operators import (
         Assign,
@@ -107,15 +107,15 @@ if TYPE_CHECKING:
         std,
         sum,
     )
-    from streamweave_lab.ops.log_settings import Level, LogSettings, Profile
-    from streamweave_lab.ops.logs import Log
+    from streamweave_lab.ops.logs.logs import Log
+    from streamweave_lab.ops.logs.settings import Level, LogSettings, Profile
     from streamweave_lab.recording.reading import Record, read_record
     from streamweave_lab.state.committing import Committing
-    from streamweave_lab.state.folder_store import FolderStore
-    from streamweave_lab.state.postgres_store import PostgresStore
     from streamweave_lab.state.savepoints import Savepoint, delete_savepoint, list_savepoints
-    from streamweave_lab.state.sqlite_store import SqliteStore
     from streamweave_lab.state.store import Checkpoint, Store
+    from streamweave_lab.state.stores.folder import FolderStore
+    from streamweave_lab.state.stores.postgres.store import PostgresStore
+    from streamweave_lab.state.stores.sqlite import SqliteStore
     from streamweave_lab.status.document import Status
 
 __version__ = _VERSION
@@ -229,27 +229,27 @@ __all__ = [
 
 
 _LATER = {
-    "Chunk": "streamweave_lab.connectors.base.splits.reader",
-    "SplitReader": "streamweave_lab.connectors.base.splits.reader",
-    "SplitSource": "streamweave_lab.connectors.base.splits.source",
+    "Chunk": "streamweave_lab.connector_base.splits.reader",
+    "SplitReader": "streamweave_lab.connector_base.splits.reader",
+    "SplitSource": "streamweave_lab.connector_base.splits.source",
     "Committing": "streamweave_lab.state.committing",
-    "Destination": "streamweave_lab.connectors.base.destination",
-    "DestinationSink": "streamweave_lab.connectors.base.destination_sink",
-    "Endpoints": "streamweave_lab.http.mounted",
-    "FolderStore": "streamweave_lab.state.folder_store",
+    "Destination": "streamweave_lab.connector_base.destination",
+    "DestinationSink": "streamweave_lab.connector_base.destination_sink",
+    "Endpoints": "streamweave_lab.http.server.mounted",
+    "FolderStore": "streamweave_lab.state.stores.folder",
     "OpenedRecord": "streamweave_lab.jupyter.opened_record",
-    "LocalRun": "streamweave_lab.engine.run",
-    "LogSettings": "streamweave_lab.ops.log_settings",
-    "Pending": "streamweave_lab.connectors.base.destination",
-    "PostgresStore": "streamweave_lab.state.postgres_store",
+    "LocalRun": "streamweave_lab.engine.local_run",
+    "LogSettings": "streamweave_lab.ops.logs.settings",
+    "Pending": "streamweave_lab.connector_base.destination",
+    "PostgresStore": "streamweave_lab.state.stores.postgres.store",
     "Queue": "streamweave_lab.engine.queue",
     "Run": "streamweave_lab.engine.protocol",
     "Savepoint": "streamweave_lab.state.savepoints",
     "delete_savepoint": "streamweave_lab.state.savepoints",
     "list_savepoints": "streamweave_lab.state.savepoints",
-    "SqliteStore": "streamweave_lab.state.sqlite_store",
+    "SqliteStore": "streamweave_lab.state.stores.sqlite",
     "Status": "streamweave_lab.status.document",
-    "Written": "streamweave_lab.connectors.base.destination",
+    "Written": "streamweave_lab.connector_base.destination",
     "acting": "streamweave_lab.actor",
     "read_record": "streamweave_lab.recording.reading",
     "runs": "streamweave_lab.engine.registry",
@@ -292,7 +292,7 @@ def attach(url: str, token: str | None = None, **how: Any) -> RemoteRun:
 
     Raises: UnreachableError if no run answers there; NotAllowedError without the right token.
     """
-    from streamweave_lab.http.remote_run import attach
+    from streamweave_lab.http.client.remote_run import attach
 
     return attach(url, token, **how)
 
@@ -334,7 +334,7 @@ def log_to(
     Raises: ValueError for an unknown level or profile; TypeError for an unsuitable sink; OSError if the file cannot be
     opened; MissingExtraError.
     """
-    from streamweave_lab.ops.logs import log_to
+    from streamweave_lab.ops.logs.logs import log_to
 
     return log_to(sink, level, profile=profile, items=items, room=room)
 
@@ -355,8 +355,8 @@ def rehearse(
     Without `checkpoint`, the newest state in `store` is taken, also that of workers. `shards` is the number of shards
     to resume on: 0 for one loop, and by default as many as the state has.
     """
-    from streamweave_lab.engine.given_store import given_store
-    from streamweave_lab.engine.rehearsal import rehearse
+    from streamweave_lab.engine.resuming.rehearsal import rehearse
+    from streamweave_lab.engine.starting.given_store import given_store
 
     store = given_store(store)
     return rehearse(

@@ -18,8 +18,8 @@ from typing import Any
 from uuid import uuid4
 
 import streamweave_lab as sw
+from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connectors import CSVFile, JSONLinesFile, PostgresTable, SQLiteTable
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
 from streamweave_lab.connectors.files.write.file_names import files_by_shard
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 

@@ -10,7 +10,7 @@ from random import Random
 from typing import Any
 
 import streamweave_lab as sw
-from streamweave_lab.engine.virtual_time import VirtualLoop
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.status.explain import explain
 
 SLOW = ("blocking step", "async step", "process step", "source", "sink")

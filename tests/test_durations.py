@@ -14,12 +14,12 @@ import pandas as pd
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.run import ClusterRun
+from streamweave_lab.cluster.cluster_run import ClusterRun
 from streamweave_lab.durations import as_seconds
 from streamweave_lab.errors import GraphError
-from streamweave_lab.http.remote_run import RemoteRun, attach
-from streamweave_lab.http.server import Server
-from streamweave_lab.ops.otel import Export
+from streamweave_lab.http.client.remote_run import RemoteRun, attach
+from streamweave_lab.http.server.server import Server
+from streamweave_lab.ops.metrics.otel import Export
 from streamweave_lab.testing import Drive, drills
 from streamweave_lab.testing.loop import run_virtual
 from tests.promises import commands

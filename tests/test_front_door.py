@@ -5,11 +5,11 @@ import inspect
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.rehearsal import rehearse
-from streamweave_lab.http.server import serve
-from streamweave_lab.ops.config_watch import watch_config
-from streamweave_lab.ops.logs import log_to
-from streamweave_lab.ops.otel import export
+from streamweave_lab.engine.resuming.rehearsal import rehearse
+from streamweave_lab.http.server.server import serve
+from streamweave_lab.ops.config.watch import watch_config
+from streamweave_lab.ops.logs.logs import log_to
+from streamweave_lab.ops.metrics.otel import export
 
 
 @pytest.mark.parametrize(

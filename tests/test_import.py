@@ -5,7 +5,7 @@ import sys
 
 import streamweave_lab as sw
 from streamweave_lab import operators
-from streamweave_lab.state.codec import encode
+from streamweave_lab.state.codec.codec import encode
 
 HEAVY = {"IPython", "anywidget", "bokeh", "dask", "ipywidgets", "msgspec", "numpy", "pandas", "starlette", "uvicorn"}
 
@@ -26,5 +26,5 @@ def test_every_operator_is_found_by_its_name():
 
 def test_a_state_can_hold_a_result_of_an_operator_that_the_program_has_not_used():
     ranking = operators.Ranking("a", (2, 1))
-    code = f"from streamweave_lab.state.codec import decode; print(decode({encode(ranking)!r}))"
+    code = f"from streamweave_lab.state.codec.codec import decode; print(decode({encode(ranking)!r}))"
     assert printed_by(code) == f"{ranking}\n"

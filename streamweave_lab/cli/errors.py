@@ -12,9 +12,9 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import NoReturn
 
-from streamweave_lab.cli.early_signals import EndedBySignal
-from streamweave_lab.cli.outcome import Exit
+from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.output import say
+from streamweave_lab.cli.service.early_signals import EndedBySignal
 from streamweave_lab.cli.streams import OUTPUT, output_lost
 from streamweave_lab.errors import (
     ConfigError,

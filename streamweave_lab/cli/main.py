@@ -82,7 +82,7 @@ class LazyGroup(click.Group):
             return super().invoke(ctx)
 
 
-PACKAGE = "streamweave_lab.cli"
+PACKAGE = "streamweave_lab.cli.commands"
 
 COMMANDS = {
     "quickstart": Entry(f"{PACKAGE}.quickstart:quickstart", "Open JupyterLab on the quickstart notebook."),

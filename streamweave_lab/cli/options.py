@@ -14,7 +14,7 @@ from streamweave_lab.durations import parse_duration
 from streamweave_lab.errors import StateError
 
 if TYPE_CHECKING:
-    from streamweave_lab.http.remote_run import RemoteRun
+    from streamweave_lab.http.client.remote_run import RemoteRun
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -149,7 +149,7 @@ def remote_run(url: str | None, token_file: Path | None, ca: Path | None) -> Rem
 
     Raises: UsageError without a valid address; UnreachableError; NotAllowedError.
     """
-    from streamweave_lab.http.remote_run import attach
+    from streamweave_lab.http.client.remote_run import attach
 
     with _usage_errors():
         return attach(_complete(url), token_file=token_file, verify=ca or True)
@@ -158,8 +158,8 @@ def remote_run(url: str | None, token_file: Path | None, ca: Path | None) -> Rem
 async def get_json(url: str | None, token_file: Path | None, ca: Path | None, path: str) -> Any:
     """Return what the process of that run answers to GET `path`. Raises: as `remote_run`, and RemoteError."""
     from streamweave_lab.errors import RemoteError
-    from streamweave_lab.http import client
-    from streamweave_lab.http.client import HttpClient, RefusedRequest
+    from streamweave_lab.http.client import client
+    from streamweave_lab.http.client.client import HttpClient, RefusedRequest
 
     with _usage_errors():
         http = HttpClient(client.address(_complete(url)), client.bearer(None, token_file), client.trusted(ca or True))
@@ -186,7 +186,7 @@ def _usage_errors() -> Iterator[None]:
 
 
 def _parsed_address(_: click.Context, param: click.Parameter, value: str | None) -> tuple[str, int] | None:
-    from streamweave_lab.cli.service import parse_address
+    from streamweave_lab.cli.service.service import parse_address
 
     try:
         return None if value is None else parse_address(value)

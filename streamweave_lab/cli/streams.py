@@ -13,7 +13,7 @@ from typing import Any
 
 import click
 
-from streamweave_lab.cli.early_signals import TRY_AGAIN, handle_early_signals
+from streamweave_lab.cli.service.early_signals import TRY_AGAIN, handle_early_signals
 
 UNREAD = 128 + getattr(signal, "SIGPIPE", 13)
 """The exit code of a command whose output nobody reads any more, as with other commands."""
@@ -28,7 +28,7 @@ def whole_process() -> Iterator[None]:
     """Run the command inside this block, and end the process with an exit code that also covers lost output."""
     handle_early_signals()
     open_missing_streams()
-    from streamweave_lab.ops.log_sinks import make_stderr_safe
+    from streamweave_lab.ops.logs.sinks import make_stderr_safe
 
     set_encodings()
     make_stderr_safe()

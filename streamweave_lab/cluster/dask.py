@@ -15,7 +15,7 @@ import dask
 from distributed import Client, fire_and_forget, secede
 
 from streamweave_lab.cluster import owner_only  # noqa: F401 - it tells Dask of its addresses
-from streamweave_lab.cluster.local import LocalWorkers
+from streamweave_lab.cluster.local_workers import LocalWorkers
 from streamweave_lab.cluster.messages import PackedJob, pack, unpack
 from streamweave_lab.cluster.worker import PAUSED, run_shard
 from streamweave_lab.errors import ConfigError, RemoteError, UnreachableError

@@ -6,11 +6,11 @@ from bisect import bisect_right
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 
-from streamweave_lab.cluster.blocks import Block
 from streamweave_lab.cluster.exchange import Reading
+from streamweave_lab.cluster.exchange.blocks import Block
 from streamweave_lab.cluster.moving import SavedRun, layout_of
-from streamweave_lab.cluster.shard_writer import Commit, StaleShardError
-from streamweave_lab.cluster.spread import SpreadPlan
+from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.cluster.shard.writer import Commit, StaleShardError
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.state.store import Info
 

@@ -12,19 +12,19 @@ from functools import cache
 from typing import Any, NamedTuple
 from uuid import uuid4
 
+from streamweave_lab.cluster.coordinator.split_progress import Reaches
 from streamweave_lab.cluster.exchange.flow import Assured
-from streamweave_lab.cluster.hot_keys import Summary
-from streamweave_lab.cluster.reaches import Reaches
-from streamweave_lab.cluster.shard_log import Wanted
-from streamweave_lab.cluster.spread import SpreadPlan
+from streamweave_lab.cluster.plan.hot_keys import Summary
+from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.cluster.user_code.gather import UserCode, pack_with_code
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.splits.reach import Reach
+from streamweave_lab.connector_base.splits.reach import Reach
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import GraphError
 from streamweave_lab.installation import VERSION
-from streamweave_lab.state.sqlite_store import SqliteStore
-from streamweave_lab.state.transactional_store import TransactionalStore
+from streamweave_lab.state.stores.database import TransactionalStore
+from streamweave_lab.state.stores.sqlite import SqliteStore
 from streamweave_lab.status.document import EventStatus, Status
 
 

@@ -12,29 +12,29 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from streamweave_lab.cluster.coordinator import Coordinator
+from streamweave_lab.cluster.cluster_run import ClusterRun
+from streamweave_lab.cluster.coordinator.coordinator import Coordinator
+from streamweave_lab.cluster.find_scheduler import Cluster, Scheduler, scheduler_in
 from streamweave_lab.cluster.messages import Job
+from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS, SpreadPlan, plan_spread
 from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.resuming.finding import Wish, outline
-from streamweave_lab.cluster.run import ClusterRun
-from streamweave_lab.cluster.schedulers import Cluster, Scheduler, scheduler_in
-from streamweave_lab.cluster.shard_log import ShardLog
-from streamweave_lab.cluster.spread import DEFAULT_SHARDS, SpreadPlan, plan_spread
+from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
-from streamweave_lab.engine.core.own_state import renew_for_shards
-from streamweave_lab.engine.loop import BEAT_SECONDS
-from streamweave_lab.engine.losses import warn_if_unwatched
-from streamweave_lab.engine.recorded import record_bytes
-from streamweave_lab.engine.resuming import CheckpointOptions
-from streamweave_lab.engine.unseen_failures import show_failure_if_unseen
+from streamweave_lab.engine.core.snapshots.own_state import renew_for_shards
+from streamweave_lab.engine.event_loop import BEAT_SECONDS
+from streamweave_lab.engine.events.recording import record_bytes
+from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
+from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
+from streamweave_lab.engine.resuming.resume import CheckpointOptions
 from streamweave_lab.errors import StateError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.http.attached import background_loop, hook_kernel
+from streamweave_lab.http.client.attached import background_loop, hook_kernel
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
-from streamweave_lab.state.sqlite_store import SqliteStore
-from streamweave_lab.state.transactional_store import TransactionalStore
+from streamweave_lab.state.stores.database import TransactionalStore
+from streamweave_lab.state.stores.sqlite import SqliteStore
 
 
 def start_on_workers(

@@ -7,38 +7,38 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from streamweave_lab.cluster.assured import assured_items
-from streamweave_lab.cluster.blocks import encode_entries
+from streamweave_lab.cluster.coordinator.flow_limits import assured_items
+from streamweave_lab.cluster.coordinator.split_progress import reaches_of
 from streamweave_lab.cluster.exchange import Outgoing, Send, wake_receives
+from streamweave_lab.cluster.exchange.blocks import encode_entries
 from streamweave_lab.cluster.exchange.flow import Assured
-from streamweave_lab.cluster.hot_keys import hot_shards, summaries_of
 from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.moving import is_settled
-from streamweave_lab.cluster.reaches import reaches_of
-from streamweave_lab.cluster.shard_writer import ShardWriter
-from streamweave_lab.cluster.shards import graph_of_shard
-from streamweave_lab.cluster.spread import SpreadPlan, plan_spread
+from streamweave_lab.cluster.plan.hot_keys import hot_shards, summaries_of
+from streamweave_lab.cluster.plan.shard_graph import graph_of_shard
+from streamweave_lab.cluster.plan.spread import SpreadPlan, plan_spread
+from streamweave_lab.cluster.shard.writer import ShardWriter
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.calling_thread import run_here
 from streamweave_lab.engine.core.interfaces import Timer
-from streamweave_lab.engine.core.own_state import renew_for_shards
+from streamweave_lab.engine.core.snapshots.own_state import renew_for_shards
+from streamweave_lab.engine.event_loop import Scheduler, scheduler_of
+from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.loop import Scheduler, scheduler_of
-from streamweave_lab.engine.losses import warn_if_unwatched
-from streamweave_lab.engine.parts import Resume
-from streamweave_lab.engine.run import LocalRun
-from streamweave_lab.engine.start import open_shard
+from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
+from streamweave_lab.engine.starting.calling_thread import run_here
+from streamweave_lab.engine.starting.run_to_end import raise_failure
+from streamweave_lab.engine.starting.start import open_shard
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.engine.step import Gate
-from streamweave_lab.engine.to_end import raise_failure
-from streamweave_lab.engine.virtual_time import VirtualLoop
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.operators.tabular import from_run
-from streamweave_lab.status.combined import combine, sum_counts
+from streamweave_lab.operators.values.tabular import from_run
+from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.explain import Explained, explain
 from streamweave_lab.status.lateness.advice import lateness_in
 from streamweave_lab.status.lateness.answer import Lateness
-from streamweave_lab.status.trouble import trouble_of
+from streamweave_lab.status.shards.combined import combine, sum_counts
 
 _BATCH = 256
 _COMMIT_SECONDS = 0.5

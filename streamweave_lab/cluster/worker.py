@@ -16,21 +16,21 @@ from functools import cache
 from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.block_reader import BlockReader
-from streamweave_lab.cluster.hosted_shard import HostedShard
+from streamweave_lab.cluster.exchange.block_reader import BlockReader
 from streamweave_lab.cluster.messages import Admission, Job, Orders, PackedJob, WorkerAnswer, machine, unpack
-from streamweave_lab.cluster.pacing.pacer import Pacer
 from streamweave_lab.cluster.resuming.finding import is_damaged
-from streamweave_lab.cluster.shard_config import until_acknowledged
-from streamweave_lab.cluster.shard_log import ShardLog
+from streamweave_lab.cluster.shard.config import until_acknowledged
+from streamweave_lab.cluster.shard.hosted_shard import HostedShard
+from streamweave_lab.cluster.shard.pacing.pacer import Pacer
+from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.cluster.user_code.load import SentModules, other_installation
-from streamweave_lab.engine.events import KEPT
+from streamweave_lab.engine.events.event_log import KEPT
+from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.profiling.sources import SENT
-from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import IllegalMoveError, user_failure
 from streamweave_lab.showing import show_error
-from streamweave_lab.status.combined import RECEIVE, SEND
 from streamweave_lab.status.document import EventStatus
+from streamweave_lab.status.shards.combined import RECEIVE, SEND
 
 _OF_COORDINATOR = ("run.", "config.", "checkpoint.", "node.failed")
 """The coordinator reports these events once for the whole graph."""

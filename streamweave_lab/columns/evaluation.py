@@ -12,9 +12,16 @@ import pyarrow as pa
 
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.vector import EXACT, Array, Vector, largest, microseconds_of, vector_of
-from streamweave_lab.graph.event_time import from_iso
-from streamweave_lab.graph.names.expressions import Expression
-from streamweave_lab.graph.names.on_rows import ARITHMETIC, BITS, COMPARISONS, is_condition, of_one_value, of_two_values
+from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.on_rows import (
+    ARITHMETIC,
+    BITS,
+    COMPARISONS,
+    is_condition,
+    of_one_value,
+    of_two_values,
+)
+from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.values.calculating import rounded
 from streamweave_lab.graph.values.comparing import truth_of

@@ -11,7 +11,7 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of
 from streamweave_lab.columns.vector import Array, Vector, distinct_of
-from streamweave_lab.graph.names.expressions import Expression
+from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.on_columns import NeedsRows
 
 _SPARSE = 8

@@ -15,7 +15,7 @@ from streamweave_lab.columns.batch import BLOCK_ROWS, Columns
 from streamweave_lab.columns.derived import DerivedBlock, names_in
 from streamweave_lab.columns.groups import by_code_and_key
 from streamweave_lab.columns.vector import Array, Vector, vector_of
-from streamweave_lab.graph.names.expressions import Expression
+from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.values.equality import join_key
 

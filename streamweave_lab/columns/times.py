@@ -13,7 +13,7 @@ from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of
 from streamweave_lab.columns.vector import EXACT, Array, Vector, distinct_of, largest, taken
 from streamweave_lab.graph.batch import BehindTime
-from streamweave_lab.graph.names.times import named_time_of
+from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.on_columns import NeedsRows
 
 _EPOCH = datetime(1970, 1, 1)

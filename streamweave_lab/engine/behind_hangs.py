@@ -7,8 +7,8 @@ from collections.abc import Coroutine
 from contextlib import AsyncExitStack
 from typing import Any
 
-from streamweave_lab.engine.core.calls import Hang
 from streamweave_lab.engine.core.interfaces import BarrierMet
+from streamweave_lab.engine.core.runners.pending_calls import Hang
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.reports import Checkpointed
 

@@ -8,14 +8,14 @@ from math import inf
 from typing import Generic, TypeVar
 
 from streamweave_lab.actor import ACTING
-from streamweave_lab.engine.core.node import NodeRunner
-from streamweave_lab.engine.core.source import SourceRunner
-from streamweave_lab.engine.diagnosis import diagnose
+from streamweave_lab.engine.core.runners.node import NodeRunner
+from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State, busy_nodes
+from streamweave_lab.engine.readings.diagnosis import diagnose
 from streamweave_lab.engine.reports import Checkpointed, Drained
 from streamweave_lab.graph.node import Sink
-from streamweave_lab.status.in_flight import waiting_drain
+from streamweave_lab.status.diagnosis.in_flight import waiting_drain
 from streamweave_lab.status.losses import (
     losses_text,
 )

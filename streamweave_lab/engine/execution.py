@@ -13,12 +13,7 @@ from weakref import finalize, proxy, ref
 from streamweave_lab.clock import Clock
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.engine.abandoned import progress, say, told_where
-from streamweave_lab.engine.changed import OLD_RESULTS, say_under_the_cell, what_changed, what_is_new
-from streamweave_lab.engine.core.async_node import AsyncRunner
-from streamweave_lab.engine.core.calls import Hang
-from streamweave_lab.engine.core.core import Core
-from streamweave_lab.engine.core.error_kinds import kind_of_error
+from streamweave_lab.engine.core.failures.error_kinds import kind_of_error
 from streamweave_lab.engine.core.interfaces import (
     NO_ITEM,
     AllEnded,
@@ -30,23 +25,28 @@ from streamweave_lab.engine.core.interfaces import (
     Reported,
     RunFailed,
 )  # fmt: skip
-from streamweave_lab.engine.core.node_snapshot import UNSAVED
 from streamweave_lab.engine.core.opening import open_nodes, take_apart
-from streamweave_lab.engine.core.own_state import lost_state_warning, note_first_values, renew
-from streamweave_lab.engine.diagnosis import Estimates
-from streamweave_lab.engine.events import Events
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner
+from streamweave_lab.engine.core.runners.pending_calls import Hang
+from streamweave_lab.engine.core.snapshots.capture import UNSAVED
+from streamweave_lab.engine.core.snapshots.own_state import lost_state_warning, note_first_values, renew
+from streamweave_lab.engine.core.turns import Core
+from streamweave_lab.engine.event_loop import LoopMonitor
+from streamweave_lab.engine.events.abandoned import progress, say, told_where
+from streamweave_lab.engine.events.event_log import Events
+from streamweave_lab.engine.events.recording import Recording
+from streamweave_lab.engine.execution_parts import Draining, Ending, Pausing, Reloads, Resume, Saving, Stored
 from streamweave_lab.engine.lifecycle import Lifecycle, PendingBarrier, Purpose, State, busy_nodes
-from streamweave_lab.engine.loop import LoopMonitor
-from streamweave_lab.engine.losses import read_losses
-from streamweave_lab.engine.outside import Outside
-from streamweave_lab.engine.parts import Draining, Ending, Pausing, Reloads, Resume, Saving, Stored
-from streamweave_lab.engine.peek import Peeks
-from streamweave_lab.engine.progress import ProgressReader
+from streamweave_lab.engine.questions.peek import Peeks
 from streamweave_lab.engine.queue import QueueRunner
-from streamweave_lab.engine.recorded import Recording
+from streamweave_lab.engine.readings.diagnosis import Estimates
+from streamweave_lab.engine.readings.read_losses import read_losses
+from streamweave_lab.engine.readings.read_progress import ProgressReader
+from streamweave_lab.engine.readings.read_servers import Outside
+from streamweave_lab.engine.replacing.succession import Succession
 from streamweave_lab.engine.reports import Checkpointed
-from streamweave_lab.engine.start_steps import gaps_of
-from streamweave_lab.engine.succession import Succession
+from streamweave_lab.engine.resuming.describe_changes import OLD_RESULTS, say_under_the_cell, what_changed, what_is_new
+from streamweave_lab.engine.starting.begin_sinks import gaps_of
 from streamweave_lab.errors import (
     AbandonedError,
     ConfigError,
@@ -57,7 +57,7 @@ from streamweave_lab.errors import (
 )  # fmt: skip
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.redaction import show_item
+from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.showing import how_many, show, show_text
 from streamweave_lab.status.document import EndCause
 from streamweave_lab.status.losses import (

@@ -9,7 +9,7 @@ from threading import RLock
 from typing import Literal
 
 from streamweave_lab.engine.core.interfaces import BUSY
-from streamweave_lab.engine.core.node import NodeRunner
+from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.errors import IllegalMoveError
 
 

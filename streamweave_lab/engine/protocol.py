@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, get_args, runtime_chec
 
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.durations import Duration
+from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
-from streamweave_lab.engine.tap import Tapped
 from streamweave_lab.status.document import EventStatus, Status
 
 if TYPE_CHECKING:

@@ -12,12 +12,12 @@ from typing import Any, TypeVar
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
-from streamweave_lab.engine.core.source import SourceRunner
-from streamweave_lab.engine.inbox import Inbox, Lane
+from streamweave_lab.engine.core.runners.source import SourceRunner
+from streamweave_lab.engine.queue_inbox import Inbox, Lane
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Barrier
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone, time_function
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_after
 from streamweave_lab.showing import how_many, show
 
@@ -199,7 +199,7 @@ def join_queues(
 
 
 def _can_be_saved(items: list[Any]) -> bool:
-    from streamweave_lab.state.codec import encode  # only runs with a store need it
+    from streamweave_lab.state.codec.codec import encode  # only runs with a store need it
 
     try:
         encode(items)

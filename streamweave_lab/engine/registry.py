@@ -12,11 +12,11 @@ from typing import cast
 from weakref import ref
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.abandoned import progress, say, set_exit_code
-from streamweave_lab.engine.own_run import OwnRun
-from streamweave_lab.engine.record import EndedRun
-from streamweave_lab.engine.run import LocalRun
-from streamweave_lab.engine.succession import LeftState
+from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.ended_run import EndedRun
+from streamweave_lab.engine.events.abandoned import progress, say, set_exit_code
+from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.replacing.succession import LeftState
 from streamweave_lab.errors import AbandonedError
 from streamweave_lab.recording.writer import wait_for_last_writes
 

@@ -8,18 +8,18 @@ from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from math import inf
 
-from streamweave_lab.engine.core.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.batch_size import LARGEST_BATCH
-from streamweave_lab.engine.core.core import Core
+from streamweave_lab.engine.core.failures.interrupts import guarded
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE, Activity, Timer
-from streamweave_lab.engine.core.interrupts import guarded
-from streamweave_lab.engine.core.paced_source import PacedAsyncRunner
-from streamweave_lab.engine.core.source import SourceRunner
-from streamweave_lab.engine.events import reading
+from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.runners.paced_source import PacedAsyncRunner
+from streamweave_lab.engine.core.runners.source import SourceRunner
+from streamweave_lab.engine.core.turns import Core
+from streamweave_lab.engine.event_loop import KERNEL_TURNS_BETWEEN, SLICE_SECONDS
+from streamweave_lab.engine.events.event_log import reading
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.loop import KERNEL_TURNS_BETWEEN, SLICE_SECONDS
-from streamweave_lab.engine.snapshot import document
+from streamweave_lab.engine.readings.build_status import document
 from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.status.document import PauseStatus
 

@@ -10,27 +10,27 @@ from typing import TYPE_CHECKING, Any, Literal, overload
 
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StreamweaveError
-from streamweave_lab.graph.checks import check_drawing, check_start, warn_of_doubts
-from streamweave_lab.graph.functions import check_callback
-from streamweave_lab.graph.names.tracing import field_uses
+from streamweave_lab.graph.checks.structure import check_drawing, check_start, warn_of_doubts
+from streamweave_lab.graph.checks.user_functions import check_callback
+from streamweave_lab.graph.drawing.shape import plain_text, shape_of, size_text
+from streamweave_lab.graph.fields.tracing import field_uses
+from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import OwnNames
 from streamweave_lab.graph.port import ClosedPath
 from streamweave_lab.graph.quiet import Quiet, as_quiet
-from streamweave_lab.graph.redaction import Redact, redact_error, redact_item, show_item
-from streamweave_lab.graph.shape import plain_text, shape_of, size_text
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
 from streamweave_lab.tracebacks.frames import without_own_frames
 
 if TYPE_CHECKING:
-    from streamweave_lab.cluster.run import ClusterRun
-    from streamweave_lab.cluster.schedulers import Cluster
-    from streamweave_lab.cluster.spread import SpreadPlan
+    from streamweave_lab.cluster.cluster_run import ClusterRun
+    from streamweave_lab.cluster.find_scheduler import Cluster
+    from streamweave_lab.cluster.plan.spread import SpreadPlan
     from streamweave_lab.cluster.virtual import ShardedRun
     from streamweave_lab.config.model import Config
-    from streamweave_lab.engine.run import LocalRun
-    from streamweave_lab.graph.mermaid.export import Style
-    from streamweave_lab.graph.mermaid.reader import Registry
+    from streamweave_lab.engine.local_run import LocalRun
+    from streamweave_lab.graph.drawing.mermaid.export import Style
+    from streamweave_lab.graph.drawing.mermaid.reader import Registry
     from streamweave_lab.state.store import Checkpoint, Store
 
 # The engine, the drawing and Mermaid are imported in the methods that need them: a program that only draws a graph, or
@@ -221,15 +221,15 @@ class Graph(OwnNames):
         checkpoint; RunFailedError or ConfigError if a node cannot be opened. A start that is refused leaves the earlier
         run of this name working.
         """
-        from streamweave_lab.engine.given_store import given_store
-        from streamweave_lab.engine.start import start
+        from streamweave_lab.engine.starting.given_store import given_store
+        from streamweave_lab.engine.starting.start import start
 
         checkpoint_every = seconds_if_duration(f"graph {self.name!r}", "checkpoint_every", checkpoint_every)
         check_start(self.name, self, config)
         warn_of_doubts(self.name, self, self.edges)
         store = given_store(store)
         if workers is not None or cluster is not None or shards is not None:
-            from streamweave_lab.cluster.spread import check_numbers
+            from streamweave_lab.cluster.plan.spread import check_numbers
             from streamweave_lab.cluster.start import start_on_workers
 
             check_numbers(workers, shards)
@@ -293,9 +293,9 @@ class Graph(OwnNames):
         Raises: RunFailedError if a node failed; StateError if the run cannot resume from the checkpoint; and what
         `start` raises.
         """
-        from streamweave_lab.engine.given_store import given_store
-        from streamweave_lab.engine.losses import warn_of_losses
-        from streamweave_lab.engine.to_end import run_to_end
+        from streamweave_lab.engine.readings.read_losses import warn_of_losses
+        from streamweave_lab.engine.starting.given_store import given_store
+        from streamweave_lab.engine.starting.run_to_end import run_to_end
 
         check_start(self.name, self, config)
         warn_of_doubts(self.name, self, self.edges)
@@ -329,7 +329,7 @@ class Graph(OwnNames):
 
         Raises: ValueError if `workers` is not a whole number from 1, or `shards` from 1 to 64.
         """
-        from streamweave_lab.cluster.spread import DEFAULT_SHARDS, check_numbers, plan_spread
+        from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS, check_numbers, plan_spread
 
         check_numbers(workers, shards)
         return plan_spread(self, shards or DEFAULT_SHARDS)
@@ -338,7 +338,7 @@ class Graph(OwnNames):
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, str]:
         """Return what Jupyter shows: the HTML image, because it removes inline SVG from notebooks it does not trust."""
-        from streamweave_lab.graph import svg
+        from streamweave_lab.graph.drawing import svg
 
         return {
             "text/plain": str(self),
@@ -349,7 +349,7 @@ class Graph(OwnNames):
 
     def svg(self) -> str:
         """Return a drawing of the graph as an SVG document for light and dark pages. It is the same every time."""
-        from streamweave_lab.graph import svg
+        from streamweave_lab.graph.drawing import svg
 
         return svg.draw_svg(shape_of(self))
 
@@ -360,7 +360,7 @@ class Graph(OwnNames):
 
         Raises: ValueError for another style.
         """
-        from streamweave_lab.graph.mermaid.export import MermaidNotes, to_mermaid
+        from streamweave_lab.graph.drawing.mermaid.export import MermaidNotes, to_mermaid
 
         shape = shape_of(self)
         edges = zip(shape.edges, self.edges, strict=True)
@@ -384,7 +384,7 @@ class Graph(OwnNames):
         Raises: GraphError, with the line, for text that cannot be read, names that are not in the registry, and ports
         that do not exist; and as for any graph.
         """
-        from streamweave_lab.graph.mermaid.reader import paths_of, read_mermaid
+        from streamweave_lab.graph.drawing.mermaid.reader import paths_of, read_mermaid
 
         drawn = read_mermaid(text, name)
         return cls(drawn.shape.name, *paths_of(drawn, registry), supervise=drawn.notes.supervision)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from types import FunctionType
 from typing import Any
 
-from streamweave_lab.graph.name_uses import NameUses
+from streamweave_lab.graph.code.name_uses import NameUses
 from streamweave_lab.typehints import signature_of
 
 FORMER_HOOKS = {"enough": "stop_input", "refuse": "reject", "secure": "make_durable", "takes": "accepts"}

@@ -13,7 +13,9 @@ from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import CallTimeoutError, GraphError, NotRunningError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
-from streamweave_lab.graph.copying import (
+from streamweave_lab.graph.checks.user_functions import ignored_result_error
+from streamweave_lab.graph.declared_ports import DeclaredPorts, attribute_of
+from streamweave_lab.graph.items.copying import (
     CONTAINER_TYPES,
     IMMUTABLE_TYPES,
     REFERENCES_OF_NEW,
@@ -21,8 +23,6 @@ from streamweave_lab.graph.copying import (
     copy_containers,
     learn_array_types,
 )
-from streamweave_lab.graph.declared_ports import DeclaredPorts, attribute_of
-from streamweave_lab.graph.functions import ignored_result_error
 from streamweave_lab.graph.outbox import Outbox
 from streamweave_lab.graph.own_names import keep_apart
 from streamweave_lab.graph.port import I_contra, In, Inlet, O_co, Out, Outlet
@@ -377,7 +377,7 @@ class Node(DeclaredPorts):
     # --- Internal. ---
 
     _arguments: tuple[tuple[Any, ...], dict[str, Any]] = ((), {})
-    """What the node was made with. `graph/types.py` learns item types from the functions among its arguments."""
+    """What the node was made with. `graph/checks/edge_types.py` learns item types from the functions among its arguments."""
 
     _placement: Placement | None = None
     """Where this copy runs, if the graph is divided into shards."""

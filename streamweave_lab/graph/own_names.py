@@ -16,6 +16,7 @@ from functools import lru_cache
 from threading import RLock
 from typing import Any
 
+from streamweave_lab.graph.code.name_uses import NameUses
 from streamweave_lab.graph.first_names import first_names, first_names_of
 from streamweave_lab.graph.later_names import (
     FORMER_HOOKS,
@@ -25,11 +26,10 @@ from streamweave_lab.graph.later_names import (
     is_our_value,
     may_be_ours,
 )
-from streamweave_lab.graph.name_uses import NameUses
 from streamweave_lab.typehints import annotations_of
 
 _PACKAGE = "streamweave_lab."
-_PORT_MODULES = (f"{_PACKAGE}graph.node", f"{_PACKAGE}graph.checks")
+_PORT_MODULES = (f"{_PACKAGE}graph.node", f"{_PACKAGE}graph.checks.structure")
 """These set the ports of a node, and look for their methods, on behalf of the user."""
 _FORMER = {today: former for former, today in FORMER_HOOKS.items()}
 _REPLACED = "_streamweave_replaced"

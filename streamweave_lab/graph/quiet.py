@@ -9,9 +9,9 @@ from datetime import date, datetime, time, timedelta, tzinfo
 
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.checks.zones import find_zone
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
-from streamweave_lab.graph.zones import find_zone
 from streamweave_lab.showing import show
 
 LONGEST_SECONDS = 30 * 60.0

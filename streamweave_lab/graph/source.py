@@ -11,8 +11,8 @@ from typing import Any, Self
 from streamweave_lab.durations import Duration, Seconds, seconds_from_zero, seconds_if_duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Failure
-from streamweave_lab.graph.names.picking import is_named
-from streamweave_lab.graph.names.times import time_function
+from streamweave_lab.graph.fields.picking import is_named
+from streamweave_lab.graph.fields.times import time_function
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import O_co, Out, Outlet
 from streamweave_lab.showing import show
@@ -206,7 +206,9 @@ def written_options(source: Source[Any]) -> dict[str, Any]:
 
 def ahead_of(source: Source[Any]) -> float | None:
     """Return the source's limit on event times in the future, if it has one. Raises: GraphError if it is wrong."""
-    built_in = ("streamweave_lab.connectors.", "streamweave_lab.engine.", "streamweave_lab.operators.")
+    built_in = tuple(
+        f"streamweave_lab.{package}." for package in ("connector_base", "connectors", "engine", "operators")
+    )
     if not source.checks_ahead and not any(cls.__module__.startswith(built_in) for cls in type(source).__mro__):
         return None
     ahead = source.ahead

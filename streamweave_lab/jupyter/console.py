@@ -11,23 +11,23 @@ import traitlets
 
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.edits import edited_nodes
-from streamweave_lab.engine.losses import RUNS_WITH_CONSOLES
-from streamweave_lab.engine.numbers import NumberReader, Numbers
-from streamweave_lab.engine.run import LocalRun
-from streamweave_lab.engine.snapshot import read_counters
+from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.readings.build_status import read_counters
+from streamweave_lab.engine.readings.frame_numbers import NumberReader, Numbers
+from streamweave_lab.engine.readings.read_losses import RUNS_WITH_CONSOLES
+from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
 from streamweave_lab.errors import ConfigError, IllegalMoveError, StreamweaveError
 from streamweave_lab.jupyter import assets, frames
-from streamweave_lab.jupyter.drawer import DrawerService
+from streamweave_lab.jupyter.base_widget import HearingWidget
 from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.findings import USUAL_TIMEOUT
 from streamweave_lab.jupyter.following import fetch_past, next_run, on_successor
 from streamweave_lab.jupyter.frames import text
-from streamweave_lab.jupyter.hearing import HearingWidget
 from streamweave_lab.jupyter.opened_record import OpenedRecord
-from streamweave_lab.jupyter.questions import QuestionService
+from streamweave_lab.jupyter.panels.drawer import DrawerService
+from streamweave_lab.jupyter.panels.questions import QuestionService
+from streamweave_lab.jupyter.panels.settings import Settings
 from streamweave_lab.jupyter.report.service import Reports
-from streamweave_lab.jupyter.settings import Settings
 from streamweave_lab.jupyter.static_view import WIDGET, static_view
 from streamweave_lab.showing import LONGEST_ERROR, show_error, show_text
 from streamweave_lab.status.ending import ENDED
@@ -41,9 +41,9 @@ if TYPE_CHECKING:
     from concurrent.futures import Future
 
     from streamweave_lab.config.diff import Change, Plan
-    from streamweave_lab.engine.counters import Counters
     from streamweave_lab.engine.execution import Execution
     from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.engine.readings.counters import Counters
     from streamweave_lab.status.document import Status
 
 

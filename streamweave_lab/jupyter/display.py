@@ -6,10 +6,10 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 from weakref import WeakKeyDictionary
 
-from streamweave_lab.engine.loop import in_kernel
+from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.shape import size_text
+from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.jupyter.lab.pictures import MARK
 from streamweave_lab.jupyter.static_view import WIDGET, picture, static_view
 

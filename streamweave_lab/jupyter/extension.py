@@ -10,11 +10,11 @@ import asyncio
 import inspect
 from typing import Any, Literal
 
-from streamweave_lab.engine.abandoned import progress, say
-from streamweave_lab.engine.edits import watch_cells
-from streamweave_lab.engine.own_run import OwnRun
+from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.events.abandoned import progress, say
+from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.registry import runs, working
-from streamweave_lab.engine.run import LocalRun
+from streamweave_lab.engine.replacing.notebook_edits import watch_cells
 from streamweave_lab.errors import AbandonedError, IllegalMoveError
 from streamweave_lab.jupyter.lab.kernel import leave_pictures, listen
 from streamweave_lab.jupyter.magics import WeaveMagics, make_matcher

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.engine.counters import Counters
-from streamweave_lab.jupyter.earlier import KeptRun, ShownEnd, add_past, within_limits
+from streamweave_lab.engine.readings.counters import Counters
+from streamweave_lab.jupyter.earlier_runs import KeptRun, ShownEnd, add_past, within_limits
 from streamweave_lab.jupyter.findings import edit_findings
 from streamweave_lab.jupyter.frames import (
     EVENTS_KEPT,
@@ -22,15 +22,15 @@ from streamweave_lab.jupyter.frames import (
     without_clocks,
 )
 from streamweave_lab.jupyter.history import History
-from streamweave_lab.jupyter.shard_rows import Row, ShardNews, settled, shard_rows
+from streamweave_lab.jupyter.panels.shard_rows import Row, ShardNews, settled, shard_rows
+from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.ending import ENDED
-from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.status.progress import ProgressMeter
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from streamweave_lab.engine.numbers import Numbers
+    from streamweave_lab.engine.readings.frame_numbers import Numbers
     from streamweave_lab.recording.past import Past
     from streamweave_lab.status.document import EventStatus, Status
 

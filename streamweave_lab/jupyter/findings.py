@@ -6,8 +6,8 @@ from math import ceil
 from typing import TYPE_CHECKING
 
 from streamweave_lab.showing import duration, how_many
+from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.explain import explain
-from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.status.lag import is_behind, lag_sentence
 
 if TYPE_CHECKING:

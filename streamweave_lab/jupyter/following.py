@@ -6,8 +6,8 @@ import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.engine.recorded import past_of
-from streamweave_lab.engine.run import LocalRun
+from streamweave_lab.engine.events.recording import past_of
+from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.recording.past import Past, recent_past_in
 
 if TYPE_CHECKING:

@@ -14,18 +14,18 @@ from math import ceil, nan
 from struct import Struct
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.engine.counters import Counters
-from streamweave_lab.engine.numbers import NODE_STATES, Numbers, or_nan
+from streamweave_lab.engine.readings.counters import Counters
+from streamweave_lab.engine.readings.frame_numbers import NODE_STATES, Numbers, or_nan
 from streamweave_lab.jupyter.findings import enough_seconds
 from streamweave_lab.showing import show
+from streamweave_lab.status.diagnosis.hot_shards import hot_shard_warnings
+from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ending
-from streamweave_lab.status.hot_shards import hot_shard_warnings
-from streamweave_lab.status.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
 from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.progress import progress_of
-from streamweave_lab.status.shards import shard_troubles
-from streamweave_lab.status.splits import splits_of
+from streamweave_lab.status.shards.problems import shard_troubles
+from streamweave_lab.status.shards.splits import splits_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

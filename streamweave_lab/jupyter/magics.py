@@ -18,21 +18,21 @@ from IPython.core.magic import Magics, line_magic, magics_class
 
 from streamweave_lab.actor import acting
 from streamweave_lab.durations import parse_duration
-from streamweave_lab.engine.own_run import OwnRun
+from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.registry import runs
-from streamweave_lab.engine.run import LocalRun
 from streamweave_lab.errors import StreamweaveError
-from streamweave_lab.http.attached import attached
+from streamweave_lab.http.client.attached import attached
 from streamweave_lab.jupyter.findings import USUAL_TIMEOUT, drain_warning, findings, marks
 from streamweave_lab.showing import how_many, printable, printable_line
 from streamweave_lab.state.savepoints import check_name
 from streamweave_lab.status.document import NodeStatus, Status, shards_text
 from streamweave_lab.status.ending import ENDED, ended_text
 from streamweave_lab.status.explain import Explained
-from streamweave_lab.status.shards import shard_troubles
+from streamweave_lab.status.shards.problems import shard_troubles
 
 if TYPE_CHECKING:
-    from streamweave_lab.http.attached import AttachedRun
+    from streamweave_lab.http.client.attached import AttachedRun
 
 NO_RUN = "there is no run in this kernel; start one with graph.start()"
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any
 
-from streamweave_lab.engine.loop import in_kernel
+from streamweave_lab.engine.event_loop import in_kernel
 
 _HEARS_DURING_AWAIT = (7, 4)
 """The first version that hands on the messages of widgets while a cell awaits."""

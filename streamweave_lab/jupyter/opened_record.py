@@ -15,7 +15,7 @@ from streamweave_lab.jupyter.report.markup import tag
 from streamweave_lab.jupyter.report.page import FEEDS, write_report
 from streamweave_lab.recording.past import past_in
 from streamweave_lab.recording.reading import Record, RecordedRun, index_of_run, read_record
-from streamweave_lab.status.causes import Explanation
+from streamweave_lab.status.diagnosis.causes import Explanation
 from streamweave_lab.status.explain import Explained, explain
 
 if TYPE_CHECKING:

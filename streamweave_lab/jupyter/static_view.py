@@ -6,8 +6,8 @@ from dataclasses import replace
 from html import escape
 from typing import TYPE_CHECKING
 
-from streamweave_lab.graph.shape import EdgeShape, GraphShape, NodeShape
-from streamweave_lab.graph.svg import GraphLook, NodeLook, Tone, draw_html_image
+from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
+from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, Tone, draw_html_image
 from streamweave_lab.jupyter.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.document import shards_text

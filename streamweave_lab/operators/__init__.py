@@ -3,28 +3,28 @@
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.operators.replay import Replay
+from streamweave_lab.operators.replay.replay import Replay
 
 if TYPE_CHECKING:
-    from streamweave_lab.operators.batches import Batches
-    from streamweave_lab.operators.combine_latest import CombineLatest
-    from streamweave_lab.operators.enrich import Enrich
-    from streamweave_lab.operators.join import IntervalJoin, WindowJoin
-    from streamweave_lab.operators.keyed_step import KeyedStep, Timer
+    from streamweave_lab.operators.clocked.batches import Batches
+    from streamweave_lab.operators.clocked.delay import Delay
+    from streamweave_lab.operators.clocked.retry import Retry
+    from streamweave_lab.operators.clocked.throttle import Debounce, Throttle
+    from streamweave_lab.operators.combining.combine_latest import CombineLatest
+    from streamweave_lab.operators.combining.enrich import Enrich
+    from streamweave_lab.operators.combining.join import IntervalJoin, WindowJoin
+    from streamweave_lab.operators.combining.merge import Merge, Zip
+    from streamweave_lab.operators.keyed.keyed_step import KeyedStep, Timer
+    from streamweave_lab.operators.keyed.per_key import PerKey
     from streamweave_lab.operators.map import Filter, FlatMap, Map, MapAsync
-    from streamweave_lab.operators.merge import Merge, Zip
-    from streamweave_lab.operators.per_key import PerKey
     from streamweave_lab.operators.reduce import Ranking, Reduce, TopK
     from streamweave_lab.operators.reshaping.assign import Assign
     from streamweave_lab.operators.reshaping.lookup import Lookup
     from streamweave_lab.operators.reshaping.select import Select
-    from streamweave_lab.operators.retry import Retry
     from streamweave_lab.operators.route import Iterate, Route
     from streamweave_lab.operators.sinks import Collect, Count, ForEach, Latest
     from streamweave_lab.operators.take import Deduplicate, Sample, Take
-    from streamweave_lab.operators.throttle import Debounce, Throttle
-    from streamweave_lab.operators.waiting import Delay
-    from streamweave_lab.operators.windows.folds import (
+    from streamweave_lab.operators.windows.folds.folds import (
         Fold,
         WindowResult,
         count,
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
         std,
         sum,  # noqa: A004 - read as sw.sum
     )
-    from streamweave_lab.operators.windows.quantiles import quantiles
+    from streamweave_lab.operators.windows.folds.quantiles import quantiles
     from streamweave_lab.operators.windows.window import Window
     from streamweave_lab.operators.windows.window_state import Pane
 
@@ -99,25 +99,25 @@ __all__ = [
 ]
 
 _FILES = {
-    "batches": ("Batches",),
-    "combine_latest": ("CombineLatest",),
-    "enrich": ("Enrich",),
-    "join": ("IntervalJoin", "WindowJoin"),
-    "keyed_step": ("KeyedStep", "Timer"),
+    "clocked.batches": ("Batches",),
+    "combining.combine_latest": ("CombineLatest",),
+    "combining.enrich": ("Enrich",),
+    "combining.join": ("IntervalJoin", "WindowJoin"),
+    "keyed.keyed_step": ("KeyedStep", "Timer"),
     "map": ("Filter", "FlatMap", "Map", "MapAsync"),
-    "merge": ("Merge", "Zip"),
-    "per_key": ("PerKey",),
+    "combining.merge": ("Merge", "Zip"),
+    "keyed.per_key": ("PerKey",),
     "reduce": ("Ranking", "Reduce", "TopK"),
-    "retry": ("Retry",),
+    "clocked.retry": ("Retry",),
     "route": ("Iterate", "Route"),
     "reshaping.assign": ("Assign",),
     "reshaping.lookup": ("Lookup",),
     "reshaping.select": ("Select",),
     "sinks": ("Collect", "Count", "ForEach", "Latest"),
     "take": ("Deduplicate", "Sample", "Take"),
-    "throttle": ("Debounce", "Throttle"),
-    "waiting": ("Delay",),
-    "windows.folds": (
+    "clocked.throttle": ("Debounce", "Throttle"),
+    "clocked.delay": ("Delay",),
+    "windows.folds.folds": (
         "Fold",
         "WindowResult",
         "count",
@@ -133,7 +133,7 @@ _FILES = {
         "std",
         "sum",
     ),
-    "windows.quantiles": ("quantiles",),
+    "windows.folds.quantiles": ("quantiles",),
     "windows.window": ("Window",),
     "windows.window_state": ("Pane",),
 }

@@ -15,13 +15,13 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, MissingExtraError, user_failure
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.functions import not_awaited_error
-from streamweave_lab.graph.names.picking import Names, expression_of, predicate_of
+from streamweave_lab.graph.checks.user_functions import not_awaited_error
+from streamweave_lab.graph.fields.picking import Names, expression_of, predicate_of
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra, O_co, T
-from streamweave_lab.operators.function import C, Failed, FunctionNode
-from streamweave_lab.operators.worker import Outcome, call_each
+from streamweave_lab.operators.function_base import C, Failed, FunctionNode
+from streamweave_lab.operators.map_process import Outcome, call_each
 from streamweave_lab.showing import show, show_text
 
 if TYPE_CHECKING:

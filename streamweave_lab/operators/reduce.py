@@ -13,14 +13,20 @@ from typing_extensions import TypeVar
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.copying import CONTAINER_TYPES
-from streamweave_lab.graph.functions import function_name
-from streamweave_lab.graph.names.picking import Names, expression_of, may_be_mistaken_text, picker
+from streamweave_lab.graph.checks.user_functions import function_name
+from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mistaken_text, picker
+from streamweave_lab.graph.items.copying import CONTAINER_TYPES
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.graph.values.comparing import doubt_order_of_texts
 from streamweave_lab.graph.values.ordering import UnorderedError, check_order, check_orders
-from streamweave_lab.operators.copies import (
+from streamweave_lab.operators.combining.holding import check_at_least_one
+from streamweave_lab.operators.contents.facts import Held, Items
+from streamweave_lab.operators.contents.so_far import so_far
+from streamweave_lab.operators.function_base import NOT_VALUES, C, Failed, FunctionNode, check_key, check_value
+from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.values.copies import (
     PIECE,
     TooLargeError,
     copy_state,
@@ -29,17 +35,11 @@ from streamweave_lab.operators.copies import (
     returns_copy,
     warn_of_shared_value,
 )
-from streamweave_lab.operators.function import NOT_VALUES, C, Failed, FunctionNode, check_key, check_value
-from streamweave_lab.operators.holding import check_at_least_one
-from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.keyed.expiry import ExpiringNode
-from streamweave_lab.operators.looking.facts import Held, Items
-from streamweave_lab.operators.looking.so_far import so_far
-from streamweave_lab.operators.tabular import Tabular
-from streamweave_lab.operators.value_shapes import SCALARS
-from streamweave_lab.operators.windows.folds import Fold
-from streamweave_lab.operators.windows.result_rows import RowLayout, RowMaker
-from streamweave_lab.operators.windows.several import combined, refuse_uncalled
+from streamweave_lab.operators.values.tabular import Tabular
+from streamweave_lab.operators.values.value_shapes import SCALARS
+from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
+from streamweave_lab.operators.windows.folds.several import combined, refuse_uncalled
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config

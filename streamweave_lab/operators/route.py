@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any, Generic, overload
 
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
-from streamweave_lab.graph.names.picking import is_named, predicate_of
+from streamweave_lab.graph.fields.picking import is_named, predicate_of
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import In, Inlet, Out, T, named_outputs
-from streamweave_lab.operators.function import NOT_VALUES, FunctionNode, check_value, refusing_coroutines
+from streamweave_lab.operators.function_base import NOT_VALUES, FunctionNode, check_value, refusing_coroutines
 from streamweave_lab.typehints import signature_of
 
 

@@ -14,18 +14,18 @@ from typing import TYPE_CHECKING, Any, Generic, cast, overload
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, NotRunningError, user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.names.picking import Names, picker
+from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.port import I_contra
-from streamweave_lab.operators.copies import returns_copy
-from streamweave_lab.operators.function import NOT_VALUES, C, FunctionNode, check_value, is_async
+from streamweave_lab.operators.contents.facts import Held, Item
+from streamweave_lab.operators.function_base import NOT_VALUES, C, FunctionNode, check_value, is_async
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
-from streamweave_lab.operators.looking.facts import Held, Item
 from streamweave_lab.operators.map import check_concurrency
 from streamweave_lab.operators.reduce import no_key
-from streamweave_lab.operators.tabular import Tabular
+from streamweave_lab.operators.values.copies import returns_copy
+from streamweave_lab.operators.values.tabular import Tabular
 
 if TYPE_CHECKING:
     from typing_extensions import TypeVar

@@ -11,16 +11,16 @@ from typing import Any
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, HoldFullError, user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.names.picking import Names, picker
+from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
-from streamweave_lab.operators.copies import returns_copy
-from streamweave_lab.operators.exact_time import plus
-from streamweave_lab.operators.function import NOT_VALUES, check_value
-from streamweave_lab.operators.holding import HoldingNode, check_at_least_one
+from streamweave_lab.operators.combining.holding import HoldingNode, check_at_least_one
+from streamweave_lab.operators.contents.facts import Fact, Held, Parts
+from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
-from streamweave_lab.operators.looking.facts import Fact, Held, Parts
+from streamweave_lab.operators.values.copies import returns_copy
+from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.showing import instant
 
 

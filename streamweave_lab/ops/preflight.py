@@ -22,16 +22,16 @@ from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
-from streamweave_lab.engine.given_store import given_store
+from streamweave_lab.engine.starting.given_store import given_store
 from streamweave_lab.errors import ConfigError, NotRunningError, StateError, user_failure
 from streamweave_lab.showing import show_error
-from streamweave_lab.state.folder_store import FolderStore
+from streamweave_lab.state.find_store import StoreOrPlace
 from streamweave_lab.state.outages import impatiently, is_locked_or_away
-from streamweave_lab.state.places import StoreOrPlace
-from streamweave_lab.state.returns import has_gone_back
+from streamweave_lab.state.savepoint_returns import has_gone_back
 from streamweave_lab.state.savepoints import read_savepoint
-from streamweave_lab.state.sqlite_store import SqliteStore
-from streamweave_lab.state.transactional_store import TransactionalStore
+from streamweave_lab.state.stores.database import TransactionalStore
+from streamweave_lab.state.stores.folder import FolderStore
+from streamweave_lab.state.stores.sqlite import SqliteStore
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph

@@ -38,15 +38,15 @@ def refuse_if_left(place: str) -> None:
 
 def _has_checkpoints(file: Path) -> bool:
     """A start that was refused may have left the file with nothing but a record."""
-    from streamweave_lab.state.sqlite_store import SqliteStore
+    from streamweave_lab.state.stores.sqlite import SqliteStore
 
     with closing(SqliteStore(file)) as store:
         return file.is_file() and bool(store._stored_names())
 
 
 def _copy(folder: Path, file: Path) -> None:
-    from streamweave_lab.state.folder_store import FolderStore
-    from streamweave_lab.state.sqlite_store import SqliteStore
+    from streamweave_lab.state.stores.folder import FolderStore
+    from streamweave_lab.state.stores.sqlite import SqliteStore
 
     with closing(FolderStore(folder)) as old, closing(SqliteStore(file)) as new, ExitStack() as leases:
         for graph in old.graphs():

@@ -14,8 +14,8 @@ from math import isinf
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.loop import in_kernel
-from streamweave_lab.engine.own_run import OwnRun
+from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.showing import how_many, instant, printable_line
 from streamweave_lab.status.document import EventStatus, Status

@@ -9,7 +9,7 @@ from dataclasses import replace
 from streamweave_lab.recording.entries import EVENT, VERSION, Entry, Page, last_pulse, packed, pages_in, unpacked
 from streamweave_lab.recording.starts import starts_in
 from streamweave_lab.state.lease import file_name_for
-from streamweave_lab.state.shelves import Shelf
+from streamweave_lab.state.record_storage import Shelf
 from streamweave_lab.status.run_end import RunEnd
 
 MOST_RUNS = 200

@@ -29,9 +29,9 @@ from streamweave_lab.recording.starts import starts_in
 from streamweave_lab.recording.writer import wait_for_last_writes
 from streamweave_lab.showing import how_many, instant, show
 from streamweave_lab.state.file_errors import error_text
+from streamweave_lab.state.find_store import as_store
 from streamweave_lab.state.lease import is_recent, process_identity
-from streamweave_lab.state.places import as_store
-from streamweave_lab.state.shelves import Shelf, shelf_of
+from streamweave_lab.state.record_storage import Shelf, shelf_of
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd
@@ -288,7 +288,7 @@ def _is_alive(store: Store, graph: str, end: RunEnd) -> bool:
 
 def _store_at(place: str) -> Store:
     """Return the store at a path or URL. The record of a SQLite file lies beside it, and may outlive it."""
-    from streamweave_lab.state.sqlite_store import SqliteStore
+    from streamweave_lab.state.stores.sqlite import SqliteStore
 
     if place and "://" not in place and not (path := Path(place).expanduser()).exists():
         gone = SqliteStore(path)

@@ -14,7 +14,7 @@ from typing import Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.recording import vitals
 from streamweave_lab.recording.entries import PULSE, VERSION, Entry, last_pulse, packed, pages_in, unpacked
-from streamweave_lab.state.shelves import Shelf
+from streamweave_lab.state.record_storage import Shelf
 from streamweave_lab.status.run_end import RunEnd
 
 MOST_STARTS = 20

@@ -15,7 +15,7 @@ from streamweave_lab.recording.book import Book, halved
 from streamweave_lab.recording.entries import PULSE, Entry
 from streamweave_lab.showing import byte_size, show_error, show_text
 from streamweave_lab.state.file_errors import error_text
-from streamweave_lab.state.shelves import Shelf
+from streamweave_lab.state.record_storage import Shelf
 from streamweave_lab.status.run_end import RunEnd
 
 FIRST_SECONDS = 1.0

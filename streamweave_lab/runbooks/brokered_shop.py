@@ -10,13 +10,13 @@ from pathlib import Path
 from threading import Event
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
+from streamweave_lab.connector_base.server import AwayError, Server
+from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.messages.message import Origin
-from streamweave_lab.connectors.messages.server import AwayError, Server
 from streamweave_lab.connectors.messages.source import MessageSource
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.runbooks import broker
 from streamweave_lab.runbooks.orders import numbered_rows
+from streamweave_lab.runbooks.programs import broker
 from streamweave_lab.runbooks.troubled_shops import audit
 
 if TYPE_CHECKING:

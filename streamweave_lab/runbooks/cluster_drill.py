@@ -13,8 +13,9 @@ from pathlib import Path
 
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import MODULES
-from streamweave_lab.runbooks import cluster_orders, postgres
+from streamweave_lab.runbooks import cluster_orders
 from streamweave_lab.runbooks.drill import FireDrill
+from streamweave_lab.runbooks.programs import postgres
 from streamweave_lab.runbooks.shards import Committing, busy_workers, newest_event
 from streamweave_lab.runbooks.waiting import wait_until
 

@@ -15,8 +15,8 @@ from typing import Any, cast
 
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.errors import UnreachableError
-from streamweave_lab.http import client
-from streamweave_lab.http.remote_run import RemoteRun, attach, read_status
+from streamweave_lab.http.client import client
+from streamweave_lab.http.client.remote_run import RemoteRun, attach, read_status
 from streamweave_lab.runbooks.shell import check_shell
 from streamweave_lab.runbooks.waiting import PATIENCE, wait_until
 from streamweave_lab.status.document import Status

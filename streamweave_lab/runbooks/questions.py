@@ -12,9 +12,9 @@ import httpx
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import Version
 from streamweave_lab.errors import ConfigError, RemoteError, UnreachableError
-from streamweave_lab.http import client
-from streamweave_lab.http.remote_run import RemoteRun, attach, read_status
-from streamweave_lab.ops.series_limit import FOLDED
+from streamweave_lab.http.client import client
+from streamweave_lab.http.client.remote_run import RemoteRun, attach, read_status
+from streamweave_lab.ops.metrics.series_limit import FOLDED
 from streamweave_lab.runbooks.diagnosis.obstacles import Obstacle, obstacle_of
 from streamweave_lab.runbooks.incident import Incident
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
-from streamweave_lab.cluster.roster import MISSING_SECONDS
+from streamweave_lab.cluster.coordinator.roster import MISSING_SECONDS
 from streamweave_lab.errors import StateError
 from streamweave_lab.runbooks.incident import Incident
 from streamweave_lab.status.document import EventStatus, Status

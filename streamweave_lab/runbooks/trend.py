@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from streamweave_lab.runbooks.incident import Incident
 from streamweave_lab.runbooks.waiting import PATIENCE
-from streamweave_lab.status.bottleneck import EdgeUse, NodeUse, find_bottleneck
-from streamweave_lab.status.causes import name_of
+from streamweave_lab.status.diagnosis.bottleneck import EdgeUse, NodeUse, find_bottleneck
+from streamweave_lab.status.diagnosis.causes import name_of
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.lag import is_behind
 

@@ -23,8 +23,8 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.state.file_errors import error_text
 from streamweave_lab.state.store import Checkpoint, Info
+from streamweave_lab.state.store_lock import turn
 from streamweave_lab.state.system_files import lock, move_own_file
-from streamweave_lab.state.turns import turn
 
 Write = Callable[[Checkpoint], Info]
 

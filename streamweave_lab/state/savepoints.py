@@ -18,12 +18,12 @@ from typing import Any, cast
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import show
-from streamweave_lab.state import deltas
-from streamweave_lab.state.folder_store import FolderStore
-from streamweave_lab.state.piece_logs.in_tables import LARGE_BYTES
-from streamweave_lab.state.places import StoreOrPlace, as_store
+from streamweave_lab.state.codec import deltas
+from streamweave_lab.state.find_store import StoreOrPlace, as_store
 from streamweave_lab.state.store import Checkpoint, EncodedState, Info, Reason, Store
-from streamweave_lab.state.transactional_store import Database, TransactionalStore
+from streamweave_lab.state.stores.database import Database, TransactionalStore
+from streamweave_lab.state.stores.folder import FolderStore
+from streamweave_lab.state.stores.piece_logs.in_tables import LARGE_BYTES
 
 RESTORED = cast("Reason", "savepoint")
 """The reason of a checkpoint that is a copy of a savepoint."""

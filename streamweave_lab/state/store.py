@@ -7,8 +7,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal, Protocol, runtime_checkable
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.state import deltas
-from streamweave_lab.state.codec import decode, decode_pickled, encode, encode_pickled
+from streamweave_lab.state.codec import deltas
+from streamweave_lab.state.codec.codec import decode, decode_pickled, encode, encode_pickled
 from streamweave_lab.state.pieces import Pieces, is_shared
 
 FORMAT_VERSION = 1

@@ -11,7 +11,7 @@ from typing import Any
 
 from streamweave_lab.graph.code.edits import STILL_OLD
 from streamweave_lab.showing import how_many, printable, show
-from streamweave_lab.status.causes import (
+from streamweave_lab.status.diagnosis.causes import (
     Explanation,
     blocked_edges,
     bottleneck,
@@ -20,17 +20,17 @@ from streamweave_lab.status.causes import (
     name_of,
     trouble_of,
 )
+from streamweave_lab.status.diagnosis.hot_shards import hot_shard_explanations
+from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import NodeStatus, ReasonCause, Status, slow_barrier
 from streamweave_lab.status.ending import error_of
-from streamweave_lab.status.hot_shards import hot_shard_explanations
-from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.status.lag import falls_behind, is_behind, lag_order, lag_sentence
 from streamweave_lab.status.lateness.advice import all_lateness
 from streamweave_lab.status.losses import (
     total_of,
     with_advice,
 )
-from streamweave_lab.status.shards import shard_troubles
+from streamweave_lab.status.shards.problems import shard_troubles
 
 QUESTIONS = {
     "format": "How are files read?",

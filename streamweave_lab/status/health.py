@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from streamweave_lab.status.causes import blocked_edges, stuck
+from streamweave_lab.status.diagnosis.causes import blocked_edges, stuck
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
 

@@ -14,8 +14,8 @@ from threading import Thread
 from types import FrameType, FunctionType
 from typing import Any, NamedTuple
 
-from streamweave_lab.connectors.base.destination import Destination
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.destination import Destination
+from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import how_many, show
 from streamweave_lab.state.outages import may_pass

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from types import TracebackType
     from typing import Self
 
-    from streamweave_lab.engine.run import LocalRun
+    from streamweave_lab.engine.local_run import LocalRun
 
 __all__ = ["FAULTS", "KINDS", "Drill", "Fault", "Kind", "begin", "under_way"]
 

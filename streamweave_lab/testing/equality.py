@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from streamweave_lab.state.codec import encode
+from streamweave_lab.state.codec.codec import encode
 
 
 def are_equal(one: Any, other: Any) -> bool:

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.engine.core.async_source import AsyncSourceRunner
-from streamweave_lab.engine.core.source import SourceRunner
+from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.step import Gate
 from streamweave_lab.errors import DrilledError, DrillRefusedError
 from streamweave_lab.graph.node import Sink
@@ -16,8 +16,8 @@ from streamweave_lab.graph.source import Wait
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import Timer
-    from streamweave_lab.engine.core.node import NodeRunner
-    from streamweave_lab.engine.run import LocalRun
+    from streamweave_lab.engine.core.runners.node import NodeRunner
+    from streamweave_lab.engine.local_run import LocalRun
     from streamweave_lab.graph.batch import Batch
 
 _LONGEST_WAIT = 3600.0

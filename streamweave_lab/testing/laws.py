@@ -5,13 +5,13 @@ from __future__ import annotations
 from math import inf
 from typing import TYPE_CHECKING
 
-from streamweave_lab.engine.core.async_node import AsyncRunner
 from streamweave_lab.engine.core.channel import Channel
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.graph.batch import Batch
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.core.node import NodeRunner
-    from streamweave_lab.engine.run import LocalRun
+    from streamweave_lab.engine.core.runners.node import NodeRunner
+    from streamweave_lab.engine.local_run import LocalRun
 
 
 class Witness:

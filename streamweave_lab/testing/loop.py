@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any, TypeVar
 
-from streamweave_lab.engine.virtual_time import VirtualLoop
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 
 T = TypeVar("T")
 

@@ -12,11 +12,11 @@ from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.engine.core.watermarks import Watermarker
+from streamweave_lab.engine.core.event_time.watermarks import Watermarker
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.copying import IMMUTABLE_TYPES
+from streamweave_lab.graph.items.copying import IMMUTABLE_TYPES
 from streamweave_lab.showing import show
-from streamweave_lab.state import codec
+from streamweave_lab.state.codec import codec
 from streamweave_lab.testing.drive import Drive
 from streamweave_lab.testing.equality import are_equal
 

@@ -10,11 +10,11 @@ from types import coroutine
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.splits.source import SplitSource
+from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
-from streamweave_lab.operators.copies import copy_state
+from streamweave_lab.operators.values.copies import copy_state
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.store import EncodedState
 from streamweave_lab.testing.drive import Drive

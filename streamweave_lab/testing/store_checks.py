@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from streamweave_lab.errors import StateError, StoreHeldError
-from streamweave_lab.state.folder_store import FolderStore
 from streamweave_lab.state.store import Checkpoint, EncodedState, Store
-from streamweave_lab.state.transactional_store import TransactionalStore
+from streamweave_lab.state.stores.database import TransactionalStore
+from streamweave_lab.state.stores.folder import FolderStore
 
 MakeStore = Callable[[], Store]
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from streamweave_lab.engine.run import LocalRun
+from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.testing.random_nodes import Grain, Lead, Notes, Vertex, comparable, draw_node, evaluate
 

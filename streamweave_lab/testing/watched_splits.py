@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
-from streamweave_lab.connectors.base.splits.source import SplitSource
+from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
+from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.testing.equality import are_equal
 
 

@@ -18,7 +18,7 @@ _PROGRAMS = (f"{_PACKAGE}.examples", f"{_PACKAGE}.runbooks")
 """These use the package as a user's program does."""
 _CHECKS = f"{_PACKAGE}.testing"
 """These assert something about the user's nodes. Any other assertion that fails is a bug."""
-_JUDGES_OF_VALUES = (f"{_PACKAGE}.graph.names", "pydantic")
+_JUDGES_OF_VALUES = (f"{_PACKAGE}.graph.fields", "pydantic")
 """These calculate a `sw.col` with the user's values, and check the values of a Config."""
 _TYPICAL_OF_BUGS = (AssertionError, AttributeError, LookupError, NameError, TypeError)
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import streamweave_lab as sw
 from streamweave_lab import SqliteStore
-from streamweave_lab.engine.core.core import Core
+from streamweave_lab.engine.core.turns import Core
 from tests.benchmarks.report import Result, alone, answer, median, sized, told
 
 KEYS = 100_000

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from time import process_time
 
 import streamweave_lab as sw
-from streamweave_lab.state import codec
+from streamweave_lab.state.codec import codec
 from streamweave_lab.testing import Drive
 from tests.benchmarks.report import Result, alone, answer, median, sized, told
 

@@ -156,7 +156,7 @@ def test_nothing_but_a_sign_of_life_is_sent_while_nothing_changes(lab: Lab) -> N
 
 
 def test_a_run_with_a_store_is_checkpointed_stepped_suspended_and_reported_by_its_buttons(lab: Lab) -> None:
-    store = "from streamweave_lab.state.sqlite_store import SqliteStore"
+    store = "from streamweave_lab.state.stores.sqlite import SqliteStore"
     book = lab.open(
         [f"{store}\n" + STEADY.replace("graph.start()", 'graph.start(store=SqliteStore("kept.db"))')],
         height=1500,

@@ -8,10 +8,10 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from streamweave_lab.cli import deploy as deploy_module
+from streamweave_lab.cli.commands import deploy as deploy_module
+from streamweave_lab.cli.commands.run import run as run_command
+from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import main
-from streamweave_lab.cli.outcome import Exit
-from streamweave_lab.cli.run import run as run_command
 from tests.messages import mentions, wording
 
 FLIGHTS = "streamweave_lab.examples.flights:flights_graph"

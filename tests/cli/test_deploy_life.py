@@ -15,8 +15,8 @@ import yaml
 from click.testing import CliRunner
 from ephemeral_port_reserve import reserve
 
+from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import main
-from streamweave_lab.cli.outcome import Exit
 
 pytestmark = pytest.mark.systems
 

@@ -12,10 +12,10 @@ from click.testing import CliRunner
 from rich.console import Console
 
 import streamweave_lab as sw
+from streamweave_lab.cli.commands.top.command import Controls
+from streamweave_lab.cli.commands.top.rates import RatedStatus
+from streamweave_lab.cli.commands.top.view import frame
 from streamweave_lab.cli.main import main
-from streamweave_lab.cli.top.command import Controls
-from streamweave_lab.cli.top.rates import RatedStatus
-from streamweave_lab.cli.top.view import frame
 from tests.cli.conftest import Start
 from tests.jupyter.slow import shop, silent, slow
 

@@ -23,8 +23,8 @@ SCRIPT = """
 import asyncio, sys
 from rich.console import Console
 import streamweave_lab as sw
-from streamweave_lab.cli.service import run_headless
-from streamweave_lab.cli.outcome import exit_code, sentence
+from streamweave_lab.cli.service.service import run_headless
+from streamweave_lab.cli.exit_codes import exit_code, sentence
 
 class Settings(sw.Config):
     speed: float = sw.live(1.0, gt=0)

@@ -12,7 +12,7 @@ import pytest
 
 from streamweave_lab import Graph
 from streamweave_lab.cli.errors import LoadError
-from streamweave_lab.cli.loading import load
+from streamweave_lab.cli.load_graph import load
 from tests.messages import mentions, wording
 
 BOILER = """

@@ -9,7 +9,7 @@ import pytest
 
 from streamweave_lab import Count, ForEach, Graph, LocalRun, Map, Replay, SqliteStore
 from streamweave_lab.cli.errors import code_of
-from streamweave_lab.cli.outcome import Exit, exit_code, sentence
+from streamweave_lab.cli.exit_codes import Exit, exit_code, sentence
 from streamweave_lab.errors import RunFailedError, StoreHeldError
 from tests.messages import mentions, wording
 

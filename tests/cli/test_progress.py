@@ -6,7 +6,7 @@ import io
 from rich.console import Console
 
 from streamweave_lab import Count, Graph, Replay, Status
-from streamweave_lab.cli.progress import Bar, Lines, facts, progress_view, watch
+from streamweave_lab.cli.service.progress_bar import Bar, Lines, facts, progress_view, watch
 from streamweave_lab.status.document import NodeStatus
 
 

@@ -10,8 +10,8 @@ import yaml
 from click.testing import CliRunner
 
 import streamweave_lab as sw
+from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import main
-from streamweave_lab.cli.outcome import Exit
 from streamweave_lab.state.savepoints import list_savepoints, write_savepoint
 
 APP = """

@@ -19,7 +19,7 @@ import psycopg
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.ops.config_journal import Journal
+from streamweave_lab.ops.config.journal import Journal
 from tests.cli.conftest import Start
 from tests.http.helpers import until
 from tests.messages import mentions, wording

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from streamweave_lab import Count, Graph, Replay
-from streamweave_lab.cli.service import Serving, create_token_file, parse_address
+from streamweave_lab.cli.service.service import Serving, create_token_file, parse_address
 from streamweave_lab.errors import ConfigError
 from tests.messages import wording
 

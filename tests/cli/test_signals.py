@@ -21,7 +21,7 @@ from types import SimpleNamespace
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cli.signals import handle_signals
+from streamweave_lab.cli.service.signals import handle_signals
 from streamweave_lab.clock import SYSTEM_CLOCK
 from tests.cli.conftest import Start
 

@@ -4,7 +4,7 @@ import asyncio
 import signal
 
 import streamweave_lab as sw
-from streamweave_lab.cli.signals import handle_signals
+from streamweave_lab.cli.service.signals import handle_signals
 from streamweave_lab.cluster import dask
 from streamweave_lab.connectors import JSONLines
 from streamweave_lab.status.ending import how_ended

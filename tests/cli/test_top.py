@@ -19,8 +19,8 @@ from click.testing import CliRunner
 
 import streamweave_lab as sw
 from streamweave_lab import Wait
+from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import main
-from streamweave_lab.cli.outcome import Exit
 from tests.messages import mentions
 
 pytestmark = pytest.mark.systems

@@ -4,8 +4,8 @@ import pytest
 from rich.console import Console
 
 import streamweave_lab as sw
-from streamweave_lab.cli.top.rates import RatedStatus
-from streamweave_lab.cli.top.view import (
+from streamweave_lab.cli.commands.top.rates import RatedStatus
+from streamweave_lab.cli.commands.top.view import (
     fill_bar,
     frame,
     header,

@@ -19,7 +19,7 @@ import psutil
 from ephemeral_port_reserve import reserve
 
 import streamweave_lab as sw
-from streamweave_lab.ops.deploy.dask_pods import DASK_ENVIRONMENT
+from streamweave_lab.ops.deploy.kubernetes.dask_pods import DASK_ENVIRONMENT
 from tests.cluster.orders import CUSTOMERS, Damage, Shop
 from tests.postgres import PASSWORD
 

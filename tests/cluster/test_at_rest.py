@@ -14,17 +14,17 @@ import psycopg
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster import block_reader
-from streamweave_lab.cluster.heartbeats import Member
+from streamweave_lab.cluster.coordinator.heartbeats import Member
+from streamweave_lab.cluster.coordinator.roster import KnownShard, Roster
+from streamweave_lab.cluster.exchange import block_reader
 from streamweave_lab.cluster.messages import Job, Orders, pack_job
-from streamweave_lab.cluster.pacing import news, pacer, resting
-from streamweave_lab.cluster.roster import KnownShard, Roster
-from streamweave_lab.cluster.shard_log import ShardLog
-from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.plan.spread import plan_spread
+from streamweave_lab.cluster.shard.pacing import news, pacer, resting
+from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.cluster.worker import _HostedJob
 from streamweave_lab.connectors import ParquetFile
 from streamweave_lab.state.outages import ON_ANSWER
-from streamweave_lab.state.transactional_store import TransactionalStore
+from streamweave_lab.state.stores.database import TransactionalStore
 
 INBOX: deque[int] = deque()
 CURSOR = [0]
@@ -267,7 +267,7 @@ def test_the_run_is_not_ready_while_blocks_cannot_be_read_and_recovers(
 
 
 def test_resting_shards_notice_a_store_that_takes_no_writes(postgres: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("streamweave_lab.state.postgres_session.IMPATIENT_MS", 20)
+    monkeypatch.setattr("streamweave_lab.state.stores.postgres.session.IMPATIENT_MS", 20)
     monkeypatch.setattr("streamweave_lab.state.outages.SAY_AFTER", 0.0)
 
     async def main() -> None:
@@ -283,7 +283,7 @@ def test_resting_shards_notice_a_store_that_takes_no_writes(postgres: str, monke
 
 
 def test_shards_that_wait_for_locks_do_not_hold_up_the_others(postgres: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("streamweave_lab.state.postgres_session.IMPATIENT_MS", 20)
+    monkeypatch.setattr("streamweave_lab.state.stores.postgres.session.IMPATIENT_MS", 20)
     url = f"{postgres}&application_name=resting"
 
     async def main() -> None:

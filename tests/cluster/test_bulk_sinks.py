@@ -9,10 +9,10 @@ from math import inf
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
-from streamweave_lab.connectors.base.driver.waiting_rows import WriteSize
-from streamweave_lab.status.call_times import CallTimes
+from streamweave_lab.connector_base.driver.waiting_rows import WriteSize
+from streamweave_lab.status.diagnosis.call_times import CallTimes
 from streamweave_lab.testing.loop import run_virtual
 from tests.bulk_sinks import BEFORE, bulk_graph, rows_taken
 

@@ -17,8 +17,8 @@ from distributed import Client
 
 import streamweave_lab as sw
 from streamweave_lab.cluster import messages
-from streamweave_lab.cluster.local import LocalWorkers
-from streamweave_lab.cluster.placement import next_move
+from streamweave_lab.cluster.coordinator.placement import next_move
+from streamweave_lab.cluster.local_workers import LocalWorkers
 from streamweave_lab.errors import (
     GraphError,
     NotHereError,

@@ -11,14 +11,14 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.blocks import Block, End, Entry, decode_entries, encode_entries
 from streamweave_lab.cluster.exchange import Marks, Receive
-from streamweave_lab.cluster.shard_writer import Commit
-from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.exchange.blocks import Block, End, Entry, decode_entries, encode_entries
+from streamweave_lab.cluster.plan.spread import plan_spread
+from streamweave_lab.cluster.shard.writer import Commit
 from streamweave_lab.cluster.virtual import MemoryLog, VirtualShards
-from streamweave_lab.engine.checkpoint_writer import Cut
-from streamweave_lab.engine.snapshot import stuck_edges
-from streamweave_lab.engine.virtual_time import VirtualLoop
+from streamweave_lab.engine.checkpoints.writer import Cut
+from streamweave_lab.engine.readings.build_status import stuck_edges
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, BehindTime, Watermark
 

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from streamweave_lab.cluster.dask import DaskWorkers
-from streamweave_lab.engine.virtual_time import VirtualLoop
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.errors import UnreachableError
 
 

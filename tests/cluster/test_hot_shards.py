@@ -9,12 +9,12 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.cluster import dask
-from streamweave_lab.cluster.hot_keys import SampledKeys, _hot
-from streamweave_lab.cluster.keys import group_of
+from streamweave_lab.cluster.plan.hot_keys import SampledKeys, _hot
+from streamweave_lab.cluster.plan.keys import group_of
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.engine.item_texts import ItemTexts
-from streamweave_lab.graph.redaction import show_item
-from streamweave_lab.status.hot_shards import hot_shard_warnings
+from streamweave_lab.engine.events.item_texts import ItemTexts
+from streamweave_lab.graph.items.redaction import show_item
+from streamweave_lab.status.diagnosis.hot_shards import hot_shard_warnings
 from tests.slips.operating import WorkerInThisProcess
 
 

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.assured import assured_items
+from streamweave_lab.cluster.coordinator.flow_limits import assured_items
 from streamweave_lab.cluster.exchange.flow import Allowance, Passage
-from streamweave_lab.cluster.shard_commit import Unread, readings_from
-from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.plan.spread import plan_spread
+from streamweave_lab.cluster.shard.commit import Unread, readings_from
 from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
 from streamweave_lab.testing.loop import run_virtual
 from tests.bulk_sinks import Blocking

@@ -9,8 +9,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.cluster import dask
 from streamweave_lab.errors import RunFailedError, StoreHeldError
-from streamweave_lab.state import postgres_lease
 from streamweave_lab.state.lease import LeaseOwner
+from streamweave_lab.state.stores.postgres import lease as postgres_lease
 from tests.cluster.test_workers import until
 from tests.slips.operating import WorkerInThisProcess
 

@@ -11,7 +11,7 @@ import pytest
 from distributed import Client
 
 from streamweave_lab.cluster import owner_only
-from streamweave_lab.cluster.local import LocalWorkers
+from streamweave_lab.cluster.local_workers import LocalWorkers
 
 pytestmark = [
     pytest.mark.systems,

@@ -4,8 +4,8 @@ import psycopg
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster import shard_commit
-from streamweave_lab.cluster.shard_log import ShardLog
+from streamweave_lab.cluster.shard import commit as shard_commit
+from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.outages import impatiently
 

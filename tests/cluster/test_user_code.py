@@ -11,7 +11,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cluster import worker
-from streamweave_lab.cluster.local import LocalWorkers
+from streamweave_lab.cluster.local_workers import LocalWorkers
 from streamweave_lab.cluster.messages import Job, pack_job
 from streamweave_lab.cluster.user_code.gather import digest_of
 from streamweave_lab.errors import GraphError

@@ -11,10 +11,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import MemoryLog, ShardedRun, VirtualShards
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.virtual_time import VirtualLoop
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.testing.random_nodes import Version
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.examples import examples

@@ -17,10 +17,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.keys import group_of, siphash
+from streamweave_lab.cluster.plan.keys import group_of, siphash
 from streamweave_lab.cluster.virtual import run_shards_to_end
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.state.codec import decode, encode
+from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.testing.random_nodes import Version
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.examples import examples
@@ -145,7 +145,7 @@ def test_another_process_reads_objects_of_classes_that_came_with_the_plan() -> N
     plan = sw.Graph("cell", sw.Replay("n", [1]) >> sw.Map("make", lambda n: Local(n)) >> sw.Count("c")).plan()
     sent = cloudpickle.dumps((cloudpickle.dumps(plan), encode(Local(3))))
     program = (
-        "import pickle, sys; from streamweave_lab.state.codec import decode, encode;"
+        "import pickle, sys; from streamweave_lab.state.codec.codec import decode, encode;"
         "plan, data = pickle.load(sys.stdin.buffer); plan = pickle.loads(plan);"
         "sys.stdout.buffer.write(encode(decode(data)))"
     )

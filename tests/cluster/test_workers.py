@@ -18,7 +18,7 @@ from distributed import Client
 
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main as cli
-from streamweave_lab.cluster.run import ClusterRun
+from streamweave_lab.cluster.cluster_run import ClusterRun
 from streamweave_lab.errors import GraphError, StateError
 from tests.messages import mentions
 

@@ -4,7 +4,7 @@ import gzip
 import shutil
 
 from streamweave_lab import Wait
-from streamweave_lab.state import codec
+from streamweave_lab.state.codec import codec
 from streamweave_lab.testing import Drive
 
 

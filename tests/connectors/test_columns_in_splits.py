@@ -4,9 +4,9 @@ import pyarrow as pa
 import pytest
 
 from streamweave_lab.columns.batch import Block, Columns
-from streamweave_lab.connectors.base.splits.facts import seen
-from streamweave_lab.connectors.base.splits.in_splits import InSplits
-from streamweave_lab.connectors.base.splits.split import Refused
+from streamweave_lab.connector_base.splits.facts import seen
+from streamweave_lab.connector_base.splits.in_splits import InSplits
+from streamweave_lab.connector_base.splits.split import Refused
 from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 from streamweave_lab.graph.source import END
 

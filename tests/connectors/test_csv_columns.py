@@ -14,8 +14,8 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.columns.batch import Columns
+from streamweave_lab.connector_base.splits.split import Refused
 from streamweave_lab.connectors import CSV
-from streamweave_lab.connectors.base.splits.split import Refused
 from streamweave_lab.connectors.files.byte_input import LocalInput
 from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.connectors.formats.csv import blocks

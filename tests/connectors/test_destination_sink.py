@@ -12,7 +12,7 @@ import httpx
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.connectors.base.driver import common as driver
+from streamweave_lab.connector_base.driver import common as driver
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.state import outages
 from streamweave_lab.testing.loop import run_virtual

@@ -17,13 +17,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
+from streamweave_lab.connector_base.splits import split, splits
 from streamweave_lab.connectors import JSONLines, Lines
-from streamweave_lab.connectors.base.splits import split, splits
 from streamweave_lab.connectors.files.read import list_reader, text_file, text_reader
 from streamweave_lab.connectors.files.read.records import reader as record_reader
-from streamweave_lab.state import codec
+from streamweave_lab.state.codec import codec
 from streamweave_lab.testing.loop import run_virtual
 from tests.connectors.conftest import Polled
 from tests.connectors.folders import FORMATS, ids, json_lines, time_of

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from streamweave_lab.connector_base.splits import in_splits
 from streamweave_lab.connectors import CSV, Lines
-from streamweave_lab.connectors.base.splits import in_splits
 from streamweave_lab.connectors.files.read import text_file
 from tests.connectors.following import Following, append, compress
 from tests.examples import examples

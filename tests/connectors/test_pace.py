@@ -1,7 +1,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from streamweave_lab.operators.pace import Pace
+from streamweave_lab.operators.replay.pace import Pace
 
 seconds = st.floats(0, 1e4)
 

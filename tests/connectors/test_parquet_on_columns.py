@@ -14,12 +14,12 @@ from pyarrow import ipc, parquet
 
 import streamweave_lab as sw
 from streamweave_lab.columns.batch import BLOCK_ROWS, Columns
+from streamweave_lab.connector_base.splits import on_columns, split
 from streamweave_lab.connectors import Arrow, Parquet
-from streamweave_lab.connectors.base.splits import on_columns, split
 from streamweave_lab.connectors.files.read.columnar import blocks, files
 from streamweave_lab.connectors.files.read.records import reader
 from streamweave_lab.graph.on_columns import Wanted
-from streamweave_lab.state import codec
+from streamweave_lab.state.codec import codec
 from tests.connectors.conftest import Polled
 from tests.examples import examples
 

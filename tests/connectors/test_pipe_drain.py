@@ -9,9 +9,9 @@ import sys
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cli.outcome import exit_code
+from streamweave_lab.cli.exit_codes import exit_code
 from streamweave_lab.connectors import CSV, JSONLines, Lines
-from streamweave_lab.state.sqlite_store import SqliteStore
+from streamweave_lab.state.stores.sqlite import SqliteStore
 from streamweave_lab.status.ending import how_ended
 
 LINES = [str(n) for n in range(2000)]

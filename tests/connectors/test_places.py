@@ -15,7 +15,7 @@ import traceback
 import pytest
 from pydantic import SecretStr
 
-from streamweave_lab.connectors.base.read_ahead import ReadAhead
+from streamweave_lab.connector_base.read_ahead import ReadAhead
 from streamweave_lab.connectors.files.compression import PIECE, recognise, unpack
 from streamweave_lab.connectors.files.file_kinds import binary_format
 from streamweave_lab.connectors.files.places import Content, locate

@@ -14,10 +14,10 @@ import psycopg
 import pytest
 
 from streamweave_lab import Graph, Replay, SqliteStore
+from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connectors import PostgresTable
-from streamweave_lab.connectors.base.destination import Pending
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.state.postgres_session import Session, UnknownOutcomeError
+from streamweave_lab.state.stores.postgres.session import Session, UnknownOutcomeError
 from tests.connectors.on_worker import OnWorker, numbered
 from tests.connectors.tables import Table, checkpoint, warnings_of
 from tests.postgres import Server

@@ -25,7 +25,7 @@ from streamweave_lab.connectors.files.read import json_array
 from streamweave_lab.connectors.files.read.columnar.sources import Arrow, Parquet
 from streamweave_lab.connectors.files.read.json_array import JSONArray
 from streamweave_lab.connectors.files.read.xlsx import XLSX
-from streamweave_lab.engine.insight import insight_into
+from streamweave_lab.engine.questions.routing import insight_into
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.testing import check_source
 from tests.connectors.packed_and_served import serving, zipped

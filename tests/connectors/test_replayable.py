@@ -13,7 +13,7 @@ from streamweave_lab import Wait
 from streamweave_lab.connectors import CSV, HostMetrics, JSONLines, Lines, NYCFlights
 from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.errors import StateError
-from streamweave_lab.state import codec
+from streamweave_lab.state.codec import codec
 from streamweave_lab.testing import Drive, check_source
 from tests.examples import examples
 from tests.messages import wording

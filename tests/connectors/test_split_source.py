@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 import streamweave_lab as sw
 from streamweave_lab.errors import GraphError, RunFailedError
-from streamweave_lab.state import codec
+from streamweave_lab.state.codec import codec
 from streamweave_lab.testing import check_source
 from streamweave_lab.testing.loop import run_virtual
 from tests.connectors.conftest import Polled

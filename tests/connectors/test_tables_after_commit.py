@@ -9,12 +9,12 @@ from enum import IntEnum, StrEnum
 import psycopg
 import pytest
 
+from streamweave_lab.connector_base.driver import common as driver
 from streamweave_lab.connectors import PostgresTable, SQLiteTable
-from streamweave_lab.connectors.base.driver import common as driver
 from streamweave_lab.connectors.sql.sqlite import destination as sqlite_destination
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.state.postgres_session import Session
+from streamweave_lab.state.stores.postgres.session import Session
 from tests.connectors.on_worker import OnWorker, numbered, through_failures
 from tests.connectors.tables import Table, table_for
 from tests.messages import wording

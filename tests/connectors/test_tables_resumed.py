@@ -147,7 +147,7 @@ def test_a_run_waits_for_a_locked_table_without_holding_the_event_loop(
     table: Table, store: SqliteStore, at_the_start: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("streamweave_lab.state.outages.SAY_AFTER", 0.1)
-    monkeypatch.setattr("streamweave_lab.state.postgres_session.IMPATIENT_MS", 500)
+    monkeypatch.setattr("streamweave_lab.state.stores.postgres.session.IMPATIENT_MS", 500)
     table.execute("CREATE TABLE t (n INTEGER)")
     queue, lock = Queue("items"), "BEGIN EXCLUSIVE" if table.kind is SQLiteTable else "LOCK TABLE t"
 

@@ -14,7 +14,7 @@ from streamweave_lab.connectors import CSV, XLSX
 from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.redis.entries import EntryValues
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.graph.names.uses import FieldUses, Use
+from streamweave_lab.graph.fields.uses import FieldUses, Use
 from tests.connectors.test_csv_and_xlsx import workbook
 
 pytestmark = pytest.mark.filterwarnings("error::RuntimeWarning")

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.resuming import closed_early
+from streamweave_lab.engine.resuming.resume import closed_early
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.catalog import RUNBOOKS
 from streamweave_lab.runbooks.confirming import Examination

@@ -6,7 +6,7 @@ from itertools import count
 from typing import Any
 
 from streamweave_lab import END, Batch, Collect, Count, FlatMap, ForEach, Graph, Map, Replay, Sink, Source, Step, Wait
-from streamweave_lab.engine.virtual_time import VirtualLoop
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.graph.source import Poll
 from streamweave_lab.testing.loop import run_virtual
 

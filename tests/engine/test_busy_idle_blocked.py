@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from streamweave_lab import Collect, Count, ForEach, Graph, LocalRun, Map, MapAsync, Replay, Wait
-from streamweave_lab.engine.virtual_time import VirtualLoop
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.graph.source import Poll
 from streamweave_lab.status.document import NodeStatus
 from streamweave_lab.testing.loop import run_virtual

@@ -28,8 +28,8 @@ from streamweave_lab import (
     Supervision,
     live,
 )
-from streamweave_lab.engine.core import core as core_module
-from streamweave_lab.engine.loop import scheduler_of
+from streamweave_lab.engine.core import turns as core_module
+from streamweave_lab.engine.event_loop import scheduler_of
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.testing import drills, run_interleaved
 from streamweave_lab.testing.loop import run_virtual
@@ -215,7 +215,7 @@ def test_a_chain_does_what_its_nodes_do_one_by_one(
 ) -> None:
     graph = drawn(stages, timed=timed, failing=failing, policy=policy, room=room)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("streamweave_lab.engine.to_end._FIXED_BATCH", batch)
+        patch.setattr("streamweave_lab.engine.starting.run_to_end._FIXED_BATCH", batch)
         together = graph.run_to_end()
     expected = one_by_one(graph)
     assert told(together) == told(expected)

@@ -32,7 +32,7 @@ from streamweave_lab import (
     live,
 )
 from streamweave_lab import sum as total
-from streamweave_lab.engine.events import observe_all
+from streamweave_lab.engine.events.event_log import observe_all
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import IllegalMoveError, StateError
 from streamweave_lab.graph.source import Poll

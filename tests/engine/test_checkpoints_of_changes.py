@@ -146,7 +146,7 @@ def test_a_value_that_cannot_be_stored_fails_only_the_checkpoints_that_have_it(s
 
 
 def test_one_large_value_is_encoded_off_the_loop(tmp_path, monkeypatch):
-    from streamweave_lab.state import deltas
+    from streamweave_lab.state.codec import deltas
 
     threads, encode = set(), deltas.encode
     monkeypatch.setattr(deltas, "encode", lambda value: threads.add(threading.current_thread()) or encode(value))

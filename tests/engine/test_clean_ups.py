@@ -6,7 +6,7 @@ import threading
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core import clean_ups
+from streamweave_lab.engine.core.failures import clean_ups
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.testing.loop import run_virtual
 

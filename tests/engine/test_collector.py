@@ -6,7 +6,12 @@ from collections.abc import Iterator
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.graph.collector import YOUNG_OBJECTS, collect_as_before, collect_less_often, collecting_less_often
+from streamweave_lab.graph.items.gc_pacing import (
+    YOUNG_OBJECTS,
+    collect_as_before,
+    collect_less_often,
+    collecting_less_often,
+)
 
 
 @pytest.fixture(autouse=True)

@@ -113,7 +113,7 @@ def test_the_default_is_really_followed_and_virtual_time_has_none(store, monkeyp
                 await asyncio.sleep(0.01)
         await run.stop()
 
-    monkeypatch.setattr("streamweave_lab.engine.resuming.CHECKPOINT_SECONDS", 0.01)
+    monkeypatch.setattr("streamweave_lab.engine.resuming.resume.CHECKPOINT_SECONDS", 0.01)
     asyncio.run(main())
     slow = sw.Graph("slow", sw.Replay("n", range(5), every=100) >> sw.Count("count")).run_to_end(store=store)
     assert slow.status().checkpoint.committed == 2

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import VirtualShards
-from streamweave_lab.http import decoding
-from streamweave_lab.status.combined import combine
+from streamweave_lab.http.client import decoding
 from streamweave_lab.status.explain import explain
+from streamweave_lab.status.shards.combined import combine
 from streamweave_lab.testing.loop import run_virtual
 from tests.examples import examples, few_or_many
 from tests.planted import CAUSES, SLOW, Planted, Settings, plant, spend

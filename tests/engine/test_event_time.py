@@ -26,7 +26,7 @@ from streamweave_lab import (
     Window,
 )
 from streamweave_lab import sum as total
-from streamweave_lab.engine.core.watermarks import Watermarker
+from streamweave_lab.engine.core.event_time.watermarks import Watermarker
 from streamweave_lab.graph.batch import Watermark
 from streamweave_lab.graph.source import Poll
 from streamweave_lab.testing import run_interleaved

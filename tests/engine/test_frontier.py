@@ -1,7 +1,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from streamweave_lab.engine.core.watermarks import Frontier
+from streamweave_lab.engine.core.event_time.watermarks import Frontier
 
 
 def test_the_frontier_is_the_minimum_over_inputs():

@@ -13,12 +13,12 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core import calls
+from streamweave_lab.engine.core.runners import pending_calls as calls
 from streamweave_lab.errors import CallTimeoutError, GraphError, RunFailedError, StateError
-from streamweave_lab.ops.log_records import message
+from streamweave_lab.ops.logs.records import message
 from streamweave_lab.status import health
+from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.explain import explain
-from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.testing.loop import run_virtual
 from tests.ledger import Ledger, To, numbered
 
@@ -285,7 +285,7 @@ def test_items_that_wait_during_a_pause_do_not_hang() -> None:
 
 def test_a_thread_that_hangs_names_its_item(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(calls, "HANGS_SECONDS", 0.3)
-    monkeypatch.setattr("streamweave_lab.engine.core.worker_node.SLOW_SECONDS", 0.1)
+    monkeypatch.setattr("streamweave_lab.engine.core.runners.pool_map.SLOW_SECONDS", 0.1)
     released = threading.Event()
 
     async def main() -> None:

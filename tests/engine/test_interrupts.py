@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core import interrupts
+from streamweave_lab.engine.core.failures import interrupts
 from streamweave_lab.engine.core.fusion import Chain
-from streamweave_lab.engine.loop import scheduler_of
+from streamweave_lab.engine.event_loop import scheduler_of
 from streamweave_lab.errors import RunFailedError
 
 

@@ -27,7 +27,7 @@ from streamweave_lab import (
     Window,
     count,
 )
-from streamweave_lab.engine.virtual_time import VirtualLoop
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.testing.loop import run_virtual
 
 

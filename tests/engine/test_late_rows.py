@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core.watermarks import Watermarker
+from streamweave_lab.engine.core.event_time.watermarks import Watermarker
 from streamweave_lab.graph.batch import BehindTime
 
 LAG = 0.5

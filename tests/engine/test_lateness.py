@@ -9,9 +9,9 @@ import httpx
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.insight import ask_run
 from streamweave_lab.engine.questions.late import LateQuestion
-from streamweave_lab.http.server import serve
+from streamweave_lab.engine.questions.routing import ask_run
+from streamweave_lab.http.server.server import serve
 from tests.http.helpers import NO_TLS, TOKEN, until
 
 SENTENCE = (

@@ -10,8 +10,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import SqliteStore
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.engine.loop import SLICE_SECONDS
-from streamweave_lab.operators.holding import do_in_turns
+from streamweave_lab.engine.event_loop import SLICE_SECONDS
+from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.testing.loop import run_virtual
 
 PIECE = 0.0002

@@ -8,7 +8,7 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.engine.node_settings import settings_of
+from streamweave_lab.engine.questions.settings import settings_of
 from streamweave_lab.examples.flights import flights_graph
 
 

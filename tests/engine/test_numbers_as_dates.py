@@ -9,7 +9,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.connectors import CSV, Parquet, Syslog
 from streamweave_lab.errors import GraphError, RunFailedError
-from streamweave_lab.graph.zones import zone_name
+from streamweave_lab.graph.checks.zones import zone_name
 
 pytestmark = pytest.mark.filterwarnings("ignore::RuntimeWarning")
 

@@ -8,8 +8,8 @@ from itertools import pairwise
 from weakref import ref
 
 from streamweave_lab import AsyncSource, Batch, Collect, Count, Graph, Map, MapAsync, Replay, Step
-from streamweave_lab.engine.loop import SLICE_SECONDS, scheduler_of
-from streamweave_lab.engine.virtual_time import VirtualLoop
+from streamweave_lab.engine.event_loop import SLICE_SECONDS, scheduler_of
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.testing.loop import run_virtual
 
 

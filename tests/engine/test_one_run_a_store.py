@@ -9,9 +9,9 @@ import pytest
 from streamweave_lab import AsyncSource, Collect, FolderStore, Graph, Map, Replay, SqliteStore
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import RunFailedError, StoreHeldError
-from streamweave_lab.state import remote_lease
-from streamweave_lab.state.folder_files import RemoteFiles
 from streamweave_lab.state.store import Checkpoint, Info, Store
+from streamweave_lab.state.stores import url_lease as remote_lease
+from streamweave_lab.state.stores.folder_files import RemoteFiles
 from tests.messages import mentions, wording
 
 

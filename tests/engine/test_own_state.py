@@ -8,7 +8,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.operators import used_iterators
+from streamweave_lab.operators.replay import used_iterators
 
 
 class Tally:

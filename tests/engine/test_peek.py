@@ -9,10 +9,10 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.engine.item_texts import ItemTexts
-from streamweave_lab.engine.peek import FORGET_SECONDS, MOST_READERS, SHARE, Budget, Peek, Peeked, Reader
+from streamweave_lab.engine.events.item_texts import ItemTexts
+from streamweave_lab.engine.questions.peek import FORGET_SECONDS, MOST_READERS, SHARE, Budget, Peek, Peeked, Reader
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.redaction import show_item
+from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.testing.loop import run_virtual
 
 

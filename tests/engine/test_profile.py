@@ -14,10 +14,10 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
-from streamweave_lab.engine.node_settings import code_without_passwords
 from streamweave_lab.engine.profiling.sources import own_sources
-from streamweave_lab.graph.dict_rows import _loop_for
-from streamweave_lab.operators.windows.several import compiled
+from streamweave_lab.engine.questions.settings import code_without_passwords
+from streamweave_lab.graph.items.dict_rows import _loop_for
+from streamweave_lab.operators.windows.folds.several import compiled
 from streamweave_lab.testing.loop import run_virtual
 
 SECONDS = 0.5

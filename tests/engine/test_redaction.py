@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from streamweave_lab import Collect, Count, Graph, LocalRun, Map, Replay, SqliteStore, Status, Supervision
-from streamweave_lab.cli.outcome import sentence
+from streamweave_lab.cli.exit_codes import sentence
 from streamweave_lab.errors import HoldFullError, RunFailedError
-from streamweave_lab.graph.redaction import redact_error, redact_traceback, show_item
+from streamweave_lab.graph.items.redaction import redact_error, redact_traceback, show_item
 from streamweave_lab.http.problems import problem_of
 from streamweave_lab.status.explain import explain
 from streamweave_lab.testing.loop import run_virtual

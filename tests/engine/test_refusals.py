@@ -8,7 +8,7 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.status.combined import combine, continued, nodes_of_shard
+from streamweave_lab.status.shards.combined import combine, continued, nodes_of_shard
 from streamweave_lab.testing.loop import run_virtual
 from tests.cluster.test_virtual_faults import Faults
 

@@ -25,7 +25,7 @@ from streamweave_lab import (
     Window,
     count,
 )
-from streamweave_lab.engine.rehearsal import difference, rehearse
+from streamweave_lab.engine.resuming.rehearsal import difference, rehearse
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.port import ClosedPath
 from streamweave_lab.state.store import Checkpoint

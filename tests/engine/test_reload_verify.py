@@ -7,7 +7,7 @@ import pytest
 from pydantic import SecretStr
 
 from streamweave_lab import Collect, Config, Graph, Map, Replay, Supervision, Wait, live
-from streamweave_lab.engine.verifying import Health, Work, since, worse
+from streamweave_lab.engine.reconfigure.verify import Health, Work, since, worse
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import mentions, wording
 

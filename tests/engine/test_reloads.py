@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cli.loading import Spec, Target
+from streamweave_lab.cli.load_graph import Spec, Target
 from streamweave_lab.testing.loop import run_virtual
 
 

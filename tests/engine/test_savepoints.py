@@ -11,7 +11,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.connectors import CSVFile, JSONLinesFile, PostgresTable, SQLiteTable
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError
-from streamweave_lab.state.savepoint_upkeep import restore_savepoint, save_newest
+from streamweave_lab.state.savepoints_offline import restore_savepoint, save_newest
 from streamweave_lab.testing.loop import run_virtual
 from tests.postgres import postgres, postgres_server  # noqa: F401 - fixtures
 

@@ -11,12 +11,12 @@ import pytest
 from pydantic import SecretStr
 
 from streamweave_lab import Collect, Config, Graph, LocalRun, Map, Replay, Wait, live
-from streamweave_lab.cli.outcome import sentence
+from streamweave_lab.cli.exit_codes import sentence
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.http.problems import problem_of, to_json
-from streamweave_lab.ops.log_records import WITH_ITEMS
-from streamweave_lab.ops.logs import log_to
+from streamweave_lab.ops.logs.logs import log_to
+from streamweave_lab.ops.logs.records import WITH_ITEMS
 from streamweave_lab.status.explain import explain
 from streamweave_lab.testing.loop import run_virtual
 

@@ -9,7 +9,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.connectors import Lines
-from streamweave_lab.engine.core.silence import Silence
+from streamweave_lab.engine.core.event_time.silence import Silence
 from streamweave_lab.engine.queue import Queue
 from streamweave_lab.errors import GraphError
 from streamweave_lab.testing.loop import run_virtual

@@ -19,11 +19,11 @@ from pydantic import SecretStr
 import streamweave_lab as sw
 from streamweave_lab.engine.questions import state
 from streamweave_lab.engine.questions.state import StateQuestion
-from streamweave_lab.http.remote_run import attach
-from streamweave_lab.jupyter.tables.rows import Query, read_page
-from streamweave_lab.operators.looking import slices, survey
-from streamweave_lab.operators.windows.folds import Fold
+from streamweave_lab.http.client.remote_run import attach
+from streamweave_lab.operators.contents import slices, survey
+from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.status.node_contents import NodeContents
+from streamweave_lab.tables.rows import Query, read_page
 from tests.http.helpers import NO_TLS, TOKEN
 
 READINGS = [

@@ -22,7 +22,7 @@ from streamweave_lab import (
     Supervision,
     Wait,
 )
-from streamweave_lab.engine.core.restarts import Supervisor
+from streamweave_lab.engine.core.failures.restarts import Supervisor
 from streamweave_lab.errors import GraphError, RunFailedError
 from streamweave_lab.graph.source import Poll
 from streamweave_lab.graph.supervision import Policy

@@ -9,7 +9,7 @@ import pytest
 
 from streamweave_lab import Collect, ForEach, Graph, LocalRun, Source, SqliteStore, Step, Tumbling, Wait, Window
 from streamweave_lab import sum as total
-from streamweave_lab.cli.outcome import Exit, exit_code, sentence
+from streamweave_lab.cli.exit_codes import Exit, exit_code, sentence
 from streamweave_lab.engine.reports import Drained
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError
 from streamweave_lab.graph.source import Poll

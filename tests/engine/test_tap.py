@@ -8,7 +8,7 @@ import pytest
 from pydantic import SecretStr
 
 from streamweave_lab import Collect, Config, Count, Graph, Map, Replay
-from streamweave_lab.engine.tap import TappedPort
+from streamweave_lab.engine.questions.tap import TappedPort
 from streamweave_lab.showing import LONGEST
 from streamweave_lab.testing import Witness
 from streamweave_lab.testing.loop import run_virtual

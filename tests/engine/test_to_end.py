@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core import clean_ups
+from streamweave_lab.engine.core.failures import clean_ups
 from streamweave_lab.errors import RunFailedError
 
 MOMENT, HOUR = 0.01, 3600

@@ -11,7 +11,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import Collect, Count, ForEach, Graph, LocalRun, Map, Replay, Status, Wait
-from streamweave_lab.engine.events import observe_all
+from streamweave_lab.engine.events.event_log import observe_all
 from streamweave_lab.engine.lifecycle import Lifecycle, State
 from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.graph.source import Poll

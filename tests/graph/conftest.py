@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from streamweave_lab.graph.shape import EdgeShape, GraphShape, NodeShape
+from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
 
 
 def _shape(name: str, kinds: dict[str, str], *edges: str) -> GraphShape:

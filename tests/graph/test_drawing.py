@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from streamweave_lab.graph import svg as drawing
-from streamweave_lab.graph.shape import EdgeShape, GraphShape, NodeShape
-from streamweave_lab.graph.svg import EdgeLook, GraphLook, NodeLook, draw_html_image, draw_svg, text_width
+from streamweave_lab.graph.drawing import svg as drawing
+from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
+from streamweave_lab.graph.drawing.svg import EdgeLook, GraphLook, NodeLook, draw_html_image, draw_svg, text_width
 from tests.messages import mentions
 
 SVG = "{http://www.w3.org/2000/svg}"

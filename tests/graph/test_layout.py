@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from streamweave_lab.graph.layout import Box, Layout, Link, layout
+from streamweave_lab.graph.drawing.layout import Box, Layout, Link, layout
 
 
 @st.composite

@@ -4,7 +4,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.mermaid.reader import read_mermaid
+from streamweave_lab.graph.drawing.mermaid.reader import read_mermaid
 
 A_TO_B = [
     "graph LR; a-->b",

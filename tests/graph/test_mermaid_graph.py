@@ -4,7 +4,7 @@ import pytest
 
 from streamweave_lab import Collect, Filter, Graph, Map, Replay, Route, Supervision
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.shape import shape_of
+from streamweave_lab.graph.drawing.shape import shape_of
 from tests.messages import mentions, wording
 
 FLOW = """\

@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 
 from streamweave_lab import Supervision
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.mermaid.export import Binding, MermaidNotes, edge_label, ports_of, to_mermaid
-from streamweave_lab.graph.mermaid.reader import read_mermaid
-from streamweave_lab.graph.shape import EdgeShape, GraphShape, NodeShape
+from streamweave_lab.graph.drawing.mermaid.export import Binding, MermaidNotes, edge_label, ports_of, to_mermaid
+from streamweave_lab.graph.drawing.mermaid.reader import read_mermaid
+from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
 from tests.messages import wording
 
 calmly = settings(deadline=None)

@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from streamweave_lab import Graph, Map, Route, Sink, Source
-from streamweave_lab.graph.mermaid.export import escape_port, to_mermaid
-from streamweave_lab.graph.shape import NodeShape, plain_text, role_of, shape_of, split_port
+from streamweave_lab.graph.drawing.mermaid.export import escape_port, to_mermaid
+from streamweave_lab.graph.drawing.shape import NodeShape, plain_text, role_of, shape_of, split_port
 
 
 class Numbers(Source[int]):

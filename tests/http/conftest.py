@@ -10,9 +10,9 @@ import httpx
 import pytest
 
 from streamweave_lab import LocalRun
-from streamweave_lab.http.access import Limits
-from streamweave_lab.http.attached import attached
-from streamweave_lab.http.server import Server, serve
+from streamweave_lab.http.client.attached import attached
+from streamweave_lab.http.server.access import Limits
+from streamweave_lab.http.server.server import Server, serve
 from tests.http.helpers import NO_TLS, TOKEN, Process, Speed, running
 
 

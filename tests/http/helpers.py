@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import streamweave_lab as sw
-from streamweave_lab.http.remote_run import RemoteRun, attach
+from streamweave_lab.http.client.remote_run import RemoteRun, attach
 
 ROOT = Path(__file__).parents[2]
 TOKEN = "a-token-of-a-test-0123456789"

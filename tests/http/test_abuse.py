@@ -17,8 +17,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import LocalRun
 from streamweave_lab.errors import RemoteError
-from streamweave_lab.http.access import Limits
-from streamweave_lab.http.server import Server
+from streamweave_lab.http.server.access import Limits
+from streamweave_lab.http.server.server import Server
 from tests.http.helpers import NO_TLS, TOKEN, until
 from tests.messages import mentions, wording
 

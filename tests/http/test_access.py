@@ -9,9 +9,9 @@ import pytest
 
 from streamweave_lab import LocalRun
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.http.access import RateLimiter, Token, find_token
-from streamweave_lab.http.client import bearer
-from streamweave_lab.http.server import Server, serve
+from streamweave_lab.http.client.client import bearer
+from streamweave_lab.http.server.access import RateLimiter, Token, find_token
+from streamweave_lab.http.server.server import Server, serve
 from tests.http.helpers import NO_TLS, TOKEN, until
 from tests.messages import mentions, wording
 

@@ -14,8 +14,8 @@ import httpx
 import pytest
 
 from streamweave_lab.errors import NotAllowedError, UnreachableError
-from streamweave_lab.http.client import Bearer, address, bearer, trusted
-from streamweave_lab.http.remote_run import attach
+from streamweave_lab.http.client.client import Bearer, address, bearer, trusted
+from streamweave_lab.http.client.remote_run import attach
 from tests.http.helpers import TOKEN, Process, until
 from tests.messages import mentions, wording
 

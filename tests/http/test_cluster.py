@@ -7,7 +7,7 @@ import pytest
 
 from streamweave_lab import LocalRun
 from streamweave_lab.status.document import ShardState
-from streamweave_lab.status.shards import quorum_reasons
+from streamweave_lab.status.shards.problems import quorum_reasons
 from tests.messages import wording
 from tests.status.example import on_cluster
 

@@ -15,10 +15,10 @@ from pathlib import Path
 import pytest
 
 from streamweave_lab import LocalRun
-from streamweave_lab.http import connections
-from streamweave_lab.http.access import Limits
-from streamweave_lab.http.connections import Certificate
-from streamweave_lab.http.server import serve
+from streamweave_lab.http.server import connections
+from streamweave_lab.http.server.access import Limits
+from streamweave_lab.http.server.connections import Certificate
+from streamweave_lab.http.server.server import serve
 from tests.http.helpers import TOKEN, until
 from tests.messages import mentions
 

@@ -8,8 +8,8 @@ import httpx
 import pytest
 
 from streamweave_lab import LocalRun
-from streamweave_lab.http.access import Limits
-from streamweave_lab.http.server import Server
+from streamweave_lab.http.server.access import Limits
+from streamweave_lab.http.server.server import Server
 from tests.messages import mentions
 
 

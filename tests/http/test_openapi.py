@@ -14,9 +14,9 @@ from schemathesis import GenerationMode
 from schemathesis.specs.openapi.checks import negative_data_rejection, positive_data_acceptance
 
 from streamweave_lab.engine.protocol import VERBS
-from streamweave_lab.http.access import Limits
-from streamweave_lab.http.app import TABLE
-from streamweave_lab.http.server import Server, serve
+from streamweave_lab.http.server.access import Limits
+from streamweave_lab.http.server.routes import TABLE
+from streamweave_lab.http.server.server import Server, serve
 from tests.http.helpers import NO_TLS, TOKEN, Speed, running
 from tests.messages import wording
 

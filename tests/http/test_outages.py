@@ -13,8 +13,8 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import UnreachableError
-from streamweave_lab.http import client, polling
-from streamweave_lab.http.remote_run import attach
+from streamweave_lab.http.client import client, polling
+from streamweave_lab.http.client.remote_run import attach
 from streamweave_lab.status.document import EventStatus
 from tests.http.helpers import TOKEN, Process, until
 from tests.http.lossy import Lossy

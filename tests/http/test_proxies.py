@@ -16,7 +16,7 @@ from click.testing import CliRunner, Result
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main
 from streamweave_lab.errors import NotAllowedError, UnreachableError
-from streamweave_lab.http.server import Server
+from streamweave_lab.http.server.server import Server
 from tests.http.helpers import TOKEN, Speed, running
 from tests.messages import mentions, wording
 

@@ -17,13 +17,13 @@ from streamweave_lab.errors import (
     StateError,
     UnreachableError,
 )
-from streamweave_lab.http.attached import attached
-from streamweave_lab.http.remote_run import attach
+from streamweave_lab.http.client.attached import attached
+from streamweave_lab.http.client.remote_run import attach
 from tests.http.helpers import TOKEN, Process, until
 from tests.messages import wording
 
 if TYPE_CHECKING:
-    from streamweave_lab.http.remote_run import RemoteRun
+    from streamweave_lab.http.client.remote_run import RemoteRun
 
 
 @pytest.fixture

@@ -23,8 +23,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import Count, ForEach, Graph, LocalRun, Map, Replay
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.http.access import Limits
-from streamweave_lab.http.server import Server, serve, token_for
+from streamweave_lab.http.server.access import Limits
+from streamweave_lab.http.server.server import Server, serve, token_for
 from tests.http.helpers import NO_TLS
 from tests.messages import wording
 

@@ -22,13 +22,15 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
-from streamweave_lab.cli import service
+from streamweave_lab.cli.service import service
 from streamweave_lab.errors import NotHereError, RemoteError, UnreachableError
-from streamweave_lab.http import app, client, polling, reading, remote_tables
-from streamweave_lab.http.remote_run import attach
-from streamweave_lab.jupyter.remote import values
+from streamweave_lab.http.client import client, polling, remote_tables
+from streamweave_lab.http.client.remote_run import attach
+from streamweave_lab.http.server import routes as app
+from streamweave_lab.http.server import table_threads as reading
 from streamweave_lab.jupyter.tables.live import View
-from streamweave_lab.jupyter.tables.rows import Query
+from streamweave_lab.tables.remote import values
+from streamweave_lab.tables.rows import Query
 from tests.http.helpers import NO_TLS, TOKEN, Process, until
 from tests.jupyter.charts.page import Page
 from tests.messages import mentions, wording

@@ -10,8 +10,8 @@ import os
 import sys
 
 from streamweave_lab import SqliteStore
-from streamweave_lab.http.access import Limits
-from streamweave_lab.ops.logs import service_log
+from streamweave_lab.http.server.access import Limits
+from streamweave_lab.ops.logs.logs import service_log
 from streamweave_lab.ops.systemd import notifying
 from tests.journeys.gated_graph import Settings, gated
 

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from streamweave_lab.cli.outcome import Exit
+from streamweave_lab.cli.exit_codes import Exit
 from tests.journeys.plant import ROOT, Plant, until
 from tests.journeys.saturated_graph import ROOM
 from tests.jupyter.conftest import Kernel

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from streamweave_lab.cli.outcome import Exit
+from streamweave_lab.cli.exit_codes import Exit
 from tests.journeys.plant import Plant, until
 from tests.journeys.small_disk import SmallDisk, small_disk
 from tests.messages import mentions

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from streamweave_lab.cli.outcome import Exit
+from streamweave_lab.cli.exit_codes import Exit
 from tests.journeys.plant import ROOT, TOKEN, Plant, plant, until
 from tests.journeys.saturated_graph import ROOM
 from tests.messages import mentions, wording

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from streamweave_lab.cli.outcome import Exit
+from streamweave_lab.cli.exit_codes import Exit
 from tests.journeys.plant import Plant, plant, until
 from tests.ops.systemd.notify_manager import Message, managing
 

@@ -14,7 +14,7 @@ from time import monotonic, sleep
 
 import pytest
 
-from streamweave_lab.cli.outcome import Exit
+from streamweave_lab.cli.exit_codes import Exit
 from tests.messages import mentions
 
 pytestmark = pytest.mark.systems

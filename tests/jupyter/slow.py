@@ -6,7 +6,7 @@ import asyncio
 from itertools import count
 
 import streamweave_lab as sw
-from streamweave_lab.status.standstill import silent_source
+from streamweave_lab.status.diagnosis.standstill import silent_source
 from streamweave_lab.testing.loop import run_virtual
 
 

@@ -74,7 +74,7 @@ def test_a_console_has_the_static_twin_too() -> None:
 
 def test_without_widgets_the_console_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delitem(sys.modules, "streamweave_lab.jupyter.console", raising=False)
-    monkeypatch.delitem(sys.modules, "streamweave_lab.jupyter.hearing", raising=False)
+    monkeypatch.delitem(sys.modules, "streamweave_lab.jupyter.base_widget", raising=False)
     monkeypatch.setitem(sys.modules, "anywidget", None)
     with pytest.raises(MissingExtraError, match=r'needs the extra "console": .* install '):
         console(finished())

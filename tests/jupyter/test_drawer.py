@@ -10,8 +10,8 @@ import httpx
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.http.server import serve
-from streamweave_lab.jupyter.drawer import LEASE_SECONDS, DrawerService
+from streamweave_lab.http.server.server import serve
+from streamweave_lab.jupyter.panels.drawer import LEASE_SECONDS, DrawerService
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.test_peek import Hand
 from tests.http.helpers import TOKEN

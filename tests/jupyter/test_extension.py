@@ -18,7 +18,7 @@ def test_loading_twice_is_loading_once(kernel: Kernel) -> None:
 def test_loading_prints_nothing_and_starts_no_server_or_log(kernel: Kernel) -> None:
     shown = kernel.cell(
         "%reload_ext streamweave_lab\nimport sys\n"
-        "print('uvicorn' in sys.modules, 'streamweave_lab.ops.logs' in sys.modules)"
+        "print('uvicorn' in sys.modules, 'streamweave_lab.ops.logs.logs' in sys.modules)"
     )
     assert (shown.printed, shown.complained) == ("False False\n", "")
 

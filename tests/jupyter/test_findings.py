@@ -7,8 +7,8 @@ import base64
 import re
 from html import escape
 
-from streamweave_lab.engine.snapshot import read_counters
-from streamweave_lab.jupyter.earlier import _summary_then
+from streamweave_lab.engine.readings.build_status import read_counters
+from streamweave_lab.jupyter.earlier_runs import _summary_then
 from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.findings import drain_warning
 from streamweave_lab.jupyter.lab import runs

@@ -8,9 +8,9 @@ from itertools import count
 
 import streamweave_lab as sw
 from streamweave_lab import LocalRun, Replay, Wait
-from streamweave_lab.engine.numbers import NumberReader
-from streamweave_lab.engine.snapshot import read_counters
-from streamweave_lab.engine.virtual_time import VirtualLoop
+from streamweave_lab.engine.readings.build_status import read_counters
+from streamweave_lab.engine.readings.frame_numbers import NumberReader
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.graph.source import Poll
 from streamweave_lab.jupyter import frames
 from streamweave_lab.testing.loop import run_virtual

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from streamweave_lab import LocalRun
-from streamweave_lab.http.remote_run import RemoteRun, attach
+from streamweave_lab.http.client.remote_run import RemoteRun, attach
 from streamweave_lab.jupyter import frames
 from streamweave_lab.jupyter.console import Console
 from streamweave_lab.jupyter.display import run_bundle

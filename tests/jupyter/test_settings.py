@@ -10,9 +10,9 @@ from itertools import count
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.http import app
+from streamweave_lab.http.server import routes as app
+from streamweave_lab.jupyter.panels.settings import Settings
 from streamweave_lab.jupyter.report.service import Reports
-from streamweave_lab.jupyter.settings import Settings
 from tests.jupyter.plant import SECRET, Plant, plant
 from tests.jupyter.runs import finished
 

@@ -105,7 +105,7 @@ def test_a_run_with_a_store_is_suspended_and_goes_on_in_the_next_kernel(kernel: 
         "from streamweave_lab.jupyter import extension as shutdown\n"
         "shutdown.unhook_shutdown(get_ipython().kernel)\n"
         "shutdown.hook_shutdown(get_ipython().kernel, 30.0)\n"
-        "from streamweave_lab.state.sqlite_store import SqliteStore\n"
+        "from streamweave_lab.state.stores.sqlite import SqliteStore\n"
         "class Slow(sw.Replay):\n"
         "    def poll(self, limit):\n"
         "        self.rest = not getattr(self, 'rest', False)\n"

@@ -9,7 +9,7 @@ import pandas as pd
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.state.codec import decode, encode
+from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.testing import Drive
 
 MISSING = [None, nan, np.float64("nan"), np.float32("nan"), pd.NA, pd.NaT]

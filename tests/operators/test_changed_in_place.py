@@ -15,9 +15,9 @@ import pydantic
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.operators.copies import PIECE, copy_state, copying_state
-from streamweave_lab.operators.windows.folds import Fold
-from streamweave_lab.state import codec
+from streamweave_lab.operators.values.copies import PIECE, copy_state, copying_state
+from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.state.codec import codec
 from streamweave_lab.testing import Drive
 from streamweave_lab.testing.loop import run_virtual
 

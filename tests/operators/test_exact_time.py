@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from streamweave_lab.operators.exact_time import Grid, common, exact, exact_instant, granularity, plus
+from streamweave_lab.operators.values.exact_time import Grid, common, exact, exact_instant, granularity, plus
 
 LENGTHS = st.sampled_from([0.001, 0.1, 0.3, 1 / 3, 0.1 * 3, 0.7, 1.0, 1.1, 7.0, 3600.0])
 

@@ -8,7 +8,7 @@ import pytest
 
 from streamweave_lab import Collect, Graph, KeyedStep, Out, PerKey, Replay, Source, SqliteStore, Step, Wait
 from streamweave_lab.errors import GraphError, NoEventTimeError, NotRunningError, StateError
-from streamweave_lab.operators.keyed_step import Timer
+from streamweave_lab.operators.keyed.keyed_step import Timer
 from streamweave_lab.testing import Drive
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import mentions, wording

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from streamweave_lab import Collect, Graph, KeyedStep, PerKey, Replay
 from streamweave_lab.errors import GraphError, StateError
-from streamweave_lab.operators.timers import Timers
-from streamweave_lab.state.codec import decode, encode
+from streamweave_lab.operators.clocked.timers import Timers
+from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.testing import Drive, check_logic, run_interleaved
 from tests.examples import examples
 from tests.messages import wording

@@ -11,12 +11,13 @@ from hypothesis import strategies as st
 
 import streamweave_lab as sw
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.engine.loop import SLICE_SECONDS
+from streamweave_lab.engine.event_loop import SLICE_SECONDS
 from streamweave_lab.errors import GraphError
-from streamweave_lab.operators.copies import at_once, copying_snapshot
-from streamweave_lab.operators.windows import session, session_list, sliding
-from streamweave_lab.operators.windows.folds import Fold
-from streamweave_lab.operators.windows.session_list import SessionList
+from streamweave_lab.operators.values.copies import at_once, copying_snapshot
+from streamweave_lab.operators.windows import sliding
+from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.sessions import session, session_list
+from streamweave_lab.operators.windows.sessions.session_list import SessionList
 from streamweave_lab.testing import Drive
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import wording

@@ -9,7 +9,7 @@ import pytest
 
 from streamweave_lab import Collect, Graph, Map, MapAsync, Replay
 from streamweave_lab.errors import GraphError, MissingExtraError
-from streamweave_lab.operators.worker import call_each
+from streamweave_lab.operators.map_process import call_each
 from streamweave_lab.testing import Drive
 from tests.messages import wording
 

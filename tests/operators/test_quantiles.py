@@ -5,8 +5,8 @@ import pytest
 
 from streamweave_lab import Session, Tumbling, Window, quantiles
 from streamweave_lab.errors import GraphError, MissingExtraError
-from streamweave_lab.operators.windows.quantiles import EXACT, Sketch
-from streamweave_lab.state import codec
+from streamweave_lab.operators.windows.folds.quantiles import EXACT, Sketch
+from streamweave_lab.state.codec import codec
 from streamweave_lab.testing import Drive
 from tests.messages import wording
 

@@ -14,9 +14,9 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
-from streamweave_lab.operators.looking.shelves import count_rows, rows_of
+from streamweave_lab.operators.contents.state_views import count_rows, rows_of
 from streamweave_lab.operators.windows.on_columns import few_rows, sliding
-from streamweave_lab.state import codec
+from streamweave_lab.state.codec import codec
 from streamweave_lab.testing import Drive
 from tests.examples import examples
 

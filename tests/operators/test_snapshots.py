@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from streamweave_lab import Collect, Count, ForEach, Latest, Reduce, Replay, Route
-from streamweave_lab.state import codec
+from streamweave_lab.state.codec import codec
 from streamweave_lab.testing import Drive
 from tests.examples import examples
 

@@ -2,7 +2,8 @@
 
 import pytest
 
-from streamweave_lab.engine import recorded, recorded_virtually
+from streamweave_lab.engine.events import recording as recorded
+from streamweave_lab.engine.events import virtual_recording as recorded_virtually
 
 
 def be_patient(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -17,7 +17,7 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
-from streamweave_lab.engine.recorded import note_signal
+from streamweave_lab.engine.events.recording import note_signal
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import book
 from streamweave_lab.recording.entries import MOMENT, Entry, unpacked

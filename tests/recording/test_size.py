@@ -13,7 +13,7 @@ from streamweave_lab.recording.book import Book
 from streamweave_lab.recording.entries import EVENT, MOMENT, PULSE, Entry
 from streamweave_lab.recording.reading import read_shelf
 from streamweave_lab.recording.recorder import Recorder
-from streamweave_lab.state.shelves import FolderShelf
+from streamweave_lab.state.record_storage import FolderShelf
 from streamweave_lab.status.run_end import RunEnd
 from tests.recording.shop import ended, shop
 

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine import recorded
+from streamweave_lab.engine.events import recording as recorded
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import writer
 from streamweave_lab.state.lease import Lease
-from streamweave_lab.state.shelves import FolderShelf
+from streamweave_lab.state.record_storage import FolderShelf
 from tests.recording.shop import Quiet, ended, endless, events, pages, shop, until
 
 pytestmark = pytest.mark.usefixtures("hurried")

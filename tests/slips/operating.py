@@ -21,10 +21,10 @@ import pyarrow.parquet as pq
 
 import streamweave_lab as sw
 from streamweave_lab.cluster import dask, worker
-from streamweave_lab.cluster.shard_log import ShardLog
+from streamweave_lab.cluster.shard.tables import ShardLog
+from streamweave_lab.connector_base.driver.at_once import AtOnce
+from streamweave_lab.connector_base.driver.common import Driver
 from streamweave_lab.connectors import CSVFile, JSONLinesFile, ParquetFile, PostgresTable, SQLiteTable
-from streamweave_lab.connectors.base.driver.at_once import AtOnce
-from streamweave_lab.connectors.base.driver.common import Driver
 from streamweave_lab.errors import StreamweaveError
 from tests.ledger import Ledger, To, numbers_in
 

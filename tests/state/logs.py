@@ -6,7 +6,7 @@ from pathlib import Path
 from streamweave_lab import FolderStore
 from streamweave_lab.state import Checkpoint, EncodedState, Store
 from streamweave_lab.state.pieces import Pieces
-from streamweave_lab.state.transactional_store import TransactionalStore
+from streamweave_lab.state.stores.database import TransactionalStore
 
 
 class Log:

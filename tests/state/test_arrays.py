@@ -15,8 +15,8 @@ from pydantic import TypeAdapter
 
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
-from streamweave_lab.state.codec import decode, encode
-from streamweave_lab.state.codec_arrays import build_numpy
+from streamweave_lab.state.codec.arrays import build_numpy
+from streamweave_lab.state.codec.codec import decode, encode
 
 
 def again(value):
@@ -90,7 +90,7 @@ def test_damaged_state_cannot_turn_bytes_into_addresses():
 
 
 def test_a_process_that_has_not_imported_numpy_reads_an_array():
-    program = f"from streamweave_lab.state.codec import decode; print(decode({encode(np.arange(3))!r}))"
+    program = f"from streamweave_lab.state.codec.codec import decode; print(decode({encode(np.arange(3))!r}))"
     assert subprocess.check_output([sys.executable, "-c", program], text=True) == "[0 1 2]\n"
 
 

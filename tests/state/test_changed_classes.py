@@ -9,7 +9,7 @@ import pytest
 from pydantic import BaseModel, PrivateAttr
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.state.codec import decode, encode
+from streamweave_lab.state.codec.codec import decode, encode
 from tests.messages import mentions, wording
 from tests.state import things
 

@@ -15,10 +15,10 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.config.diff import Change
 from streamweave_lab.connectors import Weather
-from streamweave_lab.engine.core.made_with import marks_of
+from streamweave_lab.engine.core.snapshots.made_with import marks_of
 from streamweave_lab.state import class_names
 from streamweave_lab.state.class_names import FIRST_NAMES, first_name, today_name
-from streamweave_lab.state.codec import decode, decode_pickled, encode, encode_pickled
+from streamweave_lab.state.codec.codec import decode, decode_pickled, encode, encode_pickled
 from tests.promises.stored_names import stored_names
 
 PUBLIC = ("streamweave_lab:", "streamweave_lab.errors:", "streamweave_lab.examples.")

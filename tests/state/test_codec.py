@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from msgspec import msgpack
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.state.codec import decode, decode_pickled, encode, encode_pickled
+from streamweave_lab.state.codec.codec import decode, decode_pickled, encode, encode_pickled
 from tests.examples import examples
 from tests.messages import mentions, wording
 from tests.state.things import Colour, Fixed, Level, Mine, Model, OddError, Place, Plain, Reading, Right

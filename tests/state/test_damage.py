@@ -112,7 +112,7 @@ def test_a_damaged_folder_is_named_or_an_older_checkpoint_is_returned(
 
 KILLED = """
 import os, signal, sys
-from streamweave_lab.state.sqlite_store import SqliteStore
+from streamweave_lab.state.stores.sqlite import SqliteStore
 from streamweave_lab.testing.store_checks import example
 store = SqliteStore(sys.argv[1])
 for epoch in (1, 2, 3):

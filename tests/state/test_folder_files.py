@@ -8,7 +8,7 @@ from fsspec.implementations.memory import MemoryFileSystem
 
 from streamweave_lab import FolderStore
 from streamweave_lab.errors import StateError
-from streamweave_lab.state.folder_files import LocalFiles
+from streamweave_lab.state.stores.folder_files import LocalFiles
 from streamweave_lab.testing.store_checks import example
 from tests.messages import wording
 

@@ -147,7 +147,7 @@ def test_a_file_url_is_a_local_folder_and_a_path_needs_no_fsspec(tmp_path: Path)
     FolderStore(f"file://{tmp_path}").write(example("flights"))
     code = (
         "import sys; sys.modules['fsspec'] = None\n"
-        "from streamweave_lab.state.folder_store import FolderStore\n"
+        "from streamweave_lab.state.stores.folder import FolderStore\n"
         f"print(FolderStore({str(tmp_path)!r}).latest('flights').id)\n"
         "try: FolderStore('s3://bucket/x')\n"
         "except ImportError as error: print(error)\n"

@@ -15,17 +15,17 @@ import pytest
 
 from streamweave_lab import FolderStore, SqliteStore
 from streamweave_lab.errors import StateError, StoreHeldError
-from streamweave_lab.state import remote_lease as remote
-from streamweave_lab.state.folder_files import RemoteFiles
 from streamweave_lab.state.lease import LeaseOwner, LocalLease, always, process_identity
 from streamweave_lab.state.store import Checkpoint, Info, Store
+from streamweave_lab.state.stores import url_lease as remote
+from streamweave_lab.state.stores.folder_files import RemoteFiles
 from streamweave_lab.testing.store_checks import example
 from tests.messages import mentions, wording
 
 OWNER = """
 import sys, time
-from streamweave_lab.state.folder_store import FolderStore
-from streamweave_lab.state.sqlite_store import SqliteStore
+from streamweave_lab.state.stores.folder import FolderStore
+from streamweave_lab.state.stores.sqlite import SqliteStore
 from streamweave_lab.testing.store_checks import example
 store = SqliteStore(sys.argv[1]) if sys.argv[1].endswith(".db") else FolderStore(sys.argv[1])
 lease = store.hold("flights")
@@ -202,7 +202,7 @@ def test_the_next_run_waits_for_the_last_write_of_the_previous_one(tmp_path: Pat
 def test_a_forked_child_does_not_keep_the_lease_of_its_parent(tmp_path: Path) -> None:
     code = """
 import os, sys, time
-from streamweave_lab.state.sqlite_store import SqliteStore
+from streamweave_lab.state.stores.sqlite import SqliteStore
 lease = SqliteStore(sys.argv[1]).hold("flights")
 if os.fork():
     os._exit(1)

@@ -14,8 +14,8 @@ from streamweave_lab import FolderStore, PostgresStore, SqliteStore
 from streamweave_lab.errors import StateError
 from streamweave_lab.state import Checkpoint, EncodedState, Info, Store
 from streamweave_lab.state.manifest import write_manifest
-from streamweave_lab.state.piece_logs import stored_form
 from streamweave_lab.state.pieces import LostPiecesError, Pieces, cut_up, takes_pieces
+from streamweave_lab.state.stores.piece_logs import stored_form
 from streamweave_lab.testing import check_store, damages_of
 from streamweave_lab.testing.store_checks import example
 from tests.messages import mentions, wording

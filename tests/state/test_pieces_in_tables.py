@@ -18,9 +18,9 @@ import pytest
 from streamweave_lab import Count, Graph, PostgresStore, Reduce, Replay, SqliteStore
 from streamweave_lab.errors import StateError
 from streamweave_lab.state import Checkpoint, EncodedState, pieces
-from streamweave_lab.state.piece_logs import in_tables
 from streamweave_lab.state.pieces import LostPiecesError, takes_pieces
-from streamweave_lab.state.transactional_store import TransactionalStore
+from streamweave_lab.state.stores.database import TransactionalStore
+from streamweave_lab.state.stores.piece_logs import in_tables
 from streamweave_lab.testing.store_checks import example
 from tests.postgres import PASSWORD
 from tests.state.logs import Log, logs_of, stored

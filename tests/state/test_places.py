@@ -8,7 +8,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError, StreamweaveError
 from streamweave_lab.ops.preflight import validate
-from streamweave_lab.state.places import as_store
+from streamweave_lab.state.find_store import as_store
 from streamweave_lab.testing.loop import run_virtual
 
 

@@ -72,7 +72,9 @@ def test_other_clients_get_no_lock_and_no_setting_of_a_lease(postgres: str) -> N
 def test_a_run_takes_its_lock_again_unless_another_has_had_it(
     pooled: str, postgres: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("streamweave_lab.state.postgres_lease._LOOK_EVERY", 3600)  # so that the other run is first
+    monkeypatch.setattr(
+        "streamweave_lab.state.stores.postgres.lease._LOOK_EVERY", 3600
+    )  # so that the other run is first
     store = sw.PostgresStore(pooled)
     with store.hold("flights") as lease:
         end_holder(postgres)

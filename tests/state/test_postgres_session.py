@@ -9,7 +9,7 @@ import pytest
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.outages import NeverAnsweredError, is_locked_or_away, never_answered, without_waiting
-from streamweave_lab.state.postgres_session import Session, UnknownOutcomeError
+from streamweave_lab.state.stores.postgres.session import Session, UnknownOutcomeError
 from tests.postgres import PASSWORD, Pooler, Server
 
 

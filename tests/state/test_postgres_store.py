@@ -18,7 +18,8 @@ import pytest
 
 from streamweave_lab import Collect, Graph, PostgresStore, Reduce, Replay
 from streamweave_lab.errors import StateError, StoreHeldError
-from streamweave_lab.state import EncodedState, postgres_lease
+from streamweave_lab.state import EncodedState
+from streamweave_lab.state.stores.postgres import lease as postgres_lease
 from streamweave_lab.testing import check_store, damages_of
 from streamweave_lab.testing.store_checks import example
 from tests.messages import mentions, wording

@@ -8,7 +8,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
-from streamweave_lab.state import deltas
+from streamweave_lab.state.codec import deltas
 from streamweave_lab.state.savepoints import (
     delete_savepoint,
     list_savepoints,

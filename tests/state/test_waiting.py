@@ -17,12 +17,12 @@ import pytest
 from fsspec.implementations.memory import MemoryFileSystem
 
 import streamweave_lab as sw
-from streamweave_lab.cluster import coordinator
-from streamweave_lab.engine import commits
-from streamweave_lab.engine.checkpointing import CheckpointScheduler
+from streamweave_lab.cluster.coordinator import coordinator
+from streamweave_lab.engine.checkpoints import commit_calls as commits
+from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
 from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
-from streamweave_lab.state.postgres_connection import SilenceError
+from streamweave_lab.state.stores.postgres.connection import SilenceError
 from tests.postgres import Server
 
 SIGNS = "its store", "cannot be", "is in use"

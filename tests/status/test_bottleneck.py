@@ -2,7 +2,7 @@
 
 import pytest
 
-from streamweave_lab.status.bottleneck import EdgeUse, NodeUse, find_bottleneck
+from streamweave_lab.status.diagnosis.bottleneck import EdgeUse, NodeUse, find_bottleneck
 
 
 @pytest.mark.parametrize(

@@ -12,14 +12,14 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import SqliteStore, Status
-from streamweave_lab.cluster.heartbeats import Member
+from streamweave_lab.cluster.coordinator.heartbeats import Member
+from streamweave_lab.cluster.coordinator.roster import SKEW_SECONDS, KnownShard, Roster
 from streamweave_lab.cluster.messages import ShardAnswer
-from streamweave_lab.cluster.roster import SKEW_SECONDS, KnownShard, Roster
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.snapshot import why_not_ready
-from streamweave_lab.http.polling import StatusPoller
+from streamweave_lab.engine.readings.build_status import why_not_ready
+from streamweave_lab.http.client.polling import StatusPoller
 from streamweave_lab.status.document import EndCause, LoopStatus, ReasonCause
-from streamweave_lab.status.shards import quorum_reasons
+from streamweave_lab.status.shards.problems import quorum_reasons
 from streamweave_lab.testing.loop import run_virtual
 from tests.ledger import Ledger, To, numbered
 from tests.status.example import on_cluster

@@ -6,12 +6,12 @@ import warnings
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cli.outcome import exit_code, sentence
-from streamweave_lab.cli.remote import _drain_result
-from streamweave_lab.cli.top.command import result_of
-from streamweave_lab.cli.top.view import header
+from streamweave_lab.cli.commands.remote import _drain_result
+from streamweave_lab.cli.commands.top.command import result_of
+from streamweave_lab.cli.commands.top.view import header
+from streamweave_lab.cli.exit_codes import exit_code, sentence
 from streamweave_lab.connectors import Lines
-from streamweave_lab.http import decoding
+from streamweave_lab.http.client import decoding
 from streamweave_lab.jupyter.console import to_jsonable
 from streamweave_lab.jupyter.frames import summary
 from streamweave_lab.jupyter.static_view import static_view
@@ -109,7 +109,7 @@ def test_a_notebook_that_waits_for_the_end_is_warned_unless_the_run_has_a_consol
             sw.console(run)
         await run.done()
 
-    monkeypatch.setattr("streamweave_lab.engine.losses.in_kernel", lambda: True)
+    monkeypatch.setattr("streamweave_lab.engine.readings.read_losses.in_kernel", lambda: True)
     with warnings.catch_warnings(record=True, action="always") as caught:
         run_virtual(main())
     assert ["5 items dropped" in str(each.message) for each in caught] == ([] if has_console else [True])

@@ -11,12 +11,12 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
-from streamweave_lab.connectors.messages.server import AwayError, Server
+from streamweave_lab.connector_base.server import AwayError, Server
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import MessageSource
-from streamweave_lab.jupyter.drawer import DrawerService
 from streamweave_lab.jupyter.findings import marks
 from streamweave_lab.jupyter.frames import summary
+from streamweave_lab.jupyter.panels.drawer import DrawerService
 from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.status.delivery import weakest
 from streamweave_lab.status.explain import explain

@@ -11,9 +11,9 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors
-from streamweave_lab.cli.progress import facts
-from streamweave_lab.cli.top.view import header
-from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cli.commands.top.view import header
+from streamweave_lab.cli.service.progress_bar import facts
+from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
 from streamweave_lab.testing.loop import run_virtual
 

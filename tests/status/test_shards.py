@@ -7,7 +7,7 @@ import pytest
 from streamweave_lab import Status
 from streamweave_lab.status.document import ShardState, shards_text
 from streamweave_lab.status.explain import explain
-from streamweave_lab.status.shards import quorum_reasons, shard_troubles
+from streamweave_lab.status.shards.problems import quorum_reasons, shard_troubles
 from tests.messages import Wording, wording
 from tests.status.example import on_cluster
 

@@ -11,7 +11,7 @@ import pytest
 
 from streamweave_lab import Status
 from streamweave_lab.cli.errors import code_of
-from streamweave_lab.cli.outcome import exit_code
+from streamweave_lab.cli.exit_codes import exit_code
 from streamweave_lab.errors import (
     ConfigError,
     GraphError,
@@ -21,8 +21,8 @@ from streamweave_lab.errors import (
     StoreHeldError,
     UnreachableError,
 )
-from streamweave_lab.http import decoding
-from streamweave_lab.http.remote_run import _failure
+from streamweave_lab.http.client import decoding
+from streamweave_lab.http.client.remote_run import _failure
 from streamweave_lab.jupyter.frames import summary
 from streamweave_lab.status import health
 from streamweave_lab.status.ending import Ending, ending, how_ended

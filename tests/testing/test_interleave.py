@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from streamweave_lab import Collect, ForEach, Graph, LocalRun, Map, Replay
-from streamweave_lab.engine.core.node import IDLE
+from streamweave_lab.engine.core.runners.node import IDLE
 from streamweave_lab.testing import Witness, run_interleaved
 from streamweave_lab.testing.interleave import Interleaver, mark_runnable
 from streamweave_lab.testing.loop import run_virtual

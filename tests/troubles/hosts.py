@@ -10,23 +10,23 @@ from operator import attrgetter
 from typing import Any
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.account import close_account
-from streamweave_lab.cluster.assured import assured_items
-from streamweave_lab.cluster.coordinator import Coordinator
-from streamweave_lab.cluster.heartbeats import Heartbeats, Member
+from streamweave_lab.cluster.coordinator.coordinator import Coordinator
+from streamweave_lab.cluster.coordinator.final_status import close_account
+from streamweave_lab.cluster.coordinator.flow_limits import assured_items
+from streamweave_lab.cluster.coordinator.heartbeats import Heartbeats, Member
+from streamweave_lab.cluster.coordinator.roster import KnownShard
 from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.messages import Job, ShardAnswer
+from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.resuming.beginning import Beginning
-from streamweave_lab.cluster.roster import KnownShard
-from streamweave_lab.cluster.shard_log import ShardLog, Wanted
-from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.shard.tables import ShardLog, Wanted
 from streamweave_lab.cluster.virtual import VirtualShards
+from streamweave_lab.engine.event_loop import LoopMonitor
+from streamweave_lab.engine.events.recording import RECORD_BYTES, Recording
+from streamweave_lab.engine.events.virtual_recording import VirtualRecording
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.loop import LoopMonitor
-from streamweave_lab.engine.recorded import RECORD_BYTES, Recording
-from streamweave_lab.engine.recorded_virtually import VirtualRecording
-from streamweave_lab.engine.resuming import CheckpointOptions
-from streamweave_lab.engine.start import Asked, begin_on, made_for
+from streamweave_lab.engine.resuming.resume import CheckpointOptions
+from streamweave_lab.engine.starting.start import Asked, begin_on, made_for
 from streamweave_lab.state.store import Info
 from tests.troubles.services import Settings
 from tests.troubles.systems import Disk, Topic

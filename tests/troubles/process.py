@@ -9,9 +9,9 @@ from typing import Any
 from unittest.mock import patch
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core.interrupts import STALL_SECONDS
+from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS
 from streamweave_lab.errors import ConfigError, StateError
-from streamweave_lab.ops.prometheus import exposition, registry
+from streamweave_lab.ops.metrics.prometheus import exposition, registry
 from tests.troubles import services
 from tests.troubles.hosts import Host, Log, OneLoop, OnShards
 from tests.troubles.systems import Disk

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 import streamweave_lab as sw
-from streamweave_lab.connectors.messages.server import Server
+from streamweave_lab.connector_base.server import Server
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import MessageSource
 from tests.troubles.world import PARTITIONS, POLL_SECONDS, WORLD, Row, World

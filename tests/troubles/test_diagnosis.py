@@ -17,7 +17,7 @@ from unittest.mock import patch
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.ops import series_limit
+from streamweave_lab.ops.metrics import series_limit
 from streamweave_lab.recording.past import PastRun, recent_past_in
 from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis, Sight, judge
 from streamweave_lab.runbooks.diagnosis.looking import with_store

@@ -11,10 +11,10 @@ from unittest.mock import patch
 
 from streamweave_lab.clock import SYSTEM_CLOCK, SystemClock, VirtualClock
 from streamweave_lab.cluster.exchange import send
-from streamweave_lab.connectors.base.splits import source as split_source
+from streamweave_lab.connector_base.splits import source as split_source
 from streamweave_lab.connectors.messages import source as message_source
-from streamweave_lab.engine import virtual_time
-from streamweave_lab.engine.recorded_virtually import VirtualRecording
+from streamweave_lab.engine.events.virtual_recording import VirtualRecording
+from streamweave_lab.engine.starting import virtual_time
 from streamweave_lab.recording.recorder import Recorder
 from streamweave_lab.state import outages
 from tests.troubles.world import POLL_SECONDS

@@ -10,7 +10,7 @@ from typing import Any
 
 import streamweave_lab as sw
 from streamweave_lab.config.history import History
-from streamweave_lab.http.access import Limits
+from streamweave_lab.http.server.access import Limits
 
 KINDS = ("local", "remote", "cluster")
 PATIENCE = 120

@@ -14,9 +14,9 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cluster import messages
-from streamweave_lab.cluster.local import LocalWorkers
+from streamweave_lab.cluster.local_workers import LocalWorkers
 from streamweave_lab.engine import registry
-from streamweave_lab.engine.own_run import OwnRun
+from streamweave_lab.engine.base_run import OwnRun
 from streamweave_lab.engine.protocol import VERBS
 from streamweave_lab.errors import (
     ConfigError,

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cli.loading import Spec
+from streamweave_lab.cli.load_graph import Spec
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors import CSVFile, JSONLinesFile, Lines
 from streamweave_lab.errors import ConfigError, RunFailedError, StateError, StoreHeldError, StreamweaveError

@@ -128,7 +128,7 @@ export interface News {
   shards?: Record<string, Partial<Shard> | null>;
 }
 
-/** How a run ended; see jupyter/earlier.py. */
+/** How a run ended; see jupyter/earlier_runs.py. */
 export interface ShownEnd {
   word: string;
   tone: string;

@@ -5,7 +5,7 @@ checkpoint of the sender, so a sender that dies before has sent nothing. A `Rece
 and its position is part of the receiver's checkpoint. So nothing is lost or doubled, whichever of them dies.
 """
 
-from streamweave_lab.cluster.blocks import Block, End, Entry
+from streamweave_lab.cluster.exchange.blocks import Block, End, Entry
 from streamweave_lab.cluster.exchange.outgoing import Outgoing, Reading
 from streamweave_lab.cluster.exchange.receive import Blocks, Marks, Receive, wake_receives
 from streamweave_lab.cluster.exchange.send import Route, Send

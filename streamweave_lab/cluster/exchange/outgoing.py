@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import NamedTuple
 
-from streamweave_lab.cluster.blocks import Block, Entry, encode_entries
+from streamweave_lab.cluster.coordinator.split_progress import Reaches
+from streamweave_lab.cluster.exchange.blocks import Block, Entry, encode_entries
 from streamweave_lab.cluster.exchange.flow import Assured
-from streamweave_lab.cluster.reaches import Reaches
 
 
 @dataclass(frozen=True)

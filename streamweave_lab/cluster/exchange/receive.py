@@ -7,13 +7,13 @@ from collections.abc import Mapping, Sequence
 from math import inf
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
-from streamweave_lab.cluster.blocks import Block, End, Example
+from streamweave_lab.cluster.exchange.blocks import Block, End, Example
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.port import In
 from streamweave_lab.graph.source import END, Poll, Source, Wait
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.core.core import Core
+    from streamweave_lab.engine.core.turns import Core
 
 Marks = Literal["own", "shared", "equal"]
 """How the watermarks of the senders on an edge are related.

@@ -6,13 +6,13 @@ from collections.abc import Callable, Sequence
 from math import ceil, inf, isfinite
 from typing import Any, NamedTuple
 
-from streamweave_lab.cluster.blocks import End, Entry, Example
+from streamweave_lab.cluster.exchange.blocks import End, Entry, Example
 from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, MOST_IN_FLIGHT, Allowance, Assured, Passage
 from streamweave_lab.cluster.exchange.outgoing import NOTHING_SENT, Outgoing
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.upstream import Upstream
-from streamweave_lab.operators.exact_time import grid_of
+from streamweave_lab.operators.values.exact_time import grid_of
 from streamweave_lab.operators.windows.late_rule import LateRule
 
 _LOOK_SECONDS = 0.02

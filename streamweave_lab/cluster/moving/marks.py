@@ -6,11 +6,11 @@ from collections.abc import Collection, Mapping, Sequence
 from math import inf
 from typing import Any
 
-from streamweave_lab.engine.core.code_marks import CODE
-from streamweave_lab.engine.core.made_with import MARK
-from streamweave_lab.engine.core.node_snapshot import UNREAD
-from streamweave_lab.engine.core.standing_still import AWAKE
-from streamweave_lab.status.combined import RECEIVE
+from streamweave_lab.engine.core.event_time.downtime import AWAKE
+from streamweave_lab.engine.core.snapshots.capture import UNREAD
+from streamweave_lab.engine.core.snapshots.code_marks import CODE
+from streamweave_lab.engine.core.snapshots.made_with import MARK
+from streamweave_lab.status.shards.combined import RECEIVE
 
 Marks = dict[str, Any]
 

@@ -9,15 +9,15 @@ from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.node_state import dealt_snapshots, refuse_indivisible, stays
 from streamweave_lab.cluster.moving.saved import SavedRun
 from streamweave_lab.cluster.moving.unread import Unread, unread_of
-from streamweave_lab.cluster.shards import exchange_name
-from streamweave_lab.cluster.spread import SpreadPlan
+from streamweave_lab.cluster.plan.shard_graph import exchange_name
+from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.kept_counts import summed_counts
-from streamweave_lab.engine.core.node_snapshot import UNREAD
+from streamweave_lab.engine.core.snapshots.capture import UNREAD
+from streamweave_lab.engine.core.snapshots.kept_counts import summed_counts
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
-from streamweave_lab.status.combined import RECEIVE, SEND
+from streamweave_lab.status.shards.combined import RECEIVE, SEND
 
 _Snapshots = dict[int, dict[str, NodeSnapshot]]
 

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from streamweave_lab.cluster.keys import shard_finder
 from streamweave_lab.cluster.moving.saved import has_keys, layout_of
-from streamweave_lab.cluster.shards import exchange_name
-from streamweave_lab.cluster.spread import SpreadPlan
+from streamweave_lab.cluster.plan.keys import shard_finder
+from streamweave_lab.cluster.plan.shard_graph import exchange_name
+from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
-from streamweave_lab.operators.joining.keys import comparable
-from streamweave_lab.operators.joining.node import JoiningNode
+from streamweave_lab.operators.combining.matching.keys import comparable
+from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.status.combined import RECEIVE
+from streamweave_lab.status.shards.combined import RECEIVE
 
 
 class NextRun:

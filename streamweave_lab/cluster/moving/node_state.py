@@ -10,21 +10,21 @@ from typing import Any
 from streamweave_lab.cluster.moving.marks import merged_marks
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.saved import BY_VALUE, SavedRun, has_keys
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
-from streamweave_lab.connectors.base.driver.handover import handed_over
-from streamweave_lab.connectors.base.splits.in_splits import InSplits
+from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.driver.handover import handed_over
+from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.kept_counts import summed_counts
-from streamweave_lab.engine.core.node_snapshot import migrated
+from streamweave_lab.engine.core.snapshots.capture import migrated
+from streamweave_lab.engine.core.snapshots.kept_counts import summed_counts
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.copies import copy_state
+from streamweave_lab.operators.clocked.delay import PostponingStep
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.rekeying import is_keyed_state, keys_in
-from streamweave_lab.operators.waiting import PostponingStep
+from streamweave_lab.operators.values.copies import copy_state
 from streamweave_lab.showing import how_many, show_error
 
 

@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 
-from streamweave_lab.cluster.blocks import Block
-from streamweave_lab.cluster.spread import SpreadPlan
+from streamweave_lab.cluster.exchange.blocks import Block
+from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.made_with import MARK, marks_of
+from streamweave_lab.engine.core.snapshots.made_with import MARK, marks_of
 from streamweave_lab.graph.code.definitions import mark_of_function
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.joining.node import JoiningNode
+from streamweave_lab.operators.combining.matching.node import JoiningNode
 
 BY_VALUE = "{}: keys by value"
 """In a layout: all keys that match are on one shard of this join. Earlier releases parted 0.1 and Decimal("0.1")."""

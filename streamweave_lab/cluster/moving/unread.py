@@ -12,20 +12,20 @@ from math import inf
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from streamweave_lab.cluster.blocks import Block
-from streamweave_lab.cluster.keys import shard_finder
+from streamweave_lab.cluster.exchange.blocks import Block
 from streamweave_lab.cluster.moving.marks import edge_in
 from streamweave_lab.cluster.moving.next_edges import next_edges
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.saved import SavedRun
+from streamweave_lab.cluster.plan.keys import shard_finder
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.node_snapshot import UNREAD
+from streamweave_lab.engine.core.snapshots.capture import UNREAD
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.showing import how_many
-from streamweave_lab.status.combined import RECEIVE, SEND
+from streamweave_lab.status.shards.combined import RECEIVE, SEND
 
 _BATCH = 4096
 """Items. An edge copies the rest of a batch each time it has room for a part."""

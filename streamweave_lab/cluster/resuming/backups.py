@@ -20,14 +20,14 @@ from streamweave_lab.cluster.resuming.whole_state import (
     read_part,
     stored_under,
 )
-from streamweave_lab.cluster.shard_log import ShardLog
-from streamweave_lab.engine.events import Events
+from streamweave_lab.cluster.shard.tables import ShardLog
+from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.manifest import logs_in
 from streamweave_lab.state.outages import impatiently
 from streamweave_lab.state.savepoints import stored_name
-from streamweave_lab.state.transactional_store import Database
+from streamweave_lab.state.stores.database import Database
 
 _EVERY_SECONDS = 300.0
 _PREFIX = "+backup-"

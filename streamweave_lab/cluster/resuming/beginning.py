@@ -7,22 +7,22 @@ from contextlib import suppress
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.moving import UnsettledError, layout_of
+from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS, SpreadPlan
 from streamweave_lab.cluster.resuming import backups, staging
 from streamweave_lab.cluster.resuming.finding import Wish, find, outline, present_log
 from streamweave_lab.cluster.resuming.trial import try_nodes
 from streamweave_lab.cluster.resuming.upgrade import Upgrade, check_nodes, upgraded
 from streamweave_lab.cluster.resuming.whole_state import copy_present, delete_copy
-from streamweave_lab.cluster.shard_log import ShardLog
-from streamweave_lab.cluster.spread import DEFAULT_SHARDS, SpreadPlan
+from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.going_back import Effect, WayBack
-from streamweave_lab.engine.resuming import config_differs
-from streamweave_lab.engine.start_steps import left_behind
+from streamweave_lab.engine.resuming.going_back import Effect, WayBack
+from streamweave_lab.engine.resuming.resume import config_differs
+from streamweave_lab.engine.starting.begin_sinks import left_behind
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.state.returns import note_return
+from streamweave_lab.state.savepoint_returns import note_return
 from streamweave_lab.state.savepoints import LEFT_BEHIND
 from streamweave_lab.state.store import Store
-from streamweave_lab.state.transactional_store import Database
+from streamweave_lab.state.stores.database import Database
 
 
 class Beginning:

@@ -6,14 +6,14 @@ from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 
+from streamweave_lab.cluster.plan.shard_graph import shard_name
 from streamweave_lab.cluster.resuming import backups
 from streamweave_lab.cluster.resuming.whole_state import Head, WholeState, read_copy, read_present
-from streamweave_lab.cluster.shard_log import ShardLog
-from streamweave_lab.cluster.shards import shard_name
+from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.savepoints import read_savepoint, shards_of
 from streamweave_lab.state.store import Checkpoint, NewerFormatError, Store
-from streamweave_lab.state.transactional_store import Database, TransactionalStore
+from streamweave_lab.state.stores.database import Database, TransactionalStore
 
 Wish = bool | int | str | Checkpoint
 """A value of `resume=`."""

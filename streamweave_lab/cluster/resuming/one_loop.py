@@ -5,8 +5,8 @@ from __future__ import annotations
 from streamweave_lab.cluster.resuming.beginning import moved_at_rest, upgrade_for
 from streamweave_lab.cluster.resuming.finding import Wish
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.parts import Resume
-from streamweave_lab.engine.resuming import closed_early, config_differs
+from streamweave_lab.engine.execution_parts import Resume
+from streamweave_lab.engine.resuming.resume import closed_early, config_differs
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.store import Store
 

@@ -12,18 +12,18 @@ from dataclasses import replace
 from typing import Any
 
 from streamweave_lab.cluster.moving import SavedRun
+from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.resuming.finding import newest_of
 from streamweave_lab.cluster.resuming.whole_state import WholeState, snapshots_in
-from streamweave_lab.cluster.spread import SpreadPlan
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
-from streamweave_lab.connectors.base.driver.handover import cut_back_to, handed_over, taken_back, writers_in
-from streamweave_lab.connectors.base.lineage import root_of
-from streamweave_lab.engine.going_back import Effect, stuck_before
+from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.driver.handover import cut_back_to, handed_over, taken_back, writers_in
+from streamweave_lab.connector_base.lineage import root_of
+from streamweave_lab.engine.resuming.going_back import Effect, stuck_before
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.state.store import Store
-from streamweave_lab.state.transactional_store import TransactionalStore
+from streamweave_lab.state.stores.database import TransactionalStore
 
 _States = Mapping[int, Any]
 

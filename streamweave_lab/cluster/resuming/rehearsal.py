@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 from streamweave_lab.cluster.moving import moved
+from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.resuming.finding import Wish, find
 from streamweave_lab.cluster.resuming.upgrade import Upgrade, upgraded
 from streamweave_lab.cluster.resuming.whole_state import WholeState
-from streamweave_lab.cluster.spread import plan_spread
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.core.made_with import changes
-from streamweave_lab.engine.rehearsal import Outcome, Rehearsal, tried, with_shadow
+from streamweave_lab.engine.core.snapshots.made_with import changes
+from streamweave_lab.engine.resuming.rehearsal import Outcome, Rehearsal, tried, with_shadow
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import show

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple
 
+from streamweave_lab.cluster.plan.shard_graph import graph_in, shard_name
 from streamweave_lab.cluster.resuming.whole_state import (
     Head,
     WholeState,
@@ -14,17 +15,16 @@ from streamweave_lab.cluster.resuming.whole_state import (
     stored_under,
     write_copy,
 )
-from streamweave_lab.cluster.shard_log import ShardLog
-from streamweave_lab.cluster.shards import graph_in, shard_name
-from streamweave_lab.engine.core.made_with import changes, check_made_with
-from streamweave_lab.engine.core.standing_still import AWAKE
-from streamweave_lab.engine.parts import Resume
-from streamweave_lab.engine.resuming import changed_nodes, resume_from
+from streamweave_lab.cluster.shard.tables import ShardLog
+from streamweave_lab.engine.core.event_time.downtime import AWAKE
+from streamweave_lab.engine.core.snapshots.made_with import changes, check_made_with
+from streamweave_lab.engine.execution_parts import Resume
+from streamweave_lab.engine.resuming.resume import changed_nodes, resume_from
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.savepoints import stored_name
 from streamweave_lab.state.store import Checkpoint
-from streamweave_lab.state.transactional_store import Database, execute_for_rows
+from streamweave_lab.state.stores.database import Database, execute_for_rows
 
 _NAME = "+next"
 """No savepoint has such a name."""

@@ -6,13 +6,13 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from streamweave_lab.cluster.moving import SavedRun
+from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.resuming.upgrade import redacted
-from streamweave_lab.cluster.spread import SpreadPlan
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.replacing import may_be_in_use
-from streamweave_lab.engine.restore_trial import check_configurable, try_node
+from streamweave_lab.engine.replacing.replace_run import may_be_in_use
+from streamweave_lab.engine.resuming.restore_trial import check_configurable, try_node
 from streamweave_lab.errors import RunFailedError, StateError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node

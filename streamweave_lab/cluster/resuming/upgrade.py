@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 
-from streamweave_lab.cluster.blocks import Block, decode_entries
+from streamweave_lab.cluster.exchange.blocks import Block, decode_entries
 from streamweave_lab.cluster.moving import SavedRun, misplaced, moved, without_a_way
+from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.resuming import output
 from streamweave_lab.cluster.resuming.whole_state import Head, WholeState, snapshots_in
-from streamweave_lab.cluster.shard_log import Layout
-from streamweave_lab.cluster.spread import SpreadPlan
-from streamweave_lab.engine.checkpoint_writer import Cut
-from streamweave_lab.engine.core.made_with import check_made_with
-from streamweave_lab.engine.going_back import Effect, WayBack, way_back
+from streamweave_lab.cluster.shard.tables import Layout
+from streamweave_lab.engine.checkpoints.writer import Cut
+from streamweave_lab.engine.core.snapshots.made_with import check_made_with
+from streamweave_lab.engine.resuming.going_back import Effect, WayBack, way_back
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import how_many, show_error

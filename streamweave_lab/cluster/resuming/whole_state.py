@@ -11,15 +11,15 @@ from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.shard_log import Layout, ShardLog
-from streamweave_lab.cluster.shards import shard_name
+from streamweave_lab.cluster.plan.shard_graph import shard_name
+from streamweave_lab.cluster.shard.tables import Layout, ShardLog
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.resuming import decoded_snapshot
+from streamweave_lab.engine.resuming.resume import decoded_snapshot
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.savepoints import as_head_of_workers, stored_name
 from streamweave_lab.state.store import Checkpoint, EncodedState, Reason
-from streamweave_lab.state.transactional_store import Database
+from streamweave_lab.state.stores.database import Database
 
 _HEAD = "shards"
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from streamweave_lab.connectors.base.read_ahead import ReadAhead
+from streamweave_lab.connector_base.read_ahead import ReadAhead
 from streamweave_lab.connectors.files.compression import HEAD, PIECE, compression_of, unpack, unzip
 from streamweave_lab.connectors.files.pooled_file import PooledFile
 from streamweave_lab.state.file_errors import explain_errors, explained
@@ -16,7 +16,7 @@ from streamweave_lab.state.system_files import open_to_read
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from streamweave_lab.connectors.base.splits.split import Steps
+    from streamweave_lab.connector_base.splits.split import Steps
     from streamweave_lab.connectors.files.places import Content
 
 EDGE = 1024

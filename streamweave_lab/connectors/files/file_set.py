@@ -11,8 +11,8 @@ from pathlib import Path
 from threading import Event
 from typing import Any, NamedTuple
 
-from streamweave_lab.connectors.base.checks import check_file, check_folder
-from streamweave_lab.connectors.base.splits.in_splits import InSplits, part_of
+from streamweave_lab.connector_base.checks import check_file, check_folder
+from streamweave_lab.connector_base.splits.in_splits import InSplits, part_of
 from streamweave_lab.connectors.files.follow.rotated_names import log_of, name_before_rotation, uncompressed_name
 from streamweave_lab.connectors.files.left_out import PASSING, Notices, described
 from streamweave_lab.connectors.files.not_data import FolderRule, LeftOut, reason_by_name

@@ -15,7 +15,7 @@ from pydantic import TypeAdapter
 from typing_extensions import is_typeddict
 
 from streamweave_lab.connectors.formats.record_types import Field, fields_of, is_model
-from streamweave_lab.graph.plain_values import to_plain
+from streamweave_lab.graph.items.plain_values import to_plain
 
 Adapt = Callable[[Any], Any]
 """Returns a value that it cannot improve as it is, and never changes its argument."""

@@ -34,7 +34,7 @@ from streamweave_lab.connectors.formats.guessing import (
 from streamweave_lab.connectors.formats.headers import simplified
 from streamweave_lab.connectors.formats.record_types import Field, builder, fields_of, is_model
 from streamweave_lab.connectors.formats.table_findings import TableFindings
-from streamweave_lab.graph.names.uses import NO_USES, FieldUses, Use
+from streamweave_lab.graph.fields.uses import NO_USES, FieldUses, Use
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

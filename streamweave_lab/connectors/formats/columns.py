@@ -20,7 +20,7 @@ from streamweave_lab.connectors.formats import cell_values as values
 from streamweave_lab.connectors.formats.cell_values import Exact
 from streamweave_lab.connectors.formats.json_rows import JSONRows
 from streamweave_lab.connectors.formats.record_types import Field, is_model
-from streamweave_lab.graph.names.uses import Use
+from streamweave_lab.graph.fields.uses import Use
 
 _ARRAYS: dict[tuple[Any, bool], msgspec.json.Decoder[Any]] = {
     (int, False): msgspec.json.Decoder(list[int]),

@@ -13,7 +13,7 @@ from typing import Any
 from streamweave_lab.connectors.formats import cell_values as values
 from streamweave_lab.connectors.formats.columns import Column, Spelling, bare
 from streamweave_lab.connectors.formats.record_types import Field
-from streamweave_lab.graph.names.uses import FieldUses, Use
+from streamweave_lab.graph.fields.uses import FieldUses, Use
 
 KINDS: dict[str, Any] = {kind.__name__: kind for kind in (str, int, float, bool, date, datetime)}
 GIVEN_KINDS = KINDS | {"Decimal": Decimal}

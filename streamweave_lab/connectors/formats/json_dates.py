@@ -11,7 +11,7 @@ from streamweave_lab.connectors.formats.adapters import members_of
 from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.record_types import fields_of
 from streamweave_lab.connectors.formats.table_findings import TableFindings
-from streamweave_lab.graph.names.uses import NO_USES, Use
+from streamweave_lab.graph.fields.uses import NO_USES, Use
 
 _ENOUGH_IN_ISO = 20
 """After so many objects without other dates, no more are looked at."""

@@ -11,7 +11,7 @@ import msgspec
 from typing_extensions import is_typeddict
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.dict_rows import RowBuilder, dict_builder
+from streamweave_lab.graph.items.dict_rows import RowBuilder, dict_builder
 from streamweave_lab.typehints import signature_of
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from streamweave_lab.connectors.base.splits.split import Refused
+from streamweave_lab.connector_base.splits.split import Refused
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

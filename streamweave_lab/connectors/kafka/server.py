@@ -7,7 +7,7 @@ from typing import Any, Literal
 
 from pydantic import Field, SecretStr, field_validator
 
-from streamweave_lab.connectors.messages.server import Server
+from streamweave_lab.connector_base.server import Server
 
 Option = bool | int | float | str | SecretStr
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import cached_property
 from typing import Any
 
-from streamweave_lab.connectors.base.splits.split import Refused
+from streamweave_lab.connector_base.splits.split import Refused
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.connectors.messages.formats import Format, takes_context, trouble_of_server

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, Literal
 
 from streamweave_lab.errors import AwayError, GraphError, ServerError
-from streamweave_lab.graph.functions import check_function
+from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.showing import show, show_error
 from streamweave_lab.state.outages import http_status_of, may_pass
 from streamweave_lab.typehints import signature_of

@@ -10,12 +10,12 @@ from typing import Any
 import msgspec
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
-from streamweave_lab.connectors.base.json_values import to_json_line
+from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.json_values import to_json_line
+from streamweave_lab.connector_base.server import S, Served, ServerArgument
 from streamweave_lab.connectors.messages.formats import Format, check_format, takes_context, trouble_of_server
 from streamweave_lab.connectors.messages.message import Message, is_tombstone
-from streamweave_lab.connectors.messages.server import S, Served, ServerArgument
-from streamweave_lab.graph.plain_values import PLAIN_TYPES
+from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
 from streamweave_lab.graph.values.doubts import doubt
 
 _encode = msgspec.json.Encoder().encode

@@ -11,16 +11,16 @@ from warnings import warn
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.splits.source import SplitSource
+from streamweave_lab.connector_base.server import S, Served, ServerArgument
+from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.messages.decoding import Decoder, OriginOf, Payload
 from streamweave_lab.connectors.messages.formats import Format, check_format
 from streamweave_lab.connectors.messages.message import Origin
-from streamweave_lab.connectors.messages.server import S, Served, ServerArgument
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.showing import how_many, show
 
 T = TypeVar("T")

@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.destination import Pending, Written
+from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connectors.messages.message import Message, pairs_of
 from streamweave_lab.connectors.mqtt.connection import OVER_QUOTA, Connection, connect, new_client_id, with_headers
 from streamweave_lab.connectors.mqtt.server import as_text, check_topic

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
+from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.messages.message import Origin, headers_of
 from streamweave_lab.connectors.mqtt.connection import (
     OVER_QUOTA,

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from pydantic import field_validator
 
-from streamweave_lab.connectors.messages.server import Server
+from streamweave_lab.connector_base.server import Server
 from streamweave_lab.errors import GraphError
 from streamweave_lab.showing import show
 

@@ -6,14 +6,14 @@ from collections.abc import Callable
 from typing import Any
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.destination import Destination
+from streamweave_lab.connector_base.destination import Destination
+from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connectors.messages.formats import Format
-from streamweave_lab.connectors.messages.server import ServerArgument
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.mqtt.server import MQTTServer, check_client_id, check_topic
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.names.picking import picker
+from streamweave_lab.graph.fields.picking import picker
 from streamweave_lab.showing import show
 
 

@@ -8,17 +8,17 @@ from functools import partial
 from typing import Any, TypeVar
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.splits.reader import SplitReader
+from streamweave_lab.connector_base.server import ServerArgument
+from streamweave_lab.connector_base.splits.reader import SplitReader
 from streamweave_lab.connectors.messages.formats import Format
-from streamweave_lab.connectors.messages.server import ServerArgument
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
 from streamweave_lab.connectors.mqtt.server import MQTTServer, check_client_id, check_topic, is_shared
 from streamweave_lab.connectors.mqtt.takeovers import Takeovers
 from streamweave_lab.durations import Duration, seconds_from_zero
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.showing import show
 
 T = TypeVar("T")

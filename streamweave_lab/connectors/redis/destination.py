@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import msgpack
 
-from streamweave_lab.connectors.base.destination import Pending
+from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connectors.redis.connection import Connection
 from streamweave_lab.errors import StateError
 

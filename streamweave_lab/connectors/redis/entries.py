@@ -16,16 +16,16 @@ from typing import Any
 
 import msgspec
 
-from streamweave_lab.connectors.base.json_values import to_json_line, to_jsonable
-from streamweave_lab.connectors.base.row_fields import row_fields
+from streamweave_lab.connector_base.json_values import to_json_line, to_jsonable
+from streamweave_lab.connector_base.row_fields import row_fields
 from streamweave_lab.connectors.formats.column_types import RowTypes
 from streamweave_lab.connectors.formats.columns import Spelling
 from streamweave_lab.connectors.formats.guessing import BY_CELL, UsedTexts
 from streamweave_lab.connectors.formats.json_rows import ERRORS
 from streamweave_lab.connectors.formats.record_types import fields_of
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
-from streamweave_lab.graph.dict_rows import dict_builder
-from streamweave_lab.graph.names.uses import NO_USES, FieldUses
+from streamweave_lab.graph.fields.uses import NO_USES, FieldUses
+from streamweave_lab.graph.items.dict_rows import dict_builder
 from streamweave_lab.showing import show
 
 Fields = list[bytes]

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
+from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.redis.connection import Command, Connection, FullError
 from streamweave_lab.connectors.redis.position import BEGINNING, Facts, Id, Position, id_of, seconds_of, text_of
 from streamweave_lab.errors import ServerError

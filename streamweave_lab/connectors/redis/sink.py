@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.destination import Destination
+from streamweave_lab.connector_base.destination import Destination
+from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connectors.messages.formats import Format
-from streamweave_lab.connectors.messages.server import ServerArgument
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import OnGap
 from streamweave_lab.connectors.redis.entries import Fields, entry_of

@@ -12,11 +12,11 @@ from typing import Any, Literal
 from typing_extensions import TypeVar
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.splits.reader import SplitReader
+from streamweave_lab.connector_base.server import ServerArgument
+from streamweave_lab.connector_base.splits.reader import SplitReader
 from streamweave_lab.connectors.formats.guessing import given_types_problem
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.message import Origin
-from streamweave_lab.connectors.messages.server import ServerArgument
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
 from streamweave_lab.connectors.redis.entries import EntryValues, Fields, as_dict, value_in
 from streamweave_lab.connectors.redis.position import BEGINNING, LARGEST, Id, id_of, seconds_of
@@ -24,9 +24,9 @@ from streamweave_lab.connectors.redis.server import RedisServer, check_field
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone, named_time_of, time_function
-from streamweave_lab.graph.names.uses import FieldUses, GivesTexts, Use
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone, named_time_of, time_function
+from streamweave_lab.graph.fields.uses import FieldUses, GivesTexts, Use
 from streamweave_lab.showing import show
 
 T = TypeVar("T", default=Any)

@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from streamweave_lab.connectors.base.checks import check_limit
+from streamweave_lab.connector_base.checks import check_limit
 from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.source import END, Poll, Source, Wait
-from streamweave_lab.operators.timers import WallTime
+from streamweave_lab.operators.clocked.timers import WallTime
 
 
 class HostReading(NamedTuple):

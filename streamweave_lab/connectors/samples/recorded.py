@@ -7,13 +7,13 @@ from copy import copy
 from datetime import date
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from streamweave_lab.connectors.base.checks import check_limit
+from streamweave_lab.connector_base.checks import check_limit
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.functions import check_callback
+from streamweave_lab.graph.checks.user_functions import check_callback
 from streamweave_lab.graph.port import O_co
 from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_after
-from streamweave_lab.operators.pace import Pace
+from streamweave_lab.operators.replay.pace import Pace
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -13,7 +13,7 @@ from urllib.request import getproxies, proxy_bypass
 
 import httpx
 
-from streamweave_lab.connectors.base.http_dates import retry_after
+from streamweave_lab.connector_base.http_dates import retry_after
 from streamweave_lab.errors import AwayError, ServerError
 from streamweave_lab.state.outages import status_may_pass
 

@@ -12,7 +12,7 @@ from pydantic import Field, SecretStr, field_validator, model_validator
 
 from streamweave_lab.config.model import live
 from streamweave_lab.config.secrets import MASK, Secrets
-from streamweave_lab.connectors.messages.server import Server
+from streamweave_lab.connector_base.server import Server
 from streamweave_lab.durations import seconds_if_duration
 
 _HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)

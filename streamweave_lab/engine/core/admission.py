@@ -16,17 +16,17 @@ from __future__ import annotations
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from streamweave_lab.engine.core.async_node import SelectiveRunner
-from streamweave_lab.engine.core.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.interfaces import BLOCKED, Timer, Turns
 from streamweave_lab.engine.core.node_rates import Gain, Speed
-from streamweave_lab.engine.core.source import SourceRunner
+from streamweave_lab.engine.core.runners.async_node import SelectiveRunner
+from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.operators.sinks import Collect, Count
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.channel import Channel
-    from streamweave_lab.engine.core.node import NodeRunner
+    from streamweave_lab.engine.core.runners.node import NodeRunner
 
 QUEUE_SECONDS, SHARD_QUEUE_SECONDS = 0.5, 0.2
 """The work that may wait for a node with slots, so that it never runs dry. Other shards wait for a shard's barriers."""

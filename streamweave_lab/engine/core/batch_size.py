@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from math import sqrt
 
-from streamweave_lab.status.call_times import CallTimes
+from streamweave_lab.status.diagnosis.call_times import CallTimes
 
 LARGEST_BATCH = 4096
 LARGEST_OF_COLUMNS = 32_768

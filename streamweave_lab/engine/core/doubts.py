@@ -6,12 +6,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.graph.names.fields import hint_for
-from streamweave_lab.graph.names.optional import Presence, presence_of
+from streamweave_lab.graph.fields.fields import hint_for
+from streamweave_lab.graph.fields.optional import Presence, presence_of
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.core.node import NodeRunner
+    from streamweave_lab.engine.core.runners.node import NodeRunner
 
 _PATIENCE_SECONDS = 5.0
 """How long a node waits for a row with a field before it reports the name."""

@@ -19,9 +19,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel
 from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE, Turns
-from streamweave_lab.engine.core.node import NodeRunner
+from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.generated import generated_function
+from streamweave_lab.graph.code.generated import generated_function
 from streamweave_lab.operators.map import Filter, Map
 from streamweave_lab.operators.route import Route
 

@@ -8,13 +8,13 @@ from enum import IntEnum
 from typing import Any, Protocol
 
 from streamweave_lab.clock import Clock, HeldClock
-from streamweave_lab.engine.core.clean_ups import CleanUps
-from streamweave_lab.engine.core.error_kinds import OTHER_ERRORS, ErrorKind
-from streamweave_lab.engine.core.failed_frames import FailedFrames
-from streamweave_lab.engine.core.watermarks import Frontier
+from streamweave_lab.engine.core.event_time.watermarks import Frontier
+from streamweave_lab.engine.core.failures.clean_ups import CleanUps
+from streamweave_lab.engine.core.failures.error_kinds import OTHER_ERRORS, ErrorKind
+from streamweave_lab.engine.core.failures.failed_frames import FailedFrames
 from streamweave_lab.graph.batch import Barrier, Failure
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.operators.exact_time import Grid
+from streamweave_lab.operators.values.exact_time import Grid
 
 NO_ITEM: Any = object()
 """The item of a failure that is not about one item. None will not do, because None is an item like any other."""

@@ -6,28 +6,28 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
-from streamweave_lab.connectors.base.splits.in_splits import InSplits
-from streamweave_lab.engine.core.async_node import AsyncRunner, SelectiveRunner
-from streamweave_lab.engine.core.async_source import AsyncSourceRunner
+from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.engine.core.batch_size import FlatMapCost
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.columns.plan import ColumnPlan
-from streamweave_lab.engine.core.destination_node import DestinationRunner
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
-from streamweave_lab.engine.core.marked_ends import HearingSinkRunner, MarkedSourceRunner
-from streamweave_lab.engine.core.node import NodeRunner
-from streamweave_lab.engine.core.node_snapshot import UNREAD, Restorable, capture, restore
-from streamweave_lab.engine.core.paced_source import PacedAsyncRunner
-from streamweave_lab.engine.core.source import SourceRunner
-from streamweave_lab.engine.core.splits_runner import SplitsRunner
-from streamweave_lab.engine.core.waiting_node import AsyncRetryRunner, WaitingRunner
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner, SelectiveRunner
+from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
+from streamweave_lab.engine.core.runners.node import NodeRunner
+from streamweave_lab.engine.core.runners.paced_source import PacedAsyncRunner
+from streamweave_lab.engine.core.runners.shard_ends import HearingSinkRunner, MarkedSourceRunner
+from streamweave_lab.engine.core.runners.source import SourceRunner
+from streamweave_lab.engine.core.runners.split_source import SplitsRunner
+from streamweave_lab.engine.core.runners.waiting_node import AsyncRetryRunner, WaitingRunner
+from streamweave_lab.engine.core.snapshots.capture import UNREAD, Restorable, capture, restore
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import DEFAULT_CAPACITY
 from streamweave_lab.graph.source import AsyncSource, Source
+from streamweave_lab.operators.clocked.delay import WaitingStep
 from streamweave_lab.operators.map import FlatMap, Map
-from streamweave_lab.operators.replay import PacedAsyncReplay
-from streamweave_lab.operators.waiting import WaitingStep
+from streamweave_lab.operators.replay.replay import PacedAsyncReplay
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.port import Edge
@@ -62,7 +62,7 @@ def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
     if node.hears_marks:
         return HearingSinkRunner(core, index, node)
     if isinstance(node, Map) and node.workers and core.clock is SYSTEM_CLOCK:  # virtual time has no workers
-        from streamweave_lab.engine.core.worker_node import WorkersRunner  # processes are rare, and slow to import
+        from streamweave_lab.engine.core.runners.pool_map import WorkersRunner  # processes are rare, and slow to import
 
         return WorkersRunner(core, index, node)
     if isinstance(node, WaitingStep):

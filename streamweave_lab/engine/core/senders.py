@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.core.node import NodeRunner
+    from streamweave_lab.engine.core.runners.node import NodeRunner
 
 
 def with_senders(states: Sequence[NodeRunner], last: NodeRunner) -> list[NodeRunner]:

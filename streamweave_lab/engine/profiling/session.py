@@ -10,21 +10,21 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.own_thread import OwnThread
-from streamweave_lab.connectors.base.splits.source import SplitSource
-from streamweave_lab.engine.core.async_node import AsyncRunner
-from streamweave_lab.engine.core.async_source import AsyncSourceRunner
-from streamweave_lab.engine.core.clean_ups import TASK_OF
-from streamweave_lab.engine.core.destination_node import DestinationRunner
-from streamweave_lab.engine.core.node import NodeRunner
-from streamweave_lab.engine.core.worker_node import WorkersRunner
-from streamweave_lab.engine.core.worker_pool import WorkerQueue
+from streamweave_lab.connector_base.own_thread import OwnThread
+from streamweave_lab.connector_base.splits.source import SplitSource
+from streamweave_lab.engine.core.failures.clean_ups import TASK_OF
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner
+from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
+from streamweave_lab.engine.core.runners.node import NodeRunner
+from streamweave_lab.engine.core.runners.pool import WorkerQueue
+from streamweave_lab.engine.core.runners.pool_map import WorkersRunner
 from streamweave_lab.engine.profiling.sampler import SAMPLER, THREAD_BLUR, Watch
 from streamweave_lab.engine.profiling.sources import places_for
 from streamweave_lab.engine.profiling.stacks import Owners, Spot, stack_of
 from streamweave_lab.engine.profiling.tracer import Tracer, is_traced, trace_this_thread
 from streamweave_lab.engine.profiling.waits import Waits
-from streamweave_lab.operators.worker import call_each
+from streamweave_lab.operators.map_process import call_each
 from streamweave_lab.state.outcome import outcome_of
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.profile import ProfileQuestion
 from streamweave_lab.engine.questions.state import StateQuestion
-from streamweave_lab.operators.looking.key_texts import key_text
+from streamweave_lab.operators.contents.key_texts import key_text
 from streamweave_lab.status.lateness.advice import lateness_in
 from streamweave_lab.status.lateness.answer import Lateness
 
@@ -68,7 +68,7 @@ class Asking:
 
     async def _answer(self, question: Question[A]) -> A:
         """Raises: KeyError for an unknown node; ValueError if the run cannot answer."""
-        from streamweave_lab.engine.insight import ask_run
+        from streamweave_lab.engine.questions.routing import ask_run
 
         self.status().node(question.node)
         return await asyncio.wrap_future(ask_run(self, question))

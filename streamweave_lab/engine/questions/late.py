@@ -25,7 +25,7 @@ class LateQuestion(Question[Lateness]):
 
     async def answer(self, run: Execution) -> Lateness:
         """Answer from the Status."""
-        from streamweave_lab.engine.snapshot import build_status  # which imports the runs that ask
+        from streamweave_lab.engine.readings.build_status import build_status  # which imports the runs that ask
 
         return self.without_nodes(build_status(run))
 

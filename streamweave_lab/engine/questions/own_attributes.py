@@ -6,7 +6,7 @@ from collections import deque
 from types import FunctionType
 from typing import Any
 
-from streamweave_lab.graph.name_uses import NameUses
+from streamweave_lab.graph.code.name_uses import NameUses
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import as_defined
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING, ClassVar
 
-from streamweave_lab.engine.node_settings import code_without_passwords
 from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.settings import code_without_passwords
 from streamweave_lab.showing import show_text
 from streamweave_lab.status.profile import Profile, ProfileLine, joined_profile, profile_of
 

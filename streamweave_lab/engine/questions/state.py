@@ -10,16 +10,16 @@ from numbers import Number
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.node_settings import setting_text
 from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.own_attributes import own_attributes
+from streamweave_lab.engine.questions.settings import setting_text
 from streamweave_lab.errors import user_failure
-from streamweave_lab.graph.redaction import is_secret_name, redact_error
-from streamweave_lab.operators.looking.facts import Due, Held, Shown
-from streamweave_lab.operators.looking.key_texts import LONGEST_KEY, key_text
-from streamweave_lab.operators.looking.shelves import NamedShelf, Shelved, shelves_of
-from streamweave_lab.operators.looking.survey import Census, Found, keys_meant, look_up, search
-from streamweave_lab.operators.tabular import Tabular
+from streamweave_lab.graph.items.redaction import is_secret_name, redact_error
+from streamweave_lab.operators.contents.facts import Due, Held, Shown
+from streamweave_lab.operators.contents.key_texts import LONGEST_KEY, key_text
+from streamweave_lab.operators.contents.state_views import NamedShelf, Shelved, shelves_of
+from streamweave_lab.operators.contents.survey import Census, Found, keys_meant, look_up, search
+from streamweave_lab.operators.values.tabular import Tabular
 from streamweave_lab.showing import how_many, instant, show_briefly
 from streamweave_lab.status.node_contents import KeyContents, KeyValue, NodeContents, bytes_text
 

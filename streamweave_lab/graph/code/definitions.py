@@ -20,10 +20,10 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.code.instructions import PYTHON, instructions_of
 from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.code.values import digest, plain_text
-from streamweave_lab.graph.names.expressions import Expression
-from streamweave_lab.graph.names.picking import expression_of
+from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.items.redaction import is_secret_name
 from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.redaction import is_secret_name
 from streamweave_lab.typehints import annotations_of
 
 _MOST_ELEMENTS = 100

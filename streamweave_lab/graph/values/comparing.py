@@ -9,7 +9,7 @@ from datetime import date, datetime, time
 from decimal import Decimal
 from typing import Any
 
-from streamweave_lab.graph.event_time import from_iso
+from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.values.doubts import doubt
 from streamweave_lab.graph.values.equality import float32_of, settled
 from streamweave_lab.graph.values.kinds import (

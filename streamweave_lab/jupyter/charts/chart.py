@@ -17,23 +17,23 @@ import traitlets
 from IPython.display import display
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.loop import in_kernel
+from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import NotRunningError, UnreachableError
 from streamweave_lab.jupyter import assets
-from streamweave_lab.jupyter.charts.changes import Shown
 from streamweave_lab.jupyter.charts.discarded import discards_result
-from streamweave_lab.jupyter.charts.drawing import Drawing
 from streamweave_lab.jupyter.charts.figure import Figure
 from streamweave_lab.jupyter.charts.picture import picture
-from streamweave_lab.jupyter.charts.plan import Asked, MisfitError, checked
-from streamweave_lab.jupyter.charts.reading import Reader, plan_for
+from streamweave_lab.jupyter.charts.remote_reader import RemoteReader
 from streamweave_lab.jupyter.charts.saving import page_of
-from streamweave_lab.jupyter.charts.thinning import Zoom
-from streamweave_lab.jupyter.remote.reader import RemoteReader
 from streamweave_lab.jupyter.tables.live import LONG_REST, REST_PER_SECOND, SinkWidget, View
-from streamweave_lab.jupyter.tables.rows import entries_of
 from streamweave_lab.jupyter.tables.table import sentence, trouble_html
-from streamweave_lab.operators.tabular import Origin
+from streamweave_lab.operators.values.tabular import Origin
+from streamweave_lab.tables.charts.changes import Shown
+from streamweave_lab.tables.charts.drawing import Drawing
+from streamweave_lab.tables.charts.plan import Asked, MisfitError, checked
+from streamweave_lab.tables.charts.reading import Reader, plan_for
+from streamweave_lab.tables.charts.thinning import Zoom
+from streamweave_lab.tables.rows import entries_of
 
 _SHORTEST_REST = 0.25
 _READ_SECONDS = 0.4

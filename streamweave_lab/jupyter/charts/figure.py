@@ -30,10 +30,10 @@ from bokeh.models.annotations.legends import Legend, LegendItem
 from bokeh.models.renderers.glyph_renderer import GlyphRenderer
 from bokeh.plotting import figure
 
-from streamweave_lab.jupyter.charts.drawing import Drawing
-from streamweave_lab.jupyter.charts.plan import MisfitError, Plan
-from streamweave_lab.jupyter.charts.values import natural_order
 from streamweave_lab.showing import show
+from streamweave_lab.tables.charts.drawing import Drawing
+from streamweave_lab.tables.charts.plan import MisfitError, Plan
+from streamweave_lab.tables.charts.values import natural_order
 
 COLOURS = (
     "#2f8fdd", "#f28e2b", "#3aa655", "#e15759", "#9a77d1", "#17b0c4", "#e377c2", "#c9a400", "#a9745b", "#8a94a0",

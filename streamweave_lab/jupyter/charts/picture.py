@@ -10,10 +10,10 @@ from math import ceil, floor, log10
 
 import numpy as np
 
-from streamweave_lab.jupyter.charts.drawing import Drawing
-from streamweave_lab.jupyter.charts.values import Floats
 from streamweave_lab.jupyter.tables.table import sentence
 from streamweave_lab.showing import how_many
+from streamweave_lab.tables.charts.drawing import Drawing
+from streamweave_lab.tables.charts.values import Floats
 
 _WIDTH, _HEIGHT = 820, 320
 _LEFT, _RIGHT, _TOP, _BOTTOM = 72, _WIDTH - 36, 10, _HEIGHT - 46

@@ -14,7 +14,7 @@ from typing import Any
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.loop import in_kernel
+from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.jupyter.lab import runs
 from streamweave_lab.jupyter.lab.channel import FOLDER, Listener, Message, write

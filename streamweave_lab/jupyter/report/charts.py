@@ -16,7 +16,7 @@ from streamweave_lab.jupyter.report.series import Series, items_of, joined, seri
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from streamweave_lab.jupyter.earlier import KeptRun
+    from streamweave_lab.jupyter.earlier_runs import KeptRun
     from streamweave_lab.status.document import Status
 
 _COLOURS = ("#0072b2", "#009e73", "#7a68c9", "#56b4e9", "#cc79a7", "#5b6675")

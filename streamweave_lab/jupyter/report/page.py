@@ -14,15 +14,15 @@ from weakref import WeakKeyDictionary
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
 from streamweave_lab.jupyter.feed import Feed
+from streamweave_lab.jupyter.panels.settings_reader import Reading, reader_of
 from streamweave_lab.jupyter.report import sections
 from streamweave_lab.jupyter.report.markup import Html, note, tag
-from streamweave_lab.jupyter.settings_reader import Reading, reader_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.jupyter.earlier import KeptRun
+    from streamweave_lab.jupyter.earlier_runs import KeptRun
     from streamweave_lab.status.document import Status
 
 FEEDS: WeakKeyDictionary[Run, Feed] = WeakKeyDictionary()

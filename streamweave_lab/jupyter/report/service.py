@@ -7,10 +7,10 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.jupyter.answering import Result, answer_in_thread
 from streamweave_lab.jupyter.feed import Feed
+from streamweave_lab.jupyter.panels.answering import Result, answer_in_thread
+from streamweave_lab.jupyter.panels.settings_reader import reader_of
 from streamweave_lab.jupyter.report.page import FEEDS, report_of
-from streamweave_lab.jupyter.settings_reader import reader_of
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop

@@ -10,15 +10,15 @@ from weakref import ref
 import ipywidgets
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.loop import in_kernel
+from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import NotHereError, RemoteError, UnreachableError
-from streamweave_lab.graph.redaction import redact_error
+from streamweave_lab.graph.items.redaction import redact_error
+from streamweave_lab.jupyter.base_widget import HearingWidget
 from streamweave_lab.jupyter.display import keep_picture
 from streamweave_lab.jupyter.following import on_successor
-from streamweave_lab.jupyter.hearing import HearingWidget
 from streamweave_lab.jupyter.lab.kernel import add_widget
 from streamweave_lab.jupyter.static_view import WIDGET
-from streamweave_lab.operators.tabular import ATTACH_AGAIN, Origin, Tabular
+from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, Origin, Tabular
 
 LEASE_SECONDS = 60.0
 """How long a view counts as visible after it last said so. A page that is closed says nothing."""

@@ -7,12 +7,10 @@ from typing import Any
 
 from streamweave_lab.errors import MissingExtraError, NotRunningError
 from streamweave_lab.extras import needing
-from streamweave_lab.jupyter.tables.rows import Page, Query, Row, misfit, read_page
 from streamweave_lab.operators.sinks import Collect
-from streamweave_lab.operators.tabular import Origin
+from streamweave_lab.operators.values.tabular import Origin
 from streamweave_lab.showing import how_many, show
-
-MOST_ROWS = 200
+from streamweave_lab.tables.rows import MOST_ROWS, Page, Query, Row, misfit, read_page
 
 # Inline styles, because a page that does not trust a notebook removes all others.
 BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"

@@ -13,9 +13,9 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import UnreachableError
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.tables.live import LONG_REST, REST_PER_SECOND, SinkWidget, View
-from streamweave_lab.jupyter.tables.rows import Query, read_page
 from streamweave_lab.jupyter.tables.table import Table, last_page, static_table, trouble_html
-from streamweave_lab.operators.tabular import ATTACH_AGAIN, Origin
+from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, Origin
+from streamweave_lab.tables.rows import Query, read_page
 
 _SHORTEST_REST = 1.0
 

@@ -11,13 +11,13 @@ from typing import Any, TypeVar
 
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.holding import do_in_turns
+from streamweave_lab.operators.clocked.timers import Alarm
+from streamweave_lab.operators.combining.holding import do_in_turns
+from streamweave_lab.operators.contents.facts import Due, Held
+from streamweave_lab.operators.contents.state_views import Shelf, Shelved
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.standstill import Standstill, WaitsForItems
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
-from streamweave_lab.operators.looking.facts import Due, Held
-from streamweave_lab.operators.looking.shelves import Shelf, Shelved
-from streamweave_lab.operators.timers import Alarm
 
 _TELL_EVERY = 60.0
 

@@ -8,8 +8,8 @@ from collections.abc import Callable, Collection, Iterator
 from heapq import heappop, heappush
 from typing import Any
 
-from streamweave_lab.operators.exact_time import TimeBound
 from streamweave_lab.operators.keyed.table import KeyedTable
+from streamweave_lab.operators.values.exact_time import TimeBound
 
 _Row = tuple[float, Any, Any]
 """Event time in seconds, key, item."""

@@ -8,7 +8,7 @@ from functools import cache
 from itertools import chain
 from typing import Any
 
-from streamweave_lab.operators.copies import copy_state
+from streamweave_lab.operators.values.copies import copy_state
 
 _TIMERS = ("timers", "timeouts")
 

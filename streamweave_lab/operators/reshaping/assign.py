@@ -6,10 +6,10 @@ from collections.abc import Callable
 from typing import Any
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.functions import check_function
-from streamweave_lab.graph.names.expressions import Expression
-from streamweave_lab.graph.names.picking import expression_of
-from streamweave_lab.operators.function import NOT_VALUES, check_value
+from streamweave_lab.graph.checks.user_functions import check_function
+from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.reshaping.base import Row, RowStep, has_keys, row_of
 
 

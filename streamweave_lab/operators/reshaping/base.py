@@ -7,8 +7,8 @@ from typing import Any
 
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.item_fields import fields_or_none
-from streamweave_lab.graph.names.fields import doubt_hidden_fields
+from streamweave_lab.graph.fields.fields import doubt_hidden_fields
+from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 

@@ -7,7 +7,7 @@ from copy import copy
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.errors import GraphError, NotRunningError
-from streamweave_lab.graph.names.picking import Names, expression_of, is_named, names_of, picker
+from streamweave_lab.graph.fields.picking import Names, expression_of, is_named, names_of, picker
 from streamweave_lab.graph.values.equality import join_key
 from streamweave_lab.graph.values.kinds import never_equal
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible

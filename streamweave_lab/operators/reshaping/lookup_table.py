@@ -11,10 +11,10 @@ from msgspec import EncodeError
 from msgspec.json import Encoder
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.fields import nearest_names
+from streamweave_lab.graph.fields.fields import nearest_names
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.values.equality import join_key
-from streamweave_lab.operators.replayed_tables import lasting, table_in
+from streamweave_lab.operators.replay.tables import lasting, table_in
 from streamweave_lab.operators.reshaping.base import row_of
 from streamweave_lab.showing import show
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.expressions import col
-from streamweave_lab.graph.names.fields import field_reader
-from streamweave_lab.graph.names.picking import names_of
+from streamweave_lab.graph.fields.expressions import col
+from streamweave_lab.graph.fields.fields import field_reader
+from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.operators.reshaping.base import Row, RowStep
 from streamweave_lab.showing import show
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.windows.folds import Fold
+from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.sizes import Sliding, Tumbling
 from streamweave_lab.operators.windows.window_state import WindowOptions
 

@@ -9,7 +9,7 @@ from bisect import bisect_left
 from datetime import UTC, date, datetime, timedelta, tzinfo
 from math import floor
 
-from streamweave_lab.graph.zones import find_zone
+from streamweave_lab.graph.checks.zones import find_zone
 
 _HOUR, _DAY = 3600, 86_400
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)

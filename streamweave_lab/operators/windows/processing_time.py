@@ -10,10 +10,10 @@ from typing import Any
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.clocked.timers import TICK, WallTime
+from streamweave_lab.operators.contents.state_views import Shelf
 from streamweave_lab.operators.keyed.table import KeyedTable
-from streamweave_lab.operators.looking.shelves import Shelf
 from streamweave_lab.operators.reduce import Accumulators
-from streamweave_lab.operators.timers import TICK, WallTime
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.sizes import Tumbling
 from streamweave_lab.operators.windows.window_state import (

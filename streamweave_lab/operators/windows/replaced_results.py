@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from streamweave_lab.graph.names.picking import expression_of
+from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import Edge
+from streamweave_lab.operators.combining.merge import Merge
 from streamweave_lab.operators.map import Filter, FlatMap
-from streamweave_lab.operators.merge import Merge
 from streamweave_lab.operators.route import Route
 from streamweave_lab.operators.sinks import Collect, Latest
 from streamweave_lab.operators.windows.sizes import Session

@@ -11,7 +11,7 @@ from numbers import Real
 from typing import TYPE_CHECKING, Any, Self, overload
 
 from streamweave_lab.durations import Duration, as_seconds
-from streamweave_lab.operators.exact_time import DAY, DailyMarks, Grid, common, exact
+from streamweave_lab.operators.values.exact_time import DAY, DailyMarks, Grid, common, exact
 from streamweave_lab.operators.windows.shifted_grid import ShiftedGrid
 from streamweave_lab.showing import show
 
@@ -89,7 +89,7 @@ class Tumbling(_WithUnits):
         _check_length(self.seconds)
         _check_offset(self.offset)
         if self.zone is not None:
-            from streamweave_lab.graph.zones import zone_name  # only these windows need zoneinfo
+            from streamweave_lab.graph.checks.zones import zone_name  # only these windows need zoneinfo
 
             object.__setattr__(self, "zone", zone_name(self.zone))
             if self.seconds % 1 or self.offset % 1:

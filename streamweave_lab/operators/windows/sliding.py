@@ -9,7 +9,7 @@ from typing import Any
 
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.operators.holding import do_in_turns
+from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.late_rule import report_partly_late
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow, panes_of

@@ -12,8 +12,8 @@ from typing import Any
 
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch, BehindTime
-from streamweave_lab.operators.function import NOT_VALUES, Failed, check_key
-from streamweave_lab.operators.windows.folds import AtOnce
+from streamweave_lab.operators.function_base import NOT_VALUES, Failed, check_key
+from streamweave_lab.operators.windows.folds.folds import AtOnce
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow
 
 # The loops below write `a <= time and time < b`, which CPython runs faster than `a <= time < b`.

@@ -12,21 +12,21 @@ from typing_extensions import TypeVar
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.checks import JudgesItsGraph
-from streamweave_lab.graph.names.picking import Names, picker
+from streamweave_lab.graph.checks.structure import JudgesItsGraph
+from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import Edge, I_contra, O_co, Out
-from streamweave_lab.operators.copies import copy_state, returns_copy
+from streamweave_lab.operators.contents.state_views import Shelf, Shelved
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, Table
-from streamweave_lab.operators.looking.shelves import Shelf, Shelved
 from streamweave_lab.operators.reduce import no_key
+from streamweave_lab.operators.values.copies import copy_state, returns_copy
 from streamweave_lab.operators.windows.arrival_order import ArrivalOrder, folds_by_arrival
 from streamweave_lab.operators.windows.calendar import Calendar
-from streamweave_lab.operators.windows.closed_sessions import ClosedSessions
 from streamweave_lab.operators.windows.counting import CountingState
-from streamweave_lab.operators.windows.folds import Fold, WindowResult
+from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
+from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.on_columns.needs import fields_needed
 from streamweave_lab.operators.windows.options import (
@@ -39,8 +39,8 @@ from streamweave_lab.operators.windows.options import (
 )
 from streamweave_lab.operators.windows.processing_time import ProcessingTimeState
 from streamweave_lab.operators.windows.quiet_keys import QuietKeys
-from streamweave_lab.operators.windows.result_rows import RowLayout, learned_by_all
-from streamweave_lab.operators.windows.session import SessionState
+from streamweave_lab.operators.windows.sessions.closed_sessions import ClosedSessions
+from streamweave_lab.operators.windows.sessions.session import SessionState
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Size, Sliding, Tumbling
 from streamweave_lab.operators.windows.slices.merging import merges_slices
 from streamweave_lab.operators.windows.slices.state import SlicedState

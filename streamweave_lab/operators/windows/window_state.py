@@ -13,19 +13,19 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from streamweave_lab.errors import NoEventTimeError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.exact_time import plus
-from streamweave_lab.operators.function import check_value
-from streamweave_lab.operators.holding import do_in_turns
+from streamweave_lab.operators.combining.holding import do_in_turns
+from streamweave_lab.operators.contents.facts import Held, Items
+from streamweave_lab.operators.contents.so_far import so_far
+from streamweave_lab.operators.contents.state_views import Shelf
+from streamweave_lab.operators.function_base import check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.table import KeyedTable
-from streamweave_lab.operators.looking.facts import Held, Items
-from streamweave_lab.operators.looking.shelves import Shelf
-from streamweave_lab.operators.looking.so_far import so_far
 from streamweave_lab.operators.reduce import Accumulators
-from streamweave_lab.operators.windows.folds import Fold, WindowResult
+from streamweave_lab.operators.values.exact_time import plus
+from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
+from streamweave_lab.operators.windows.folds.result_rows import RowLayout
 from streamweave_lab.operators.windows.key_memory import KeyMemory
 from streamweave_lab.operators.windows.quiet_keys import QuietKeys
-from streamweave_lab.operators.windows.result_rows import RowLayout
 
 K = TypeVar("K", bound=Any)
 T = TypeVar("T", bound=Any)
@@ -260,7 +260,9 @@ class WindowState:
 def _zone_of(size: Any) -> tzinfo:
     if (name := getattr(size, "zone", None)) in (None, "UTC"):
         return UTC
-    from streamweave_lab.graph.zones import find_zone  # few programs need it, and importing it takes milliseconds
+    from streamweave_lab.graph.checks.zones import (
+        find_zone,  # few programs need it, and importing it takes milliseconds
+    )
 
     return find_zone(name)
 

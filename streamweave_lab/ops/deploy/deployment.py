@@ -12,15 +12,15 @@ from streamweave_lab.config.aliases import fields_of
 from streamweave_lab.config.fields import Leaf, leaves, section
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.sources import variable_of
+from streamweave_lab.connector_base.server import Server
 from streamweave_lab.connectors.files.write.file_sink import FileSink
-from streamweave_lab.connectors.messages.server import Server
 from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.cut_short import cut_short_by_drain, is_known_to_end
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.ops.deploy.config_file import ConfigFile
 from streamweave_lab.ops.deploy.shutdown import ShutdownTimes
-from streamweave_lab.ops.log_settings import VARIABLE, LogSettings
+from streamweave_lab.ops.logs.settings import VARIABLE, LogSettings
 from streamweave_lab.ops.service_store import FOLDER_STORE
 
 PORT = 9464

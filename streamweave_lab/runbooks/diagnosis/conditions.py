@@ -11,13 +11,13 @@ from streamweave_lab.runbooks import shards
 from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.recovery import lacks_space
 from streamweave_lab.showing import duration
-from streamweave_lab.status.causes import bottleneck, trouble_of
+from streamweave_lab.status.diagnosis.causes import bottleneck, trouble_of
+from streamweave_lab.status.diagnosis.hot_shards import hot_shard_warnings
+from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import NodeStatus, Status, slow_barrier
 from streamweave_lab.status.ending import ENDED
-from streamweave_lab.status.hot_shards import hot_shard_warnings
-from streamweave_lab.status.in_flight import waiting_in
 from streamweave_lab.status.lag import falls_behind, is_behind, lag_sentence
-from streamweave_lab.status.shards import shard_troubles
+from streamweave_lab.status.shards.problems import shard_troubles
 
 _TROUBLES = {"server away": Cause.SERVER_AWAY, "hanging item": Cause.HANGING_ITEM}
 _STANDSTILLS = {"time in the future": Cause.FUTURE_TIME, "same time": Cause.SAME_TIME}

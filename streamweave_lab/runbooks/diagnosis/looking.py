@@ -9,9 +9,9 @@ from dataclasses import replace
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import MissingExtraError, RemoteError, StateError
-from streamweave_lab.http import client, decoding
-from streamweave_lab.http.client import HttpClient, RefusedRequest
-from streamweave_lab.http.remote_run import read_status
+from streamweave_lab.http.client import client, decoding
+from streamweave_lab.http.client.client import HttpClient, RefusedRequest
+from streamweave_lab.http.client.remote_run import read_status
 from streamweave_lab.recording.past import PastRun, recent_past_in
 from streamweave_lab.recording.reading import Record, holder_of, read_record
 from streamweave_lab.recording.recorder import BEHIND_SECONDS
@@ -21,8 +21,8 @@ from streamweave_lab.runbooks.diagnosis.obstacles import obstacle_of
 from streamweave_lab.runbooks.diagnosis.sight import PATIENCE, Sight
 from streamweave_lab.showing import how_many, instant
 from streamweave_lab.state.file_errors import is_outage
-from streamweave_lab.state.places import as_store
-from streamweave_lab.state.shelves import shelf_of
+from streamweave_lab.state.find_store import as_store
+from streamweave_lab.state.record_storage import shelf_of
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.run_end import RunEnd

@@ -9,15 +9,15 @@ from typing import Any, Literal
 
 import streamweave_lab as sw
 from streamweave_lab.cluster.moving import SavedRun, moved
-from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import MemoryLog, VirtualShards
-from streamweave_lab.engine.checkpoint_writer import CheckpointWriter, Cut
+from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, Cut
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.parts import Resume
-from streamweave_lab.engine.start import open_shard
-from streamweave_lab.engine.virtual_time import VirtualLoop
-from streamweave_lab.state.codec import decode, encode
+from streamweave_lab.engine.starting.start import open_shard
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
+from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.state.store import Info
 
 _COMMIT_SECONDS = 0.02

@@ -13,7 +13,7 @@ import streamweave_lab as sw
 from streamweave_lab import connectors, operators
 from streamweave_lab.cluster.moving import UnsettledError, is_settled, moved, without_a_way
 from streamweave_lab.cluster.moving.next_edges import next_edges
-from streamweave_lab.cluster.spread import plan_spread
+from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.errors import StateError
 from streamweave_lab.status.progress import progress_of
 from tests.cluster.moving.stages import Journey, Stage

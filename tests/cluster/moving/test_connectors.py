@@ -14,9 +14,9 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import connectors
 from streamweave_lab.cluster.moving import moved
-from streamweave_lab.cluster.spread import plan_spread
-from streamweave_lab.connectors.base.destination import Pending
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
+from streamweave_lab.cluster.plan.spread import plan_spread
+from streamweave_lab.connector_base.destination import Pending
+from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.errors import RunFailedError
 from tests.cluster.moving.stages import Journey, Stage
 from tests.own_outputs import _rows_of_files

@@ -10,7 +10,7 @@ from streamweave_lab.cli.main import main
 from streamweave_lab.cluster.resuming import backups
 from streamweave_lab.cluster.resuming.whole_state import delete_copy
 from streamweave_lab.connectors.files.write.lines.lengths import cut_back, lengths_of
-from streamweave_lab.engine.checkpointing import CheckpointScheduler
+from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
 from streamweave_lab.errors import StateError
 from tests.cluster.resuming.words import ask, said, wait_until
 

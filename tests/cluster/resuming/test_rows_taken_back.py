@@ -17,8 +17,8 @@ import pyarrow.parquet as pq
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.connector_base.driver.handover import Handover
 from streamweave_lab.connectors import CSVFile, JSONLinesFile, Lines, ParquetFile, PostgresTable, SQLiteTable
-from streamweave_lab.connectors.base.driver.handover import Handover
 from streamweave_lab.errors import RunFailedError
 from tests.cluster.resuming.words import as_row, ask, one_more, said, wait_until
 

@@ -10,10 +10,11 @@ from click.testing import CliRunner
 
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main
-from streamweave_lab.cluster import hosted_shard, worker
+from streamweave_lab.cluster import worker
 from streamweave_lab.cluster.resuming import beginning, staging
-from streamweave_lab.cluster.shard_log import ShardLog
-from streamweave_lab.cluster.shard_writer import StaleShardError
+from streamweave_lab.cluster.shard import hosted_shard
+from streamweave_lab.cluster.shard.tables import ShardLog
+from streamweave_lab.cluster.shard.writer import StaleShardError
 from streamweave_lab.connectors import JSONLinesFile
 from streamweave_lab.errors import RunFailedError, StateError
 from tests.cluster.resuming.words import Site, ask, said, wait_until

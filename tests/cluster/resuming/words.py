@@ -11,7 +11,7 @@ from pathlib import Path
 from time import monotonic, sleep
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.shard_log import ShardLog
+from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.connectors import JSONLinesFile, Lines
 
 PATIENCE = 120.0

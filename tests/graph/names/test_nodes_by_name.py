@@ -8,7 +8,7 @@ from typing import NamedTuple
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.node_settings import settings_of
+from streamweave_lab.engine.questions.settings import settings_of
 from streamweave_lab.errors import GraphError, RunFailedError, StateError
 from streamweave_lab.testing.loop import run_virtual
 

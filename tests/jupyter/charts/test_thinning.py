@@ -9,11 +9,11 @@ import numpy as np
 import pytest
 
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.jupyter.charts import thinning
-from streamweave_lab.jupyter.charts.changes import Shown
-from streamweave_lab.jupyter.charts.drawing import Drawer, Drawing
-from streamweave_lab.jupyter.charts.plan import Plan
-from streamweave_lab.jupyter.charts.points import Points
+from streamweave_lab.tables.charts import thinning
+from streamweave_lab.tables.charts.changes import Shown
+from streamweave_lab.tables.charts.drawing import Drawer, Drawing
+from streamweave_lab.tables.charts.plan import Plan
+from streamweave_lab.tables.charts.points import Points
 
 MOST = 60
 

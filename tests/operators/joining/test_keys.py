@@ -94,7 +94,9 @@ def test_equal_keys_of_different_types_match(kind: str) -> None:
 def test_keys_that_were_saved_as_they_came_match_by_value(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     options = {"expire_after": 60} if kind in ("enrich", "latest") else {}
     with monkeypatch.context() as earlier_version:
-        earlier_version.setattr("streamweave_lab.operators.joining.keys.JoinKeys.settled", lambda _, _port, key: key)
+        earlier_version.setattr(
+            "streamweave_lab.operators.combining.matching.keys.JoinKeys.settled", lambda _, _port, key: key
+        )
         state = give(drive_of(kind, "k", **options), 1, [Decimal("19.99"), None]).advance(1.5).node.snapshot()
     again = drive_of(kind, "k", **options)
     again.node.restore(state)
@@ -103,7 +105,9 @@ def test_keys_that_were_saved_as_they_came_match_by_value(kind: str, monkeypatch
 
 def test_the_saved_rows_of_an_enrich_match_by_value_and_still_expire(monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as earlier_version:
-        earlier_version.setattr("streamweave_lab.operators.joining.keys.JoinKeys.settled", lambda _, _port, key: key)
+        earlier_version.setattr(
+            "streamweave_lab.operators.combining.matching.keys.JoinKeys.settled", lambda _, _port, key: key
+        )
         state = give(drive_of("enrich", "k", as_of=False, expire_after=60), 1, [Decimal("0.1")]).node.snapshot()
     again = drive_of("enrich", "k", as_of=False, expire_after=60)
     again.node.restore(state)

@@ -10,7 +10,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.operators.joining import answered
+from streamweave_lab.operators.combining.matching import answered
 from tests.operators.joining.tables import CONDITIONS, Rows, counted, graph_of, in_duckdb, join_of
 
 AS_OF = 'SELECT l.*, r.at AS "at_right", fee FROM l ASOF LEFT JOIN r ON l.id = r.id AND l.at >= r.at'

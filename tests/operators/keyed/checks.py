@@ -2,10 +2,10 @@
 
 from unittest import mock
 
-from streamweave_lab.cluster.keys import group_of, text_of
-from streamweave_lab.engine.core import state_log
-from streamweave_lab.operators.copies import at_once
+from streamweave_lab.cluster.plan.keys import group_of, text_of
+from streamweave_lab.engine.core.snapshots import changed_keys as state_log
 from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.values.copies import at_once
 from streamweave_lab.state.store import EncodedState
 
 

@@ -9,7 +9,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.state import codec
+from streamweave_lab.state.codec import codec
 from streamweave_lab.testing import Drive
 from tests.examples import examples
 

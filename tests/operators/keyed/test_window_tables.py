@@ -11,7 +11,7 @@ from streamweave_lab.columns.batch import Block, Columns
 from streamweave_lab.columns.times import Times
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows import sliding
-from streamweave_lab.operators.windows.folds import Fold
+from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.testing import Drive
 from tests.examples import examples
 from tests.operators.keyed.checks import Checkpoints, deal_among

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.ops import config_files
-from streamweave_lab.ops.config_files import DOUBTFUL, QUIET, STEP, WRITING, read_contents, wait_until_complete
+from streamweave_lab.ops.config import settled_files as config_files
+from streamweave_lab.ops.config.settled_files import DOUBTFUL, QUIET, STEP, WRITING, read_contents, wait_until_complete
 
 WHOLE = "schema_version = 1\nlimit = 7\nname = 'a'\n"
 NEW = "schema_version = 1\nlimit = 8\nname = 'b'\n"

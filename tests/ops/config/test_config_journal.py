@@ -19,7 +19,7 @@ from pydantic import SecretStr
 from streamweave_lab import Collect, Config, Graph, Replay, Wait, acting, live
 from streamweave_lab.cli.main import main as cli
 from streamweave_lab.errors import ConfigError, StateError
-from streamweave_lab.ops.config_journal import Journal
+from streamweave_lab.ops.config.journal import Journal
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import mentions, wording
 

@@ -10,7 +10,8 @@ from pydantic import SecretStr
 
 from streamweave_lab import Collect, Config, Graph, LocalRun, Map, Replay, Wait, live
 from streamweave_lab.errors import ConfigError, IllegalMoveError
-from streamweave_lab.ops import config_files, config_watch
+from streamweave_lab.ops.config import settled_files as config_files
+from streamweave_lab.ops.config import watch as config_watch
 from tests.messages import mentions, wording
 
 

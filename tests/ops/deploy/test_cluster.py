@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from streamweave_lab.cluster.coordinator import MARGIN_SECONDS
+from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS
 from streamweave_lab.cluster.dask import _SETTINGS
-from streamweave_lab.cluster.spread import DEFAULT_SHARDS
+from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.ops.deploy.cluster import _ANSWER_SECONDS, Cluster
-from streamweave_lab.ops.deploy.kubernetes import Kubernetes, manifests
+from streamweave_lab.ops.deploy.kubernetes.cluster import _ANSWER_SECONDS, Cluster
+from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests
 from streamweave_lab.status.metrics import FAMILIES
 from tests.messages import wording
 from tests.ops.deploy.deployed import deployed

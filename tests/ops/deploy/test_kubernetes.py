@@ -10,11 +10,11 @@ from click import UsageError
 from pydantic import SecretStr
 
 import streamweave_lab as sw
-from streamweave_lab.cli.outcome import Exit
+from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops.deploy.config_file import read_config_file
 from streamweave_lab.ops.deploy.deployment import deployment_of
-from streamweave_lab.ops.deploy.kubernetes import Kubernetes, manifests
+from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests
 from streamweave_lab.ops.deploy.unit import Systemd, unit
 from tests.messages import mentions, wording
 from tests.ops.deploy.deployed import DeployedConfig, deployed, deployed_graph

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from streamweave_lab.ops.deploy.kubernetes import Kubernetes, manifests
+from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests
 from streamweave_lab.ops.deploy.unit import Systemd, unit
 from tests.ops.deploy.deployed import deployed
 

@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 from click import UsageError
 
-from streamweave_lab.cli.outcome import Exit
+from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops.deploy.unit import Systemd, unit, units
 from tests.messages import wording

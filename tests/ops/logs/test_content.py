@@ -13,11 +13,11 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.connectors import JSONLinesFile
-from streamweave_lab.engine.events import announce
+from streamweave_lab.engine.events.event_log import announce
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.ops.identity import instance_id
-from streamweave_lab.ops.log_records import raised
-from streamweave_lab.ops.logs import log_to
+from streamweave_lab.ops.logs.logs import log_to
+from streamweave_lab.ops.logs.records import raised
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import wording

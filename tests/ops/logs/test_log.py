@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 
 from streamweave_lab import Collect, Graph, Map, Replay
-from streamweave_lab.engine.events import announce
+from streamweave_lab.engine.events.event_log import announce
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.ops.log_records import Record, RepeatLimiter
-from streamweave_lab.ops.logs import from_environment, log_to
+from streamweave_lab.ops.logs.logs import from_environment, log_to
+from streamweave_lab.ops.logs.records import Record, RepeatLimiter
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import wording

@@ -20,10 +20,10 @@ ROOT = Path(__file__).parents[3]
 SCRIPT = """
 import asyncio, sys
 import streamweave_lab as sw
-from streamweave_lab.engine.events import announce
+from streamweave_lab.engine.events.event_log import announce
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.cli.signals import handle_signals
-from streamweave_lab.ops.logs import from_environment
+from streamweave_lab.cli.service.signals import handle_signals
+from streamweave_lab.ops.logs.logs import from_environment
 
 async def ticks():
     while True:

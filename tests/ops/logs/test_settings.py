@@ -13,8 +13,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import LogSettings
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.ops.log_settings import find_settings, parse_settings
-from streamweave_lab.ops.logs import log_to, service_log
+from streamweave_lab.ops.logs.logs import log_to, service_log
+from streamweave_lab.ops.logs.settings import find_settings, parse_settings
 from tests.messages import mentions, wording
 
 

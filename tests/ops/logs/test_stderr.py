@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from streamweave_lab.ops.log_sinks import FileSink, SafeStream, make_stderr_safe, open_sink
+from streamweave_lab.ops.logs.sinks import FileSink, SafeStream, make_stderr_safe, open_sink
 
 ROOT = Path(__file__).parents[3]
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from streamweave_lab.ops.otel import LAST_SECONDS
-from streamweave_lab.ops.series_limit import FOLDED, PORTS, VARIABLE
+from streamweave_lab.ops.metrics.otel import LAST_SECONDS
+from streamweave_lab.ops.metrics.series_limit import FOLDED, PORTS, VARIABLE
 from streamweave_lab.status.metrics import FAMILIES, Family
 from tests.messages import mentions
 

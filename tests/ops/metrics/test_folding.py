@@ -10,8 +10,8 @@ from prometheus_client import CollectorRegistry
 import streamweave_lab as sw
 from streamweave_lab import Status
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.ops.prometheus import registry
-from streamweave_lab.ops.series_limit import PORTS, VARIABLE, port_limit, report_folded
+from streamweave_lab.ops.metrics.prometheus import registry
+from streamweave_lab.ops.metrics.series_limit import PORTS, VARIABLE, port_limit, report_folded
 from streamweave_lab.status.document import EdgeStatus, NodeStatus
 from tests.messages import wording
 

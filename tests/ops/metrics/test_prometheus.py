@@ -11,7 +11,7 @@ from prometheus_client.openmetrics.parser import text_string_to_metric_families 
 from prometheus_client.parser import text_string_to_metric_families as parse_text
 
 from streamweave_lab import Status
-from streamweave_lab.ops.prometheus import exposition, registry
+from streamweave_lab.ops.metrics.prometheus import exposition, registry
 from streamweave_lab.status.document import (
     CheckpointStatus,
     DrainStatus,

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import streamweave_lab as sw
 from streamweave_lab import Wait
-from streamweave_lab.ops.prometheus import registry
+from streamweave_lab.ops.metrics.prometheus import registry
 
 
 class Settings(sw.Config):

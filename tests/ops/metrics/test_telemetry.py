@@ -25,7 +25,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 import streamweave_lab as sw
 from streamweave_lab.errors import ConfigError, MissingExtraError
-from streamweave_lab.ops.otel import target
+from streamweave_lab.ops.metrics.otel import target
 from tests.messages import mentions, wording
 
 pytestmark = pytest.mark.systems
@@ -459,7 +459,7 @@ class WithoutSdk:
 
 def test_without_the_extra_the_error_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     run = graph().run_to_end()
-    monkeypatch.delitem(sys.modules, "streamweave_lab.ops.otel", raising=False)
+    monkeypatch.delitem(sys.modules, "streamweave_lab.ops.metrics.otel", raising=False)
     for name in [name for name in sys.modules if name.startswith("opentelemetry.sdk")]:
         monkeypatch.delitem(sys.modules, name)
     monkeypatch.setattr(sys, "meta_path", [WithoutSdk, *sys.meta_path])

@@ -9,7 +9,7 @@ from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, R
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
-from streamweave_lab.connectors.base.driver import common as driver
+from streamweave_lab.connector_base.driver import common as driver
 from streamweave_lab.connectors.kafka.writing import at_least_once, once
 from streamweave_lab.connectors.kafka.writing.rows import Rules
 from streamweave_lab.errors import GraphError, RunFailedError, ServerError

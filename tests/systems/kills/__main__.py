@@ -15,7 +15,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from streamweave_lab.cluster.spread import DEFAULT_SHARDS
+from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS
 from tests.systems.kills.scene import play
 from tests.systems.kills.traffic import SYSTEMS
 

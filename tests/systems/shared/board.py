@@ -5,8 +5,8 @@ import threading
 
 import streamweave_lab as sw
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.connector_base.server import Server
 from streamweave_lab.connectors.messages.message import Origin
-from streamweave_lab.connectors.messages.server import Server
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import MessageSource
 

@@ -10,8 +10,8 @@ from time import monotonic, sleep
 import pytest
 from click.testing import CliRunner
 
+from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import main
-from streamweave_lab.cli.outcome import Exit
 from tests.systems.servers.redis import RedisProcess
 
 SHOP = """

@@ -7,7 +7,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.connectors import Message, SQLiteTable
 from streamweave_lab.connectors.messages.message import NullMessage, headers_of, is_tombstone, pairs_of
-from streamweave_lab.graph.names.fields import ENVELOPE_NAMES
+from streamweave_lab.graph.fields.fields import ENVELOPE_NAMES
 from streamweave_lab.state.store import EncodedState
 from tests.systems.shared.board import Board, FromBoard, ToBoard
 from tests.systems.shared.test_formats import read

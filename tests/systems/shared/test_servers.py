@@ -7,8 +7,8 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
+from streamweave_lab.connector_base.server import Server
 from streamweave_lab.connectors import WebServer
-from streamweave_lab.connectors.messages.server import Server
 from streamweave_lab.errors import AwayError, ConfigError, GraphError, RunFailedError, ServerError
 from streamweave_lab.state.outages import Outage
 from streamweave_lab.status.health import ready

@@ -11,7 +11,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
-from streamweave_lab.connectors.base.destination import Pending
+from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connectors.web.posting import destination
 from streamweave_lab.errors import AwayError, GraphError, RunFailedError, ServerError
 from tests.connectors.test_on_real_workers import until

@@ -5,7 +5,7 @@ from typing import assert_type
 from distributed import Client, LocalCluster
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.run import ClusterRun
+from streamweave_lab.cluster.cluster_run import ClusterRun
 
 
 def start(graph: sw.Graph, client: Client, cluster: LocalCluster) -> None:

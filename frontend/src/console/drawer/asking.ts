@@ -1,4 +1,4 @@
-// Asks the run a question about a node. engine/questions/ has the questions, and jupyter/questions.py passes them on.
+// Asks the run a question about a node. engine/questions/ has the questions, and jupyter/panels/questions.py passes them on.
 
 import type { Link } from "../link.js";
 import type { Fields } from "../messages.js";

@@ -1,4 +1,4 @@
-// Tells the kernel what one drawer shows, and passes on its news. jupyter/drawer.py is the other end.
+// Tells the kernel what one drawer shows, and passes on its news. jupyter/panels/drawer.py is the other end.
 
 import type { Link } from "../link.js";
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from pathlib import Path
 
-    from streamweave_lab.connectors.base.splits.split import Split, Steps
+    from streamweave_lab.connector_base.splits.split import Split, Steps
     from streamweave_lab.connectors.files.read.text_file import TextFile
 
 NAMES_IN_A_STEP = 32

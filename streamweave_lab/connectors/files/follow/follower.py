@@ -9,7 +9,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.splits.splits import SETTLE, Splits
+from streamweave_lab.connector_base.splits.splits import SETTLE, Splits
 from streamweave_lab.connectors.files.follow.followed_files import (
     NAMES_IN_A_STEP,
     Entry,
@@ -28,7 +28,7 @@ from streamweave_lab.errors import StateError
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from streamweave_lab.connectors.base.splits.split import Split, Steps
+    from streamweave_lab.connector_base.splits.split import Split, Steps
     from streamweave_lab.connectors.files.byte_input import LocalInput
     from streamweave_lab.connectors.files.file_set import FileSet
     from streamweave_lab.connectors.files.read.text_file import TextFile

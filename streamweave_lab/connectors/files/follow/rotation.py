@@ -20,7 +20,7 @@ from streamweave_lab.connectors.files.follow.rotated_names import log_of, name_b
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from streamweave_lab.connectors.base.splits.split import Steps
+    from streamweave_lab.connector_base.splits.split import Steps
     from streamweave_lab.connectors.files.byte_input import LocalInput
 
 _BEGINNING = 16 * 1024

@@ -18,15 +18,15 @@ from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Failure
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.graph.port import Out
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from datetime import datetime
 
-    from streamweave_lab.connectors.base.splits.splits import Splits
+    from streamweave_lab.connector_base.splits.splits import Splits
     from streamweave_lab.connectors.files.file_set import File, FileSet, Paths
     from streamweave_lab.connectors.files.read.reader import Reader
 

@@ -25,8 +25,8 @@ from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone
 
 LONGEST_ELEMENT = 16 * 2**20
 """How many characters of one element are kept while its end has not come."""

@@ -7,15 +7,15 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.connectors.base.own_thread import OwnThread
+from streamweave_lab.connector_base.own_thread import OwnThread
 from streamweave_lab.connectors.files.byte_input import THREAD_WAIT
 from streamweave_lab.connectors.files.input_size import FileSize, InputSize
 from streamweave_lab.connectors.files.read.reader import other_file_error, result_of
 from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, place_of
 
 if TYPE_CHECKING:
-    from streamweave_lab.connectors.base.splits.split import Split, Steps
-    from streamweave_lab.connectors.base.splits.splits import Splits
+    from streamweave_lab.connector_base.splits.split import Split, Steps
+    from streamweave_lab.connector_base.splits.splits import Splits
     from streamweave_lab.connectors.files.byte_input import ByteInput
     from streamweave_lab.connectors.files.file_set import File, FileSet, Listing
     from streamweave_lab.connectors.files.read.text_file import TextFile

@@ -21,8 +21,8 @@ from streamweave_lab.connectors.formats.record_types import with_added
 from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.uses import FieldUses, GivesTexts
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.uses import FieldUses, GivesTexts
 
 Entry = dict[str, Any]
 
@@ -178,7 +178,7 @@ class Syslog(FileSource[Entry]):
             partitions=partitions,
             storage_options=storage_options,
         )
-        from streamweave_lab.graph.zones import find_zone  # importing zoneinfo takes milliseconds
+        from streamweave_lab.graph.checks.zones import find_zone  # importing zoneinfo takes milliseconds
 
         if year is not None and (type(year) is not int or not 1900 <= year <= 9999):
             raise GraphError(f"{self!r}: year must be a number such as 2024, not {year!r}")

@@ -13,8 +13,8 @@ from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader
 
 if TYPE_CHECKING:
-    from streamweave_lab.connectors.base.splits.split import Steps
-    from streamweave_lab.connectors.base.splits.splits import Splits
+    from streamweave_lab.connector_base.splits.split import Steps
+    from streamweave_lab.connector_base.splits.splits import Splits
     from streamweave_lab.connectors.files.file_set import FileSet
     from streamweave_lab.connectors.formats.findings import Findings
 

@@ -11,8 +11,8 @@ from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.errors import StateError
 
 if TYPE_CHECKING:
-    from streamweave_lab.connectors.base.splits.split import Steps
-    from streamweave_lab.connectors.base.splits.splits import Splits
+    from streamweave_lab.connector_base.splits.split import Steps
+    from streamweave_lab.connector_base.splits.splits import Splits
     from streamweave_lab.connectors.files.file_set import File, FileSet, Listing
     from streamweave_lab.connectors.formats.findings import Findings
     from streamweave_lab.graph.node import Node

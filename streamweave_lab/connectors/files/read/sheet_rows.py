@@ -14,7 +14,7 @@ from streamweave_lab.connectors.formats.cell_values import Exact, is_iso
 from streamweave_lab.connectors.formats.column_types import RowTypes, Spelling
 from streamweave_lab.connectors.formats.extra_rows import Totals
 from streamweave_lab.connectors.formats.table_findings import TableFindings
-from streamweave_lab.graph.names.uses import FieldUses, Use
+from streamweave_lab.graph.fields.uses import FieldUses, Use
 
 Numbered = tuple[int, list[Any]]
 """The number of a row, and its values."""

@@ -13,10 +13,10 @@ from math import ceil, inf
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
-from streamweave_lab.connectors.base.checks import folder_for
-from streamweave_lab.connectors.base.splits.in_splits import InSplits
-from streamweave_lab.connectors.base.splits.split import Steps
-from streamweave_lab.connectors.base.splits.splits import Splits
+from streamweave_lab.connector_base.checks import folder_for
+from streamweave_lab.connector_base.splits.in_splits import InSplits
+from streamweave_lab.connector_base.splits.split import Steps
+from streamweave_lab.connector_base.splits.splits import Splits
 from streamweave_lab.connectors.files.file_set import FileSet, Paths
 from streamweave_lab.connectors.files.left_out import Notices
 from streamweave_lab.connectors.files.not_data import FolderRule
@@ -28,8 +28,8 @@ from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone, time_function
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import lag_and_idle_after
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible

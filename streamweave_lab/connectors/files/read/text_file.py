@@ -12,7 +12,7 @@ from streamweave_lab.graph.on_columns import NeedsRows
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from streamweave_lab.connectors.base.splits.split import Steps
+    from streamweave_lab.connector_base.splits.split import Steps
     from streamweave_lab.connectors.files.byte_input import ByteInput
     from streamweave_lab.connectors.files.input_size import FileSize
     from streamweave_lab.connectors.formats.text_parser import TextParser

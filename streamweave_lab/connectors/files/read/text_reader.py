@@ -15,8 +15,8 @@ from streamweave_lab.errors import GraphError
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from streamweave_lab.connectors.base.splits.split import Split, Steps
-    from streamweave_lab.connectors.base.splits.splits import Splits
+    from streamweave_lab.connector_base.splits.split import Split, Steps
+    from streamweave_lab.connector_base.splits.splits import Splits
     from streamweave_lab.connectors.files.file_set import File, FileSet
     from streamweave_lab.connectors.files.read.text_file import TextFile
     from streamweave_lab.connectors.formats.findings import Findings

@@ -23,9 +23,9 @@ from streamweave_lab.connectors.formats.record_types import check_types, field_n
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone, named_time_of
-from streamweave_lab.graph.names.uses import GivesTexts
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone, named_time_of
+from streamweave_lab.graph.fields.uses import GivesTexts
 from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 
 if TYPE_CHECKING:

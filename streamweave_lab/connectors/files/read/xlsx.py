@@ -27,9 +27,9 @@ from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone
-from streamweave_lab.graph.names.uses import GivesTexts
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone
+from streamweave_lab.graph.fields.uses import GivesTexts
 
 _SAMPLE = 200
 """How many rows are used to find the header and to guess types."""

@@ -16,7 +16,7 @@ import aiohttp
 import fsspec
 from yarl import URL
 
-from streamweave_lab.connectors.base.http_dates import retry_after
+from streamweave_lab.connector_base.http_dates import retry_after
 from streamweave_lab.connectors.files.web.errors import DownloadError, OutageError
 
 T = TypeVar("T")

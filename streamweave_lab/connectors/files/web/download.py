@@ -10,7 +10,7 @@ from hashlib import sha256
 from itertools import chain
 from typing import Any, NamedTuple
 
-from streamweave_lab.connectors.base.http_dates import seconds_of
+from streamweave_lab.connector_base.http_dates import seconds_of
 from streamweave_lab.connectors.files.compression import PIECE, unpack
 from streamweave_lab.connectors.files.web.client import Answer, Client
 from streamweave_lab.connectors.files.web.errors import DownloadError, OutageError

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection
 from pathlib import Path
 
-from streamweave_lab.connectors.base.output_paths import COMPRESSED
+from streamweave_lab.connector_base.output_paths import COMPRESSED
 
 
 def _suffix(path: Path) -> str:

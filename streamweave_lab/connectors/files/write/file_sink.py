@@ -8,10 +8,10 @@ from copy import copy
 from pathlib import Path
 from typing import Self
 
-from streamweave_lab.connectors.base.checks import check_folder, folder_for
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
-from streamweave_lab.connectors.base.lineage import TakenBack
-from streamweave_lab.connectors.base.output_paths import Mode, check_mode_and_limits, local_path
+from streamweave_lab.connector_base.checks import check_folder, folder_for
+from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.lineage import TakenBack
+from streamweave_lab.connector_base.output_paths import Mode, check_mode_and_limits, local_path
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.write.file_names import (

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import IO
 
-from streamweave_lab.connectors.base.destination import begun_anew
+from streamweave_lab.connector_base.destination import begun_anew
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.state.file_errors import explain_errors
 from streamweave_lab.state.system_files import sync_folder

@@ -17,8 +17,8 @@ from typing import Any
 import pyarrow as pa
 from msgspec.msgpack import Ext
 
-from streamweave_lab.connectors.base.row_fields import check_no_others, checked_names, row_fields
-from streamweave_lab.graph.plain_values import PLAIN_TYPES, nanoseconds_of, to_cell_value
+from streamweave_lab.connector_base.row_fields import check_no_others, checked_names, row_fields
+from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_cell_value
 
 Convert = Callable[[Any], Any]
 _NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}

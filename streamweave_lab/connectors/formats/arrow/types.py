@@ -12,8 +12,8 @@ from uuid import UUID
 
 import pyarrow as pa
 
-from streamweave_lab.connectors.base.row_fields import checked_names, names_in, row_fields
-from streamweave_lab.graph.plain_values import nanoseconds_of, to_cell_value
+from streamweave_lab.connector_base.row_fields import checked_names, names_in, row_fields
+from streamweave_lab.graph.items.plain_values import nanoseconds_of, to_cell_value
 
 _TYPES = {
     bool: pa.bool_(), int: pa.int64(), float: pa.float64(), str: pa.string(), bytes: pa.binary(),

@@ -17,7 +17,7 @@ from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.headers import Header, HeaderOptions, find_header, simplified, trimmed
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.uses import NO_USES, FieldUses
+from streamweave_lab.graph.fields.uses import NO_USES, FieldUses
 from streamweave_lab.graph.on_columns import NeedsRows
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 from confluent_kafka import TIMESTAMP_NOT_AVAILABLE, Message
 
-from streamweave_lab.connectors.base.splits.reader import Chunk
+from streamweave_lab.connector_base.splits.reader import Chunk
 from streamweave_lab.connectors.kafka.cluster import Key
 from streamweave_lab.connectors.messages.decoding import OriginOf
 from streamweave_lab.connectors.messages.message import Origin, headers_of

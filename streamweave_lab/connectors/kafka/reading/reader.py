@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
+from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.kafka.clients import Clients
 from streamweave_lab.connectors.kafka.cluster import Cluster, Key, Topic
 from streamweave_lab.connectors.kafka.reading.partition import Partition, key_of

@@ -9,19 +9,19 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.splits.in_splits import part_of
-from streamweave_lab.connectors.base.splits.reader import SplitReader
+from streamweave_lab.connector_base.server import ServerArgument
+from streamweave_lab.connector_base.splits.in_splits import part_of
+from streamweave_lab.connector_base.splits.reader import SplitReader
 from streamweave_lab.connectors.kafka.server import KafkaServer
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.message import Origin, pairs_of
-from streamweave_lab.connectors.messages.server import ServerArgument
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.event_time import to_seconds
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone
+from streamweave_lab.graph.items.event_time import to_seconds
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.showing import show
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from streamweave_lab.connectors.base.destination import Pending, Written
+from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connectors.kafka.writing.producer import Refusal, StalledError, TopicProducer, rules_of
 from streamweave_lab.connectors.kafka.writing.rows import Row, TopicRows
 

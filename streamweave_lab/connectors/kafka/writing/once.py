@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.destination import Pending, Written
+from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connectors.kafka.clients import PATIENCE
 from streamweave_lab.connectors.kafka.writing.count import UNKNOWN, Count
 from streamweave_lab.connectors.kafka.writing.producer import rules_of

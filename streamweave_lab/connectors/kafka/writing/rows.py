@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from itertools import repeat
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from streamweave_lab.connectors.base.json_values import to_json_line
+from streamweave_lab.connector_base.json_values import to_json_line
 from streamweave_lab.connectors.messages.message import Message, headers_of, is_tombstone, pairs_of
 from streamweave_lab.errors import user_failure
-from streamweave_lab.graph.event_time import to_seconds
+from streamweave_lab.graph.items.event_time import to_seconds
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:

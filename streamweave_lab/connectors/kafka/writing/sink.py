@@ -9,14 +9,14 @@ from math import inf
 from typing import Any, Literal
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.destination import Destination
+from streamweave_lab.connector_base.destination import Destination
+from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connectors.kafka.server import KafkaServer
 from streamweave_lab.connectors.messages.formats import Format
-from streamweave_lab.connectors.messages.server import ServerArgument
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.names.picking import Names, picker
+from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.showing import show
 
 _NAME = re.compile(r"[A-Za-z0-9._-]{1,249}")

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
-from streamweave_lab.connectors.base.own_thread import OwnThread
+from streamweave_lab.connector_base.own_thread import OwnThread
 from streamweave_lab.connectors.kafka.writing.count import Count
 from streamweave_lab.connectors.kafka.writing.producer import TopicProducer
 from streamweave_lab.connectors.kafka.writing.rows import Row, Rules

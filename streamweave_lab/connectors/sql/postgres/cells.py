@@ -21,9 +21,9 @@ from uuid import UUID
 
 import msgspec
 
-from streamweave_lab.connectors.base.json_values import to_json_line, to_jsonable
+from streamweave_lab.connector_base.json_values import to_json_line, to_jsonable
 from streamweave_lab.connectors.sql.destination import Row
-from streamweave_lab.graph.plain_values import PLAIN_TYPES, to_plain
+from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, to_plain
 
 ARRAY, INTERVAL, JSON, LOCAL_TIME = "array", "interval", "json", "local time"
 KINDS = {"interval": INTERVAL, "json": JSON, "jsonb": JSON} | dict.fromkeys(("timestamp", "date", "time"), LOCAL_TIME)

@@ -14,8 +14,8 @@ from typing import Any
 
 import psycopg
 
-from streamweave_lab.connectors.base.destination import Pending
-from streamweave_lab.connectors.base.lineage import TakenBack
+from streamweave_lab.connector_base.destination import Pending
+from streamweave_lab.connector_base.lineage import TakenBack
 from streamweave_lab.connectors.sql.destination import BOOKKEEPING, COMMITS, REPLACED, Row, TableDestination, TableSink
 from streamweave_lab.connectors.sql.postgres import cells
 from streamweave_lab.connectors.sql.postgres.fitting import fitted, loss_in
@@ -25,7 +25,7 @@ from streamweave_lab.connectors.sql.postgres.target import Target, look_up
 from streamweave_lab.connectors.sql.statements import listed, on_conflict, quote
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import is_outage
-from streamweave_lab.state.postgres_session import Session, Statements
+from streamweave_lab.state.stores.postgres.session import Session, Statements
 
 _ROWS_AT_ONCE = 2_000
 """The server reads so many rows while the next are turned into text."""

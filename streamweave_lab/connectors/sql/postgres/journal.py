@@ -12,7 +12,7 @@ from streamweave_lab.connectors.sql.postgres.rights import Needs
 from streamweave_lab.connectors.sql.postgres.target import ALL_RIGHTS, Target
 from streamweave_lab.connectors.sql.statements import quote
 from streamweave_lab.errors import StateError, StoreHeldError
-from streamweave_lab.state.transactional_store import Database
+from streamweave_lab.state.stores.database import Database
 
 SNAPSHOTS_KEPT = 1_000
 """How many snapshots a run can go back."""

@@ -6,7 +6,7 @@ from __future__ import annotations
 from streamweave_lab.connectors.sql.postgres.journal import SNAPSHOTS_KEPT, Later, too_old
 from streamweave_lab.connectors.sql.postgres.rights import lacking
 from streamweave_lab.connectors.sql.postgres.target import Target
-from streamweave_lab.state.transactional_store import Database
+from streamweave_lab.state.stores.database import Database
 
 
 def check(db: Database, writer: str, snapshot: int) -> int | None:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from streamweave_lab.connectors.sql.postgres.target import Target
 from streamweave_lab.connectors.sql.statements import quote
 from streamweave_lab.errors import StateError
-from streamweave_lab.state.transactional_store import Database
+from streamweave_lab.state.stores.database import Database
 
 _SEQUENCES = """SELECT s.relnamespace::regnamespace::text || '.' || quote_ident(s.relname) FROM pg_attrdef d
     JOIN pg_attribute ON attrelid = adrelid AND attnum = adnum

@@ -6,15 +6,15 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING, Literal
 
-from streamweave_lab.connectors.base.checks import check_table
-from streamweave_lab.connectors.base.destination import Destination
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
-from streamweave_lab.connectors.base.json_values import with_types
-from streamweave_lab.connectors.base.lineage import may_go_back, new_writer
+from streamweave_lab.connector_base.checks import check_table
+from streamweave_lab.connector_base.destination import Destination
+from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.json_values import with_types
+from streamweave_lab.connector_base.lineage import may_go_back, new_writer
 from streamweave_lab.extras import needing
 
 if TYPE_CHECKING:
-    from streamweave_lab.connectors.base.undoable import Undoable
+    from streamweave_lab.connector_base.undoable import Undoable
     from streamweave_lab.connectors.sql.postgres.destination import PostgresDestination
 
 
@@ -66,7 +66,7 @@ class PostgresTable(DestinationSink):
     ) -> None:
         super().__init__(name)
         with needing("PostgresTable", "postgres"):
-            from streamweave_lab.state.postgres_session import Session
+            from streamweave_lab.state.stores.postgres.session import Session
         self._session = Session(url, patient=False)
         self.table = table
         self.columns = None if columns is None else with_types(columns)

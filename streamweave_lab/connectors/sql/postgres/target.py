@@ -8,7 +8,7 @@ from typing import NamedTuple
 from streamweave_lab.connectors.sql.postgres.cells import ARRAY
 from streamweave_lab.connectors.sql.statements import quote
 from streamweave_lab.errors import StateError
-from streamweave_lab.state.transactional_store import Database
+from streamweave_lab.state.stores.database import Database
 
 # These read the catalog as a table, so they need no right and see what another sink has just created.
 _IN_SCHEMA = """(SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace

@@ -6,9 +6,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
 
-from streamweave_lab.connectors.base.destination import Pending, Written
-from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack
-from streamweave_lab.connectors.base.undoable import Mark, Undoable
+from streamweave_lab.connector_base.destination import Pending, Written
+from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
+from streamweave_lab.connector_base.undoable import Mark, Undoable
 from streamweave_lab.connectors.sql.destination import Row
 from streamweave_lab.connectors.sql.postgres import old_journal
 from streamweave_lab.connectors.sql.postgres.destination import PostgresDestination
@@ -17,7 +17,7 @@ from streamweave_lab.connectors.sql.postgres.rights import Needs
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import how_many
 from streamweave_lab.state.outages import may_pass
-from streamweave_lab.state.postgres_session import Statements, UnknownOutcomeError
+from streamweave_lab.state.stores.postgres.session import Statements, UnknownOutcomeError
 
 _LAST_CRASH = "(SELECT stats_reset::text FROM pg_stat_bgwriter)"
 """Changes with a crash or a failover. The number of a lost transaction may then be given to another."""

@@ -6,12 +6,12 @@ import os
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Literal
 
-from streamweave_lab.connectors.base.checks import check_folder, check_table, folder_for
-from streamweave_lab.connectors.base.destination import Destination
-from streamweave_lab.connectors.base.destination_sink import DestinationSink
-from streamweave_lab.connectors.base.json_values import with_types
-from streamweave_lab.connectors.base.lineage import may_go_back, new_writer
-from streamweave_lab.connectors.base.output_paths import local_path
+from streamweave_lab.connector_base.checks import check_folder, check_table, folder_for
+from streamweave_lab.connector_base.destination import Destination
+from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.json_values import with_types
+from streamweave_lab.connector_base.lineage import may_go_back, new_writer
+from streamweave_lab.connector_base.output_paths import local_path
 from streamweave_lab.connectors.sql.destination import rows_message
 from streamweave_lab.connectors.sql.sqlite.checks import check_empty, check_fits
 from streamweave_lab.connectors.sql.sqlite.destination import SQLiteDestination

@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from streamweave_lab.connectors.base.destination import Pending, Written
-from streamweave_lab.connectors.base.json_values import with_types
-from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack
-from streamweave_lab.connectors.base.undoable import Mark, Undoable
+from streamweave_lab.connector_base.destination import Pending, Written
+from streamweave_lab.connector_base.json_values import with_types
+from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
+from streamweave_lab.connector_base.undoable import Mark, Undoable
 from streamweave_lab.connectors.sql.destination import Insert
 from streamweave_lab.connectors.sql.sqlite.destination import SQLiteDestination
 from streamweave_lab.connectors.sql.sqlite.journal import Journal

@@ -9,8 +9,8 @@ from threading import Event
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
-from streamweave_lab.connectors.base.splits.split import Refused
+from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
+from streamweave_lab.connector_base.splits.split import Refused
 from streamweave_lab.connectors.messages.decoding import Decoder
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.web.client import Answer, TooLargeError, WebClient

@@ -10,18 +10,18 @@ from math import inf
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.splits.reader import SplitReader
+from streamweave_lab.connector_base.server import ServerArgument
+from streamweave_lab.connector_base.splits.reader import SplitReader
 from streamweave_lab.connectors.messages.formats import Format
-from streamweave_lab.connectors.messages.server import ServerArgument
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource
 from streamweave_lab.connectors.web.polling.cursor import checked_cursor
 from streamweave_lab.connectors.web.server import WebServer
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.functions import check_function
-from streamweave_lab.graph.names.picking import Names, picker
-from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.graph.checks.user_functions import check_function
+from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.times import Zone
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.web.polling.reader import Poll

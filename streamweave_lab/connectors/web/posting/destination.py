@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.destination import Pending, Written
-from streamweave_lab.connectors.base.http_dates import retry_after
+from streamweave_lab.connector_base.destination import Pending, Written
+from streamweave_lab.connector_base.http_dates import retry_after
 from streamweave_lab.connectors.web.client import (
     Answer,
     TooLargeError,

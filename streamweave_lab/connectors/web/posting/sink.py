@@ -6,8 +6,8 @@ from importlib import import_module
 from typing import Literal
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.connectors.base.destination import Destination
-from streamweave_lab.connectors.messages.server import ServerArgument
+from streamweave_lab.connector_base.destination import Destination
+from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.web.server import WebServer
 from streamweave_lab.errors import GraphError

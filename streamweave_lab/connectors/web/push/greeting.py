@@ -10,7 +10,7 @@ from pydantic import SecretStr
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.connectors.messages.server import Served
+from streamweave_lab.connector_base.server import Served
 from streamweave_lab.connectors.web.server import WebServer
 from streamweave_lab.errors import ConfigError, GraphError
 from streamweave_lab.extras import needing

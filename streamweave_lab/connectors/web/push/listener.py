@@ -10,7 +10,7 @@ from threading import Condition, Thread
 from typing import Any, NamedTuple, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.splits.reader import Chunk, SplitReader
+from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.messages.source import MessageSource
 from streamweave_lab.connectors.web.server import WebServer

@@ -10,7 +10,7 @@ from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import ClientConnection
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.base.destination import Pending
+from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connectors.web.push.socket_client import connected, why_closed
 from streamweave_lab.showing import how_many
 

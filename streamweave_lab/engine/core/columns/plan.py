@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.channel import Channel, Entry
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.names.times import named_time_of
+from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.on_columns import GivesColumns, OnColumns, TakesColumns, Wanted, as_rows
 from streamweave_lab.graph.source import Source
 

@@ -16,8 +16,8 @@ from streamweave_lab.columns.vector import KnownLabels
 from streamweave_lab.engine.core.batch_size import LARGEST_OF_COLUMNS, TurnCost
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel
 from streamweave_lab.engine.core.columns.stamps import ColumnWatermarker
-from streamweave_lab.engine.core.node import NodeRunner
-from streamweave_lab.engine.core.source import SourceRunner
+from streamweave_lab.engine.core.runners.node import NodeRunner
+from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.on_columns import NeedsRows, TakesColumns, smaller_pieces
 

@@ -12,12 +12,12 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.times import Times, event_seconds
 from streamweave_lab.columns.vector import Array
+from streamweave_lab.engine.core.event_time.watermarks import Refuse, Watermarker
 from streamweave_lab.engine.core.interfaces import Turns
-from streamweave_lab.engine.core.watermarks import Refuse, Watermarker
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.on_columns import NeedsRows, OnColumns, smaller_pieces
 from streamweave_lab.graph.source import ahead_of
-from streamweave_lab.operators.exact_time import Grid
+from streamweave_lab.operators.values.exact_time import Grid
 
 _STRETCH = 256
 """So many rows in a row are compared with the watermark together."""

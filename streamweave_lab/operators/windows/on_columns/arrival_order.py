@@ -9,7 +9,7 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.groups import Groups, by_key
 from streamweave_lab.columns.times import Times
-from streamweave_lab.graph.names.picking import expression_of
+from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.arrival_order import ArrivalOrder
 from streamweave_lab.operators.windows.on_columns.placing import intervals

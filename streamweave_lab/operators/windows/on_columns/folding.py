@@ -17,11 +17,11 @@ from streamweave_lab.columns.evaluation import values_of
 from streamweave_lab.columns.groups import Groups, values_at
 from streamweave_lab.columns.vector import EXACT, Array, distinct_of, largest
 from streamweave_lab.errors import user_failure
-from streamweave_lab.graph.names.expressions import Expression
-from streamweave_lab.graph.names.picking import expression_of, may_be_mistaken_text
+from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.picking import expression_of, may_be_mistaken_text
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.values.comparing import may_be_misordered
-from streamweave_lab.operators.windows.folds import Fold
+from streamweave_lab.operators.windows.folds.folds import Fold
 
 
 def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns: Columns) -> list[Any]:

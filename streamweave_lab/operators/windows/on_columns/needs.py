@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from streamweave_lab.graph.names.picking import expression_of
-from streamweave_lab.operators.windows.folds import Fold
+from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.sizes import Size, Sliding, Tumbling
 from streamweave_lab.operators.windows.slices.merging import merges_slices
 from streamweave_lab.operators.windows.sliding import MANY

@@ -10,7 +10,7 @@ from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.groups import Groups, by_key
 from streamweave_lab.columns.times import Times
 from streamweave_lab.errors import user_failure
-from streamweave_lab.graph.names.picking import expression_of
+from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.folding import folded
 from streamweave_lab.operators.windows.on_columns.placing import intervals

@@ -11,7 +11,7 @@ from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.groups import Groups, by_key
 from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array
-from streamweave_lab.graph.names.picking import expression_of
+from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.few_rows import are_few, rows_for
 from streamweave_lab.operators.windows.on_columns.placing import add_to_panes, intervals, send_late

@@ -8,8 +8,8 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from streamweave_lab.errors import user_failure
-from streamweave_lab.operators.windows.folds import Fold
-from streamweave_lab.operators.windows.several import compiled, listed
+from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.several import compiled, listed
 from streamweave_lab.operators.windows.slices.slice import Entry
 
 FAILED = -1

@@ -10,17 +10,17 @@ from typing import Any, NamedTuple
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch, BehindTime
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.copies import at_once
-from streamweave_lab.operators.exact_time import last_instant
-from streamweave_lab.operators.holding import do_in_turns
+from streamweave_lab.operators.combining.holding import do_in_turns
+from streamweave_lab.operators.contents.state_views import Shelf
 from streamweave_lab.operators.keyed.table import KeyedTable
-from streamweave_lab.operators.looking.shelves import Shelf
 from streamweave_lab.operators.reduce import Accumulators
+from streamweave_lab.operators.values.copies import at_once
+from streamweave_lab.operators.values.exact_time import last_instant
 from streamweave_lab.operators.windows.open_windows import OpenWindow
 from streamweave_lab.operators.windows.slices.merging import FAILED, merging_of
-from streamweave_lab.operators.windows.slices.shelf import SlicesShelf
 from streamweave_lab.operators.windows.slices.slice import Entry, Slice, SliceGrid, Slices
 from streamweave_lab.operators.windows.slices.stacks import Stacks, in_pieces
+from streamweave_lab.operators.windows.slices.state_view import SlicesShelf
 from streamweave_lab.operators.windows.sliding import SlidingState
 from streamweave_lab.operators.windows.window_state import DuePane, Pane, WindowOptions, free, loader
 

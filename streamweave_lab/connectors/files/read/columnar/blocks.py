@@ -18,7 +18,7 @@ from streamweave_lab.connectors.files.read.columnar.rows import Column, Columnar
 from streamweave_lab.connectors.files.read.records.batches import Records, Repeated
 from streamweave_lab.connectors.formats.arrow.readable import doubt_about, is_always_readable
 from streamweave_lab.connectors.formats.arrow.values import int96_has_nanoseconds
-from streamweave_lab.graph.dict_rows import as_dicts
+from streamweave_lab.graph.items.dict_rows import as_dicts
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.source import ahead_of
 

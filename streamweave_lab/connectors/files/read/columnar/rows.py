@@ -13,7 +13,7 @@ from streamweave_lab.connectors.files.read.records.batches import Records, bad_r
 from streamweave_lab.connectors.formats.arrow.pandas_metadata import range_indexes
 from streamweave_lab.connectors.formats.arrow.values import Values, fields_in, int96_values, values_for
 from streamweave_lab.connectors.formats.headers import unique_names
-from streamweave_lab.graph.dict_rows import as_dicts
+from streamweave_lab.graph.items.dict_rows import as_dicts
 
 _CELLS = 4096
 """How many cells become Python objects at once. The event loop cannot run meanwhile."""

@@ -17,8 +17,8 @@ from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 
 if TYPE_CHECKING:

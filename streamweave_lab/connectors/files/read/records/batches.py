@@ -7,7 +7,7 @@ import zlib
 from collections.abc import Callable, Mapping, Sequence
 from typing import IO, Any, NamedTuple
 
-from streamweave_lab.connectors.base.splits.split import Refused
+from streamweave_lab.connector_base.splits.split import Refused
 from streamweave_lab.connectors.files.compression import PIECE
 
 

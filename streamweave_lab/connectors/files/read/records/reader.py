@@ -13,8 +13,8 @@ from math import inf
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.connectors.base.own_thread import OwnThread
-from streamweave_lab.connectors.base.splits.split import Refused, Split, Steps
+from streamweave_lab.connector_base.own_thread import OwnThread
+from streamweave_lab.connector_base.splits.split import Refused, Split, Steps
 from streamweave_lab.connectors.files import file_set
 from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.input_size import InputSize
@@ -32,7 +32,7 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.state.outcome import outcome_of
 
 if TYPE_CHECKING:
-    from streamweave_lab.connectors.base.splits.splits import Splits
+    from streamweave_lab.connector_base.splits.splits import Splits
     from streamweave_lab.connectors.files.file_set import File, FileSet, Listing
     from streamweave_lab.connectors.formats.findings import Findings
 

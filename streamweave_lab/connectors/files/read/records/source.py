@@ -8,7 +8,7 @@ from pathlib import Path
 from threading import Event
 from typing import Any
 
-from streamweave_lab.connectors.base.splits.splits import Splits
+from streamweave_lab.connector_base.splits.splits import Splits
 from streamweave_lab.connectors.files.file_set import FileSet, Paths
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.reader import Reader
@@ -18,8 +18,8 @@ from streamweave_lab.connectors.files.read.source_base import FileSourceBase
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.names.picking import Names
-from streamweave_lab.graph.names.times import Zone
+from streamweave_lab.graph.fields.picking import Names
+from streamweave_lab.graph.fields.times import Zone
 
 
 class RecordSource(FileSourceBase[Any]):

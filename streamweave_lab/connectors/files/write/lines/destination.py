@@ -9,8 +9,8 @@ from functools import partial
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, NamedTuple
 
-from streamweave_lab.connectors.base.destination import Pending, Written
-from streamweave_lab.connectors.base.lineage import may_go_back
+from streamweave_lab.connector_base.destination import Pending, Written
+from streamweave_lab.connector_base.lineage import may_go_back
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.file_names import next_number, numbered_file, spare_file
 from streamweave_lab.connectors.files.write.growing_file import TAIL, check_can_create, check_free, digest

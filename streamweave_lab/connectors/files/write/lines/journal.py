@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from streamweave_lab.connectors.base.destination import Pending, Written
-from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack, new_writer
-from streamweave_lab.connectors.base.undoable import Mark, Undoable
+from streamweave_lab.connector_base.destination import Pending, Written
+from streamweave_lab.connector_base.lineage import GivenUp, TakenBack, new_writer
+from streamweave_lab.connector_base.undoable import Mark, Undoable
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.lines.file_series import FileSeries

@@ -11,11 +11,11 @@ from typing import Any
 
 from msgspec import Struct
 
-from streamweave_lab.connectors.base.destination import Destination
-from streamweave_lab.connectors.base.driver.at_once import tell_of_later_rows
-from streamweave_lab.connectors.base.json_values import to_json_line
-from streamweave_lab.connectors.base.output_paths import COMPRESSED, Mode
-from streamweave_lab.connectors.base.undoable import Undoable
+from streamweave_lab.connector_base.destination import Destination
+from streamweave_lab.connector_base.driver.at_once import tell_of_later_rows
+from streamweave_lab.connector_base.json_values import to_json_line
+from streamweave_lab.connector_base.output_paths import COMPRESSED, Mode
+from streamweave_lab.connector_base.undoable import Undoable
 from streamweave_lab.connectors.files.write.file_names import files_by_shard
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.lines.destination import LinesDestination
@@ -23,7 +23,7 @@ from streamweave_lab.connectors.files.write.lines.journal import LinesJournal
 from streamweave_lab.connectors.files.write.lines.lengths import cut_back
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.plain_values import PLAIN_TYPES
+from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
 
 _FEW = 4
 """Fewer items are written sooner one by one."""

@@ -12,8 +12,8 @@ from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.connectors.base.destination import Pending
-from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack, writer_in
+from streamweave_lab.connector_base.destination import Pending
+from streamweave_lab.connector_base.lineage import GivenUp, TakenBack, writer_in
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.lines.destination import LinesDestination

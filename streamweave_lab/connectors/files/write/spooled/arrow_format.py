@@ -11,7 +11,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 from msgspec import msgpack
 
-from streamweave_lab.connectors.base.row_fields import row_fields
+from streamweave_lab.connector_base.row_fields import row_fields
 from streamweave_lab.connectors.files.write.spooled.spools import BLOCK
 from streamweave_lab.connectors.formats.arrow.cells import Convert, UnknownTypeError, from_extension, record_converter
 from streamweave_lab.connectors.formats.arrow.types import completed, given_schema

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import Any, ClassVar
 
-from streamweave_lab.connectors.base.output_paths import Mode, check_suffix
+from streamweave_lab.connector_base.output_paths import Mode, check_suffix
 from streamweave_lab.connectors.files.write.spooled.spools import RowFormat
 from streamweave_lab.connectors.files.write.spooled.table_file import TableFile
 from streamweave_lab.durations import Duration

@@ -16,16 +16,16 @@ from importlib import import_module
 from types import SimpleNamespace
 from typing import IO, Any
 
-from streamweave_lab.connectors.base.json_values import to_json_line, to_jsonable
-from streamweave_lab.connectors.base.output_paths import Mode, check_suffix
-from streamweave_lab.connectors.base.row_fields import check_no_others, checked_names, names_in, row_fields
+from streamweave_lab.connector_base.json_values import to_json_line, to_jsonable
+from streamweave_lab.connector_base.output_paths import Mode, check_suffix
+from streamweave_lab.connector_base.row_fields import check_no_others, checked_names, names_in, row_fields
 from streamweave_lab.connectors.files.write.spooled.formulas import escaped, has_formula
 from streamweave_lab.connectors.files.write.spooled.spools import BLOCK, RowFormat
 from streamweave_lab.connectors.files.write.spooled.table_file import TableFile
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
+from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
 
 
 class CSVFile(TableFile):

@@ -9,7 +9,7 @@ from dataclasses import astuple
 from functools import cached_property, partial
 from typing import Any, NamedTuple
 
-from streamweave_lab.connectors.base.destination import Pending, Written
+from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.piece_writer import PieceWriter
 from streamweave_lab.connectors.files.write.spooled.spools import Part, Spools

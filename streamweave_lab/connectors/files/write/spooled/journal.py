@@ -7,9 +7,9 @@ from dataclasses import asdict
 from typing import Any
 from zlib import crc32
 
-from streamweave_lab.connectors.base.destination import Pending, Written
-from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack, new_writer
-from streamweave_lab.connectors.base.undoable import Mark, Undoable
+from streamweave_lab.connector_base.destination import Pending, Written
+from streamweave_lab.connector_base.lineage import GivenUp, TakenBack, new_writer
+from streamweave_lab.connector_base.undoable import Mark, Undoable
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.growing_file import GrowingFile
 from streamweave_lab.connectors.files.write.spooled.destination import SpoolDestination

@@ -16,7 +16,7 @@ from uuid import uuid4
 
 from msgspec import msgpack
 
-from streamweave_lab.connectors.base.lineage import may_go_back
+from streamweave_lab.connector_base.lineage import may_go_back
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.file_names import next_number, numbered_file
 from streamweave_lab.connectors.files.write.file_sink import FileSink

@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from typing import Any
 
-from streamweave_lab.connectors.base.destination import Destination
-from streamweave_lab.connectors.base.output_paths import Mode, check_mode_and_limits
-from streamweave_lab.connectors.base.undoable import Undoable
+from streamweave_lab.connector_base.destination import Destination
+from streamweave_lab.connector_base.output_paths import Mode, check_mode_and_limits
+from streamweave_lab.connector_base.undoable import Undoable
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.spooled.destination import SpoolDestination

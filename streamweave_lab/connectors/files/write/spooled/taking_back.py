@@ -8,8 +8,8 @@ from __future__ import annotations
 from dataclasses import asdict
 from typing import Any
 
-from streamweave_lab.connectors.base.destination import Pending
-from streamweave_lab.connectors.base.lineage import GivenUp, TakenBack, writer_in
+from streamweave_lab.connector_base.destination import Pending
+from streamweave_lab.connector_base.lineage import GivenUp, TakenBack, writer_in
 from streamweave_lab.connectors.files.write.file_names import next_number
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.spooled.destination import SpoolDestination

@@ -1,0 +1,4 @@
+"""The subcommands.
+
+Read `run.py` first.
+"""

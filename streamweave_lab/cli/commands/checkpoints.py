@@ -1,0 +1,277 @@
+"""The commands `streamweave-lab checkpoints`: list, show, verify and rehearse, and those for savepoints."""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from streamweave_lab.cli.commands.savepoints import delete, restore, save
+from streamweave_lab.cli.errors import as_cli_options
+from streamweave_lab.cli.exit_codes import Exit
+from streamweave_lab.cli.find_store import PLACES, existing_store, graphs_in, only_graph, whole_graphs
+from streamweave_lab.cli.main import LazyGroup
+from streamweave_lab.cli.options import IdOrName, config_options, json_option
+from streamweave_lab.cli.output import put_facts, put_json, put_table, say, settings, size, when
+from streamweave_lab.errors import StateError
+from streamweave_lab.showing import how_many
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.resuming.rehearsal import Shadow
+    from streamweave_lab.state.savepoints import Savepoint
+    from streamweave_lab.state.store import Checkpoint, Info, Store
+
+FACTS = ("graph", "id", "epoch", "reason", "taken_at", "config", "config_sha256")
+
+_Verified = tuple[str, int | str, tuple[str, ...]]
+"""A graph, the id of a checkpoint or the name of a savepoint, and what is wrong with that."""
+
+_store = click.argument("path", metavar="STORE")
+_graph = click.option("--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store.")
+_id = click.argument("number", metavar="[ID]", type=int, required=False)
+
+
+@click.group(cls=LazyGroup, help=f"""Look at checkpoints and savepoints, and rehearse them. STORE is {PLACES}.""")
+def checkpoints() -> None:
+    """Look into a store."""  # `--help` shows the text above
+
+
+for _command in (save, restore, delete):
+    checkpoints.add_command(_command)
+
+
+@checkpoints.command("list")
+@click.argument("path", metavar="STORE", required=False)
+@click.option("--store", "named", metavar="STORE", help="The same as the argument STORE.")
+@_graph
+@click.option("--savepoints", "only_savepoints", is_flag=True, help="List only savepoints; needed with --json.")
+@json_option
+def list_(path: str | None, named: str | None, name: str | None, only_savepoints: bool, as_json: bool) -> None:
+    """List the checkpoints in a store, newest first, and whether each is intact. Savepoints follow."""
+    path = path or named
+    if path is None:
+        raise click.UsageError("Missing argument 'STORE'.")
+    with _opened(path) as store:
+        graphs = [name] if name else graphs_in(store, path)
+        found = [] if only_savepoints else [(graph, info) for graph in graphs for info in store.list(graph)]
+        saved = [] if as_json and not only_savepoints else _savepoints(store, graphs)
+        if not (found or saved or only_savepoints):
+            raise _no_checkpoint(store, path, str(name))
+    if as_json:
+        put_json([*({"graph": graph, **asdict(info)} for graph, info in found), *map(asdict, saved)])
+        return
+    if found:
+        heads = ("graph", "id", "taken", "reason", "epoch", "size", "state")
+        put_table(heads, [_row(graph, info) for graph, info in found], right=("id", "epoch", "size"))
+    if saved:
+        rows = [(s.graph, s.name, when(s.taken_at), s.shards or "-", size(s.bytes), _state(s.problems)) for s in saved]
+        put_table(("graph", "savepoint", "taken", "shards", "size", "state"), rows, right=("shards", "size"))
+    elif only_savepoints:
+        say(f"{path} has no savepoints")
+
+
+@checkpoints.command()
+@_store
+@_id
+@_graph
+@json_option
+def show(path: str, number: int | None, name: str | None, as_json: bool) -> None:
+    """Show one checkpoint, by default the newest intact one: time, reason, configuration, and each node's state."""
+    with _opened(path) as store:
+        found = _one(store, path, name, number)
+    if as_json:
+        put_json({name: getattr(found, name) for name in FACTS} | {"nodes": _nodes(found)})
+        return
+    put_facts({"graph": found.graph, "id": found.id, "epoch": found.epoch, "reason": found.reason,
+               "taken": when(found.taken_at), "size": size(found.bytes)})  # fmt: skip
+    rows = [
+        (node, size(len(state.data)), state.version, _or_dash(found.positions.get(node)))
+        for node, state in found.nodes.items()
+    ]
+    put_table(("node", "state", "version", "position"), rows, right=("state", "version", "position"))
+    for field, value in settings(found.config or {}):
+        say(f"{field} = {value}")
+
+
+@checkpoints.command()
+@_store
+@_id
+@_graph
+@json_option
+def verify(path: str, number: int | None, name: str | None, as_json: bool) -> None:
+    """Read one checkpoint, or all checkpoints and savepoints, and compare all checksums.
+
+    Exit codes: 0 everything is intact, 70 something is damaged.
+    """
+    with _opened(path) as store:
+        found = _problems(store, path, name, number)
+    if as_json:
+        put_json([{"graph": graph, "id": id_, "problems": problems} for graph, id_, problems in found])
+    else:
+        for graph, id_, problems in found:
+            say(f"{graph} {id_}: {'; '.join(problems) or 'intact'}")
+    sys.exit(Exit.FAILED if any(problems for *_, problems in found) else Exit.DRAINED)
+
+
+@checkpoints.command()
+@_store
+@click.argument("spec", metavar="GRAPH")
+@click.option(
+    "--resume", "--id", "number", type=IdOrName(), metavar="ID|NAME",
+    help="Which checkpoint or savepoint; default: the newest intact checkpoint.",
+)  # fmt: skip
+@click.option(
+    "--items", type=click.IntRange(min=0), default=0, metavar="N",
+    help="Also try the next N items of each source in a shadow run, which counts them instead of writing.",
+)  # fmt: skip
+@click.option(
+    "--allow-changed", is_flag=True, help="Accept a graph with other nodes than the checkpoint, as `run` does."
+)
+@click.option(
+    "--shards", type=click.IntRange(min=0, max=64), metavar="N",
+    help="Resume on so many shards, or with 0 on one loop; default: as the state was saved.",
+)  # fmt: skip
+@config_options
+@json_option
+def rehearse(
+    path: str, spec: str, number: int | str | None, items: int, allow_changed: bool, shards: int | None,
+    file: Path | None, config_class: str | None, as_json: bool,
+) -> None:  # fmt: skip
+    """Check whether GRAPH, such as a new version of it, can resume from a checkpoint.
+
+    This restores the state of each node into a copy, saves it again and compares the two. Nothing outside is changed.
+    POSITION is where each source would continue. For a savepoint, this also says what happens to the output since
+    then. Exit codes: 0 it can resume, 70 it cannot.
+    """
+    from streamweave_lab.cli.commands.run import config_class_of
+    from streamweave_lab.cli.load_graph import load
+    from streamweave_lab.engine.resuming.rehearsal import rehearse as rehearsal
+
+    target = load(spec, config_class)
+    known = config_class_of(target, config_class, file)
+    config = known.load(file) if known else None
+    graph = target.graph(config)
+    with _opened(path) as store:
+        found, what = _to_rehearse(store, path, graph.name, number)
+        chosen = found if isinstance(number, int) else number
+        report = rehearsal(
+            graph, chosen, items=items, config=config, allow_changed=allow_changed, store=store, shards=shards
+        )
+    if as_json:
+        put_json({"id": found.id, **asdict(report)})
+    else:
+        rows = [(node, outcome, _or_dash(found.positions.get(node))) for node, outcome in report.outcomes.items()]
+        if rows:
+            put_table(("node", "outcome", "position"), rows, right=("position",))
+        if report.shadow is not None:
+            _put_shadow(report.shadow)
+        for sentence in (*report.going_back.values(), *report.problems):
+            say(as_cli_options(sentence))
+        can = "can" if report.ready else "cannot"
+        where = "" if shards is None else f" on {how_many(shards, 'shard') if shards else 'one loop'}"
+        taken = "" if what.endswith(" UTC") else f" of {when(found.taken_at)}"  # a backup is named by its time
+        say(f"{graph.name} {can} resume{where} from {what}{taken}")
+    sys.exit(Exit.DRAINED if report.ready else Exit.FAILED)
+
+
+def _to_rehearse(store: Store, path: str, graph: str, number: int | str | None) -> tuple[Checkpoint, str]:
+    """Return the state to rehearse, and what it is called. That of shards has the sums of their positions."""
+    from streamweave_lab.engine.resuming.resume import involves_shards
+    from streamweave_lab.state.savepoints import read_savepoint
+
+    if involves_shards(store, graph, number or True):
+        from streamweave_lab.cluster.resuming.rehearsal import existing
+
+        state = existing(store, graph, number or True)
+        positions = Counter[str]()
+        for part in state.parts.values():
+            positions.update(part.positions)
+        newest = max(state.parts.values(), key=lambda part: part.id)
+        return replace(newest, positions=positions), state.told
+    if isinstance(number, str):
+        return read_savepoint(store, graph, number), f"savepoint {number!r}"
+    found = _one(store, path, graph, number)
+    return found, f"checkpoint {found.id}"
+
+
+def _put_shadow(shadow: Shadow) -> None:
+    """Print what would happen to the next items."""
+    say("\nshadow run, which counts items instead of writing them")
+    rows: list[tuple[Any, ...]] = [
+        (node, "read", items, "") for node, items in shadow.came_in.items() if node not in shadow.not_run
+    ]
+    for node, items in shadow.would_come_out.items():
+        first = shadow.first[node]
+        rows.append((node, "would write", items, ", ".join(first) + (", …" if items > len(first) else "")))
+    rows += [(node, "rejected", items, "") for node, items in shadow.refused.items()]
+    rows += [(node, "late", items, "") for node, items in shadow.late.items()]
+    rows += [(node, "not run", "", why) for node, why in shadow.not_run.items()]
+    put_table(("node", "what", "items", ""), rows, right=("items",))
+
+
+@contextmanager
+def _opened(path: str) -> Iterator[Store]:
+    with closing(existing_store(path)) as store:
+        yield store
+
+
+def _one(store: Store, path: str, name: str | None, number: int | None) -> Checkpoint:
+    graph = name or only_graph(store, path)
+    if number is not None:
+        return store.read(graph, number)
+    found = store.latest(graph)
+    if found is None:
+        raise _no_checkpoint(store, path, graph)
+    return found
+
+
+def _problems(store: Store, path: str, name: str | None, number: int | None) -> list[_Verified]:
+    if number is not None:
+        graph = name or only_graph(store, path)
+        return [(graph, number, store.verify(graph, number))]
+    graphs = [name] if name else graphs_in(store, path)
+    found: list[_Verified] = [(graph, info.id, info.problems) for graph in graphs for info in store.list(graph)]
+    return found + [(each.graph, each.name, each.problems) for each in _savepoints(store, graphs)]
+
+
+def _savepoints(store: Store, graphs: Iterable[str]) -> list[Savepoint]:
+    from streamweave_lab.state.savepoints import list_savepoints
+
+    return [each for graph in whole_graphs(graphs) for each in list_savepoints(store, graph)]
+
+
+def _no_checkpoint(store: Store, path: str, graph: str) -> StateError:
+    return StateError(f"{path} has no checkpoint of graph {graph!r}, only of {_names(graphs_in(store, path))}")
+
+
+def _nodes(found: Checkpoint) -> dict[str, Any]:
+    return {
+        node: {"bytes": len(state.data), "version": state.version, "encoding": state.encoding,
+               "position": found.positions.get(node)}
+        for node, state in found.nodes.items()
+    }  # fmt: skip
+
+
+def _names(graphs: tuple[str, ...]) -> str:
+    return ", ".join(map(repr, graphs))
+
+
+def _row(graph: str, info: Info) -> tuple[Any, ...]:
+    return graph, info.id, when(info.taken_at), info.reason or "-", info.epoch, size(info.bytes), _state(info.problems)
+
+
+def _state(problems: tuple[str, ...]) -> str:
+    return "; ".join(problems) or "intact"
+
+
+def _or_dash(position: Any) -> Any:
+    return "-" if position is None else position
+
+
+__all__ = ["checkpoints"]

@@ -1,0 +1,90 @@
+"""The command `streamweave-lab cluster status`: what a store knows of a graph on several workers."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from streamweave_lab.cli.find_store import PLACES, existing_store
+from streamweave_lab.cli.main import LazyGroup
+from streamweave_lab.cli.options import json_option
+from streamweave_lab.cli.output import put_json, put_table, say, when
+from streamweave_lab.errors import StateError
+
+if TYPE_CHECKING:
+    from streamweave_lab.cluster.shard.tables import ShardLog, ShardRecord
+
+
+@click.group(cls=LazyGroup)
+def cluster() -> None:
+    """Look at a graph on several workers, also while none of them answers."""
+
+
+@cluster.command()
+@click.option("--store", "path", required=True, metavar="STORE", help=f"Where the graph keeps its state: {PLACES}.")
+@click.option("--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store.")
+@json_option
+def status(path: str, name: str | None, as_json: bool) -> None:
+    """Show who ran each shard, its last commit, how far its sources were, and how many items wait for it.
+
+    This reads only the store. Use `top` to see a run that answers.
+    """
+    from streamweave_lab.cluster.shard.tables import ShardLog
+    from streamweave_lab.state.stores.database import TransactionalStore
+
+    with closing(existing_store(path)) as store:
+        if not isinstance(store, TransactionalStore):
+            raise StateError(f"{path} is a folder, which cannot keep the state of several workers")
+        log = ShardLog(store, _chosen(store.graphs(), name, repr(store)))
+        record, waiting = log.record(), log.waiting()
+        found = [_facts(log, shard, waiting.get(shard.shard, 0)) for shard in log.shards()]
+    if as_json:
+        put_json({"graph": log.graph, **({} if record is None else asdict(record)), "shards": found})
+        return
+    if record is not None:
+        say(f"{log.graph}: {record.shards} shards, run {record.run}, configuration {record.config_version}")
+    say(f"The checkpoints of shard N are those of the graph {log.graph}.shard-N in {store!r}.")
+    rows = [
+        (
+            each["shard"], each["state"], each["worker"], each["epoch"], when(each["committed_at"]),
+            each["checkpoint"] or "-", each["waiting"],
+            ", ".join(f"{source} {position:,}" for source, position in each["positions"].items()),
+        )
+        for each in found
+    ]  # fmt: skip
+    heads = ("shard", "last known", "worker", "epoch", "last commit", "checkpoint", "waiting", "sources")
+    put_table(heads, rows, right=("shard", "epoch", "checkpoint", "waiting"))
+
+
+def _chosen(stored: tuple[str, ...], name: str | None, path: str) -> str:
+    from streamweave_lab.cluster.plan.shard_graph import graph_in
+
+    graphs = sorted({graph for each in stored if (graph := graph_in(each))})
+    if not graphs:
+        raise StateError(f"no graph has run on several workers with {path} as its store")
+    if name is None and len(graphs) > 1:
+        raise StateError(f"{path} has several graphs; choose one with --graph: {', '.join(graphs)}")
+    if name is not None and name not in graphs:
+        raise StateError(f"{path} has no graph {name!r} on several workers; there are: {', '.join(graphs)}")
+    return name or graphs[0]
+
+
+def _facts(log: ShardLog, shard: ShardRecord, waiting: int) -> dict[str, Any]:
+    """Return what is known of a shard, with the position of each source at its last commit."""
+    facts: dict[str, Any] = asdict(shard) | {
+        "state": "at work" if shard.last_status is None else "ended",
+        "waiting": waiting,
+        "positions": {},
+    }
+    del facts["last_status"]
+    try:
+        facts["positions"] = log.positions(shard)
+    except StateError:
+        facts["state"] = "damaged"  # `checkpoints verify` says more
+    return facts
+
+
+__all__ = ["cluster"]

@@ -1,0 +1,193 @@
+"""The commands `streamweave-lab config`: show, diff, history and rollback."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from streamweave_lab.cli.exit_codes import Exit
+from streamweave_lab.cli.main import LazyGroup
+from streamweave_lab.cli.options import (
+    config_options,
+    get_json,
+    json_option,
+    process_options,
+    remote_run,
+    verify_option,
+    why_option,
+)
+from streamweave_lab.cli.output import put_json, put_table, say, settings, when
+from streamweave_lab.errors import ConfigError
+
+if TYPE_CHECKING:
+    from streamweave_lab.config.diff import Plan
+    from streamweave_lab.config.model import Config
+
+_spec = click.argument("spec", metavar="[GRAPH]", required=False)
+
+
+@click.group(cls=LazyGroup)
+def config() -> None:
+    """Show, compare and roll back configurations.
+
+    `show` and `diff` take a GRAPH (module:name, file.py:name or notebook.ipynb:name) with --config, or the --url of a
+    run.
+    """
+
+
+@config.command()
+@_spec
+@config_options
+@process_options
+@json_option
+def show(
+    spec: str | None, file: Path | None, config_class: str | None, url: str | None, token_file: Path | None,
+    ca: Path | None, as_json: bool,
+) -> None:  # fmt: skip
+    """Show each setting with its value and source. Settings marked "live" can change during a run.
+
+    With GRAPH: the settings that a run of it would get from --config and the environment. Otherwise: those of the run
+    at --url.
+    """
+    notes = list[str]()
+    if spec is None:
+        document = asyncio.run(get_json(url, token_file, ca, "/config"))
+        values, sources, live = settings(document["values"]), document["sources"], set(document.get("live", ()))
+    else:
+        from streamweave_lab.config.model import live_fields_of, overridden_in
+        from streamweave_lab.config.sources import only_in_files
+
+        loaded = _load_config(spec, file, config_class)
+        values, sources = settings(loaded.public()), loaded.provenance()
+        notes = [*only_in_files(type(loaded)), *overridden_in(loaded)]
+        live = set(live_fields_of(loaded))
+        document = {"schema_version": loaded.schema_version, "sha256": loaded.fingerprint(), "values": loaded.public(),
+                    "sources": sources, "live": sorted(live)}  # fmt: skip
+    if as_json:
+        put_json(document)
+        return
+    rows = [(name, value, _source_of(name, sources), "live" if name in live else "") for name, value in values]
+    put_table(("setting", "value", "from", ""), rows)
+    for note in notes:
+        say(f"note: {note}")
+
+
+@config.command()
+@_spec
+@config_options
+@click.option(
+    "--against",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="Compare with this file; default: with the defaults.",
+)
+@process_options
+@json_option
+def diff(
+    spec: str | None, file: Path | None, config_class: str | None, against: Path | None, url: str | None,
+    token_file: Path | None, ca: Path | None, as_json: bool,
+) -> None:  # fmt: skip
+    """Show which settings would change, and which changes need a restart.
+
+    With GRAPH: compare --against with --config. Otherwise: what a reload would change in the run at --url.
+
+    Exit codes: 0 a run can apply the changes, 78 it would refuse them.
+    """
+    if spec is None:
+        run = remote_run(url, token_file, ca)
+        plan: Plan = run.ask("plan").result()
+    else:
+        from streamweave_lab.config.diff import plan as planned
+
+        new = _load_config(spec, file, config_class)
+        plan = planned(type(new).load(against) if against else type(new).load(environ={}), new)
+    if as_json:
+        put_json({"changes": plan.changes, "refused": plan.refused, "notes": plan.notes})
+    else:
+        say(str(plan))
+    sys.exit(Exit.BAD_CONFIG if plan.refused else Exit.DRAINED)
+
+
+@config.command()
+@click.argument("journal", metavar="[FILE]", type=click.Path(path_type=Path), required=False)
+@process_options
+@json_option
+def history(journal: Path | None, url: str | None, token_file: Path | None, ca: Path | None, as_json: bool) -> None:
+    """List the configuration versions of a run, newest first: when, by whom, why, and with what outcome.
+
+    With FILE: read them from the file of `run --history FILE`. The run need not exist any more.
+    """
+    if journal is not None:
+        versions = _saved_versions(journal)
+    else:
+        versions = asyncio.run(get_json(url, token_file, ca, "/config/history"))["versions"]
+    if as_json:
+        put_json(versions)
+        return
+    if not versions:
+        say("no versions: the run has no configuration" if journal is None else "no versions yet")
+        return
+    rows = [
+        (each["version"] or "-", when(each["at"]), each["outcome"].replace("_", " "), each["who"], _summary(each))
+        for each in versions
+    ]
+    put_table(("version", "when", "outcome", "who", "what"), rows, right=("version",))
+
+
+@config.command()
+@click.argument("version", type=click.IntRange(min=1), required=False)
+@process_options
+@why_option
+@verify_option
+@json_option
+def rollback(
+    version: int | None, url: str | None, token_file: Path | None, ca: Path | None, why: str, verify: float | None,
+    as_json: bool,
+) -> None:  # fmt: skip
+    """Return to the settings of an earlier VERSION, or of the previous one. This makes a new version.
+
+    Each call without VERSION goes one step further back. Exit codes: 0 applied, 78 refused.
+    """
+    from streamweave_lab.cli.commands.remote import reload_result, request
+
+    request(
+        remote_run(url, token_file, ca), "rollback", as_json, reload_result, version=version, why=why, verify=verify
+    )
+
+
+def _load_config(spec: str, file: Path | None, config_class: str | None) -> Config:
+    from streamweave_lab.cli.load_graph import load
+
+    target = load(spec, config_class)
+    known = target.config_class(config_class, file=file or Path())
+    if known is None:
+        raise ConfigError(spec, ("its nodes do not ask for a configuration; if it takes one, say --config-class NAME",))
+    return known.load(file)
+
+
+def _saved_versions(path: Path) -> list[dict[str, Any]]:
+    from streamweave_lab.ops.config.journal import Journal
+
+    if not path.exists():
+        raise ConfigError(str(path), ("there is no such file; name the one that was given to `run --history`",))
+    return [version.public() for version in Journal(path, None).versions()]
+
+
+def _source_of(name: str, sources: dict[str, str]) -> str:
+    while name and name not in sources:
+        name = name.rpartition(".")[0]
+    return sources.get(name, "default")
+
+
+def _summary(version: dict[str, Any]) -> str:
+    changes = [f"{each['field']}: {each['old']!r} → {each['new']!r}" for each in version["changes"]]
+    back = [f"as version {version['restores']}"] if version.get("restores") else []
+    why = f"({version['why']})" if version["why"] else ""
+    return " ".join(filter(None, ["; ".join([*back, *changes, *version["notes"]]), why]))
+
+
+__all__ = ["config"]

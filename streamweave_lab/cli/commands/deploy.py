@@ -1,0 +1,282 @@
+"""The commands `streamweave-lab deploy`: write files for Kubernetes, systemd or Prometheus into a folder."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+import click
+
+from streamweave_lab.cli.commands.deploy_options import cluster_options, take_cluster
+from streamweave_lab.cli.load_graph import load
+from streamweave_lab.cli.options import Seconds, WholeSeconds, chosen_on_term, on_term_option
+from streamweave_lab.cli.output import say
+from streamweave_lab.config.model import Config
+from streamweave_lab.ops.deploy.config_file import placeholder_secrets, read_config_file
+from streamweave_lab.ops.deploy.deployment import PORT, Deployment, deployment_of
+from streamweave_lab.ops.deploy.folder import other_files, write_files
+from streamweave_lab.ops.deploy.names import can_change
+from streamweave_lab.ops.deploy.shutdown import ShutdownTimes
+
+Command = Callable[..., Any]
+
+_TIMES = ShutdownTimes()
+
+
+def _target_options(command: Command) -> Command:
+    """Add the options of all three commands."""
+    return _with(command, [
+        click.argument("target", metavar="GRAPH"),
+        click.option("--to", "folder", type=click.Path(path_type=Path, file_okay=False), required=True,
+                     help="Write into this folder. Files of an earlier call are replaced."),
+        click.option("--config-class", metavar="NAME", help="The Config class, if the graph does not say which."),
+        click.option("--name", help="The name of the deployment; default: the graph's name."),
+        click.option("--port", type=click.IntRange(1, 65535), default=PORT, show_default=True,
+                     help="The port for probes, metrics and controls."),
+    ])  # fmt: skip
+
+
+def _service_options(command: Command) -> Command:
+    """Add the options of commands that deploy a process."""
+    return _with(command, [
+        click.option("--config", "settings", type=click.Path(path_type=Path, dir_okay=False),
+                     help="The configuration file to deploy. It must not contain secrets."),
+        click.option("--drain-timeout", type=Seconds(), default=_TIMES.drain, show_default=True, metavar="SECONDS",
+                     help="How long a drain may take before the remaining items are dropped."),
+        on_term_option("suspend, or drain if all sources are known to end"),
+        click.option("--secret", "logins", multiple=True, metavar="NAME",
+                     help="Also pass this secret of a server, such as kafka.password. Can be repeated."),
+        click.option("--checkpoint-timeout", type=Seconds(), default=_TIMES.checkpoint, show_default=True,
+                     metavar="SECONDS", help="How long the last checkpoint may take."),
+        click.option("--margin", type=Seconds(), default=_TIMES.margin, show_default=True, metavar="SECONDS",
+                     help="How long the process itself needs to exit."),
+        click.option("--grace", type=WholeSeconds(1), metavar="SECONDS",
+                     help="Time from the signal to the kill; default, and least: the sum of the times above."),
+        click.option("--startup", type=WholeSeconds(1), default=300, show_default=True, metavar="SECONDS",
+                     help="How long it may take to restore the last checkpoint and start."),
+    ])  # fmt: skip
+
+
+def _with(command: Command, options: list[Any]) -> Command:
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+@click.group()
+def deploy() -> None:
+    """Write files for Kubernetes, systemd or Prometheus.
+
+    They are made from the graph and its configuration, which are checked first. If the graph could not start, nothing
+    is written. Nothing is applied. Exit codes: 0 written, 78 the graph or an option is wrong.
+    """
+
+
+@deploy.command()
+@_target_options
+@_service_options
+@click.option(
+    "--image", required=True, help="The image with its tag or digest. It must contain streamweave-lab and the graph."
+)
+@click.option("--namespace", help="The namespace; default: the current one of kubectl.")
+@click.option("--cpu", help="The CPU request; default: 1, plus 1 for each worker process of the graph.")
+@click.option("--memory", default="512Mi", show_default=True, help="The memory request and limit.")
+@click.option("--volume", default="1Gi", show_default=True, help="The size of the volume for checkpoints.")
+@click.option("--storage-class", help="The storage class of the volume; default: the cluster's default.")
+@click.option("--pre-stop", type=WholeSeconds(0), default=2, show_default=True, metavar="SECONDS",
+              help="Time between the pod's removal from its Service and the signal.")  # fmt: skip
+@click.option("--job", is_flag=True, help="Write a Job, for a graph whose sources end. SIGTERM then suspends it.")
+@click.option("--pod-monitor", is_flag=True, help="Also write a PodMonitor for the Prometheus operator.")
+@cluster_options
+def kubernetes(target: str, folder: Path, image: str, pre_stop: int, **asked: Any) -> None:
+    """Write a StatefulSet or a Job, and what it needs, for Kubernetes 1.30 or newer.
+
+    GRAPH is module:graph or file.py:graph, as in the image. The grace period is the sum of the times for preStop,
+    drain, checkpoint and margin; a shorter --grace is refused. Secrets are only named, never written. A StatefulSet
+    starts a graph again when it has ended; a Job does not.
+    """
+    from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests
+
+    cluster = take_cluster(asked)
+    own, asked = _deployment(target, pre_stop, asked)
+    found = Kubernetes(own, image, cluster=cluster, **asked)
+    _write(folder, manifests(found))
+    namespace = f" -n {found.namespace}" if found.namespace else ""
+    _say(
+        *(f"note: {note}" for note in (*found.notes(), *own.notes(to_end=found.job))),
+        can_change(image) and f"note: {image} can change; use a tag that never does, to be able to go back",
+        "first, once:",
+        f"  kubectl create secret generic {own.name}-token{namespace} --from-file=token=FILE",
+        own.secrets
+        and f"  kubectl create secret generic {own.name}-secrets{namespace} "
+        + " ".join(f"--from-file={name}=FILE" for name in own.secrets),
+        found.cluster
+        and f"  kubectl create secret generic {own.name}-tls{namespace} "
+        "--from-file=ca.crt=FILE --from-file=tls.crt=FILE --from-file=tls.key=FILE",
+        found.cluster and f"  kubectl create secret generic {own.name}-database{namespace} --from-env-file=FILE",
+        found.cluster and "  (with the lines url=postgresql://USER@HOST/DATABASE and password=PASSWORD)",
+        f"then: {found.apply} {shlex.quote(str(folder))}",
+    )
+
+
+@deploy.command()
+@_target_options
+@_service_options
+@click.option(
+    "--executable",
+    type=click.Path(path_type=Path),
+    help="The path of streamweave-lab on the target machine; default: this one.",
+)
+@click.option("--working-directory", help="The folder with the module or file of the graph.")
+@click.option("--host", default="127.0.0.1", show_default=True, help="The address to serve on.")
+@click.option("--watchdog", type=WholeSeconds(0), default=60, show_default=True, metavar="SECONDS",
+              help="Restart if the event loop does not answer for this long; 0: never.")  # fmt: skip
+@click.option("--workers", type=click.IntRange(1), metavar="N",
+              help="Run the graph on N worker processes. This implies --sqlite.")  # fmt: skip
+@click.option("--shards", type=click.IntRange(1), metavar="N",
+              help="With --workers: among how many shards to divide the graph; default: 16, or as before.")  # fmt: skip
+@click.option("--sqlite", is_flag=True, help="Keep the state in a SQLite file instead of a folder, as workers do.")
+@click.option("--systemd-version", type=int, help="The version on the target machine; default: this machine's, or 253.")
+def systemd(target: str, folder: Path, executable: Path | None, systemd_version: int | None, **asked: Any) -> None:
+    """Write a systemd unit.
+
+    GRAPH is module:graph or file.py:graph. From systemd 253 on, the unit has Type=notify-reload. Before that it has
+    Type=notify with ExecReload=, which does not wait for the result of a reload.
+    """
+    from streamweave_lab.ops.deploy.unit import NOTIFY_RELOAD, Systemd, units
+
+    if sys.platform == "win32":
+        raise click.UsageError("Windows has no systemd, and a unit needs the paths of Linux; write it there or in WSL")
+    version = systemd_version or _systemd_here() or NOTIFY_RELOAD
+    own, asked = _deployment(target, 0, asked)
+    unit = Systemd(own, str(executable or _executable()), version, **asked)
+    _write(folder, units(unit))
+    kind = "notify-reload" if version >= NOTIFY_RELOAD else "notify"
+    place = f"/etc/streamweave/{own.name}"
+    _say(
+        *(f"note: {note}" for note in (*unit.notes(), *own.notes())),
+        *(f"note: {stray}" for stray in own.files_outside(f"/var/lib/streamweave/{own.name}")),
+        asked["working_directory"] is None and _only_here(target),
+        f"written for systemd {version} (Type={kind}); --systemd-version writes for another",
+        f"first, once: install -d {place}, with the token in {place}/token (mode 0600)"
+        + "".join(f", and {name} in {place}/{name}" for name in own.secrets),
+        own.config and f"then: install -m 644 {shlex.quote(str(folder / own.config.name))} {place}/",
+        f"then: install -m 644 {shlex.quote(f'{folder / own.name}.service')} /etc/systemd/system/ && "
+        f"systemctl daemon-reload && "
+        f"systemctl enable --now {own.name}",
+    )
+
+
+@deploy.command()
+@_target_options
+@click.option(
+    "--target", "targets", multiple=True, metavar="HOST:PORT", help="Where the run is served. Can be repeated."
+)
+@click.option(
+    "--interval",
+    type=WholeSeconds(1),
+    default=15,
+    show_default=True,
+    metavar="SECONDS",
+    help="Time between two scrapes.",
+)
+@click.option(
+    "--config",
+    "settings",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="The configuration file, if the graph is made from one.",
+)
+@click.option(
+    "--runbooks", metavar="URL", help="The address of docs/failures.md, so that each alert links to its procedure."
+)
+def prometheus(target: str, folder: Path, targets: tuple[str, ...], **asked: Any) -> None:
+    """Write a scrape configuration and alert rules."""
+    from streamweave_lab.ops.deploy.alerts import scrape_files
+
+    named = asked["config_class"]
+    found = load(target, named)
+    kind = found.config_class(named) if found.takes_config else None
+    graph = found.graph(_with_placeholders(kind, asked["settings"]))
+    own = deployment_of(graph, target, name=asked["name"], port=asked["port"])
+    _write(folder, scrape_files(own, targets, asked["interval"], asked["runbooks"]))
+    _say(f"check with: promtool check config {folder / 'prometheus.yml'}")
+
+
+def _deployment(target: str, pre_stop: int, asked: Mapping[str, Any]) -> tuple[Deployment, dict[str, Any]]:
+    """Return what to deploy, and the remaining options."""
+    more = dict(asked)
+    take = more.pop
+    del more["on_term"]
+    shutdown = ShutdownTimes(take("drain_timeout"), take("checkpoint_timeout"), pre_stop, take("margin"))
+    path, named = take("settings"), take("config_class")
+    found = load(target, named)
+    kind = found.config_class(named)
+    config = None if path is None else read_config_file(path, kind)
+    graph = found.graph(_with_placeholders(kind, path)) if found.takes_config else found.graph()
+    own = deployment_of(
+        graph,
+        target,
+        name=take("name"),
+        shutdown=shutdown,
+        config=config,
+        config_class=kind,
+        class_name=named,
+        port=take("port"),
+        on_term=chosen_on_term(),
+        logins=take("logins"),
+    )
+    return own, more
+
+
+def _with_placeholders(kind: type[Config] | None, path: Path | None = None) -> Config | None:
+    """Return the configuration with placeholders for secrets, which are not known here."""
+    return None if kind is None else kind.load(path, environ=placeholder_secrets(kind))
+
+
+def _systemd_here() -> int | None:
+    """Return the version of systemd on this machine."""
+    program = shutil.which("systemctl")
+    if program is None:
+        return None
+    said = subprocess.run([program, "--version"], capture_output=True, text=True, check=False, timeout=10).stdout  # noqa: S603
+    found = re.match(r"systemd (\d+)", said)
+    return int(found[1]) if found else None
+
+
+def _only_here(target: str) -> str | None:
+    """Return a note if the graph's module is only found because it is in this folder, where no unit starts."""
+    module = sys.modules.get(target.partition(":")[0])
+    here = Path.cwd()
+    if module is None or not module.__file__ or "site-packages" in module.__file__:
+        return None
+    if not Path(module.__file__).is_relative_to(here):
+        return None
+    return f"note: the unit will not find {module.__name__} in {here}: install it, or add --working-directory"
+
+
+def _executable() -> Path:
+    """Return the command next to this interpreter, because it may not be on the PATH of a service."""
+    return Path(sys.executable).with_name("streamweave-lab")
+
+
+def _write(folder: Path, files: Mapping[str, str]) -> None:
+    for path in write_files(folder, files):
+        say(path)
+    if others := other_files(folder, files):
+        names = ", ".join(path.name for path in others)
+        _say(f"note: {folder} also has {names}, which this call did not write; remove them if an earlier one did")
+
+
+def _say(*lines: object) -> None:
+    """Print notes and next steps on stderr, because stdout has the list of files."""
+    for line in filter(None, lines):
+        say(line, err=True)
+
+
+__all__ = ["deploy"]

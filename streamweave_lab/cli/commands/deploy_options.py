@@ -1,0 +1,75 @@
+"""The options of `streamweave-lab deploy kubernetes` for a graph on several pods."""
+
+from __future__ import annotations
+
+from dataclasses import fields
+from typing import Any
+
+import click
+from click.core import ParameterSource
+
+from streamweave_lab.cli.options import F, WholeSeconds
+from streamweave_lab.errors import ConfigError
+from streamweave_lab.ops.deploy.kubernetes.cluster import Cluster
+
+_DEFAULT = Cluster()
+_OPTIONS = (
+    click.option(
+        "--cluster", is_flag=True,
+        help="Run the graph on several pods, with its state in PostgreSQL: write a coordinator, a Dask scheduler and "
+        "workers. --cpu is for each worker.",
+    ),
+    click.option(
+        "--workers", type=click.IntRange(1), default=_DEFAULT.workers, show_default=True, metavar="N",
+        help="With --cluster: the least number of workers.",
+    ),
+    click.option(
+        "--max-workers", type=click.IntRange(1), default=_DEFAULT.max_workers, show_default=True, metavar="N",
+        help="With --cluster: the greatest number of workers. An autoscaler adds them when the graph is behind.",
+    ),
+    click.option(
+        "--shards", type=click.IntRange(1), metavar="N",
+        help="With --cluster: among how many shards to divide the graph; default: 16, or as before.",
+    ),
+    click.option(
+        "--target-backlog", type=click.IntRange(0), default=_DEFAULT.target_backlog, show_default=True, metavar="ITEMS",
+        help="With --cluster: add workers if more items wait outside for each of them; 0: ignore the backlog.",
+    ),
+    click.option(
+        "--target-lag", type=WholeSeconds(0), default=_DEFAULT.target_lag, show_default=True, metavar="SECONDS",
+        help="With --cluster: add workers if the graph is further behind in event time; 0: ignore the lag.",
+    ),
+)  # fmt: skip
+
+_NO_VOLUME = "the state is in PostgreSQL, not on a volume; leave this option out"
+_ONLY_ONE_POD = {
+    "job": "the workers would stay after the graph has finished; leave out --job, or leave out --cluster",
+    "volume": _NO_VOLUME,
+    "storage_class": _NO_VOLUME,
+}
+"""Options that make no sense with --cluster, and what to do."""
+
+
+def cluster_options(command: F) -> F:
+    """Add --cluster, and the options that need it."""
+    for option in reversed(_OPTIONS):
+        command = option(command)
+    return command
+
+
+def take_cluster(asked: dict[str, Any]) -> Cluster | None:
+    """Remove the options of `cluster_options` from `asked`, and return them; None without --cluster.
+
+    Raises: ConfigError if an option was given that needs --cluster, or that makes no sense with it.
+    """
+    context = click.get_current_context()
+    given = [name for name in asked if context.get_parameter_source(name) is ParameterSource.COMMANDLINE]
+    wanted = asked.pop("cluster")
+    values = {field.name: asked.pop(field.name) for field in fields(Cluster)}
+    wrong = _ONLY_ONE_POD if wanted else dict.fromkeys(values, "needs --cluster; add it, or leave this option out")
+    if problems := tuple(f"--{name.replace('_', '-')}: {wrong[name]}" for name in given if name in wrong):
+        raise ConfigError("the options", problems)
+    return Cluster(**values) if wanted else None
+
+
+__all__ = ["cluster_options", "take_cluster"]

@@ -1,0 +1,74 @@
+"""The command `streamweave-lab diagnose`: the cause of a trouble, its evidence, and the next runbook."""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+import sys
+from pathlib import Path
+from typing import TextIO
+
+import click
+
+from streamweave_lab.cli.errors import as_cli_options
+from streamweave_lab.cli.exit_codes import Exit
+from streamweave_lab.cli.find_store import PLACES, store_at
+from streamweave_lab.cli.options import json_option, process_options
+from streamweave_lab.cli.output import put_json, say
+from streamweave_lab.ops.service_store import refuse_if_left
+from streamweave_lab.runbooks import diagnosis
+
+
+@click.command(help=f"""Name the cause of a trouble, its evidence and the next runbook.
+
+Give the address of the run, its store, or both. The store also tells of a run that is down. It is {PLACES}. This
+changes nothing.
+
+Exit codes: 0 the run is healthy or was ended on purpose; 70 something is wrong, or has made results wrong; 75 the cause
+is unknown.
+""")  # fmt: skip
+@process_options
+@click.option("--store", metavar="STORE", help="The run's --checkpoint.")
+@click.option("--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store.")
+@click.option(
+    "--log", type=click.File(encoding="utf-8", errors="replace"), metavar="FILE",
+    help="The log of the service, or - to read it from a pipe, as from journalctl or kubectl logs.",
+)  # fmt: skip
+@json_option
+def diagnose(
+    url: str | None, token_file: Path | None, ca: Path | None, store: str | None, name: str | None, log: TextIO | None,
+    as_json: bool,
+) -> None:  # fmt: skip
+    """Diagnose a run."""  # `--help` shows the text above
+    if not (url or store or log):
+        raise click.UsageError("say which run: --url http://127.0.0.1:8080, --store STORE, or both")
+    if url and "://" not in url:
+        url = f"http://{url}"
+    if store and "://" in store:
+        store_at(store).close()  # it refuses a password on the command line
+    refuse_if_left(store or "")
+    looking = diagnosis.diagnose(
+        url or "",
+        store or "",
+        log=log.read() if log else "",
+        graph=name or "",
+        token_file=token_file or "",
+        ca_file=ca or "",
+    )
+    try:
+        found = asyncio.run(looking)
+    except ValueError as error:
+        raise click.UsageError(str(error).replace("verify=", "--ca ").replace("token=", "--token-file")) from None
+    if as_json:
+        put_json(found.as_json())
+    else:
+        say(as_cli_options(str(found)))
+        if found.runbook:
+            given = {"--url": url, "--token-file": token_file, "--ca": ca, "--store": store, "--graph": name}
+            options = [str(word) for pair in given.items() if pair[1] for word in pair]
+            fault = found.cause.fault
+            say(f"\nRead what to do in the manual: docs/failures.md#{fault.replace('_', '-')}")
+            say(f"Or open the runbook with: {shlex.join(['streamweave-lab', 'runbook', fault, *options])}")
+    if found.cause == diagnosis.Cause.UNKNOWN:
+        sys.exit(Exit.TRY_AGAIN)
+    sys.exit(Exit.FAILED if found.is_trouble else Exit.DRAINED)

@@ -1,0 +1,117 @@
+"""The command `streamweave-lab quickstart`: the first notebook in JupyterLab, or its graph in the terminal."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import click
+from rich.table import Table
+
+from streamweave_lab.cli.exit_codes import Exit, exit_code, sentence
+from streamweave_lab.cli.open_lab import open_lab
+from streamweave_lab.cli.output import say
+from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.examples.flights import AirlineSoFar
+from streamweave_lab.jupyter.lab.quickstart import NAME, TAG, Copy, find, place
+from streamweave_lab.showing import how_many
+
+
+@click.command()
+@click.option("--headless", is_flag=True, help="Run the graph in this terminal instead, as fast as possible.")
+@click.option(
+    "--config",
+    "settings",
+    type=click.Path(path_type=Path),
+    help="TOML or JSON file with the graph's settings; needs --headless.",
+)
+@click.option(
+    "--folder", type=click.Path(path_type=Path), default=Path(), help="Where to put the notebook; default: here."
+)
+@click.option("--fresh", is_flag=True, help="Replace your copy of the notebook with a new one.")
+@click.option("--no-browser", is_flag=True, help="Only print the address; open it yourself.")
+@click.option(
+    "--port", type=click.IntRange(1, 65535), help="Port for JupyterLab; default: the first free one from 8888."
+)
+def quickstart(
+    headless: bool, settings: Path | None, folder: Path, fresh: bool, no_browser: bool, port: int | None
+) -> None:
+    """Open the quickstart notebook in JupyterLab, with a running graph and its live console.
+
+    The notebook is copied into the current folder. Its first cells run by themselves, up to the console. The other
+    lessons are copied into the folder streamweave-course next to it. Nothing is downloaded.
+    For root, as in a container, JupyterLab gets the option --allow-root.
+
+    With --headless a similar graph runs in the terminal. Ctrl-C or SIGTERM drains it, a second one stops it, and
+    SIGHUP reloads --config. Exit codes: 0 finished or drained, 3 items were dropped, 70 failed, 78 bad settings.
+    STREAMWEAVE_LOG=info[:PATH] writes events as JSON lines.
+    """
+    if settings is not None and not headless:
+        raise click.UsageError("--config needs --headless; in JupyterLab, the notebook names its own file")
+    sys.exit(_headless(settings) if headless else _in_lab(folder, fresh, not no_browser, port))
+
+
+def _headless(settings: Path | None) -> int:
+    from rich.console import Console
+
+    from streamweave_lab.cli.service.service import run_headless
+    from streamweave_lab.examples.flights import FlightsConfig, flights_graph
+    from streamweave_lab.ops.logs.logs import from_environment
+
+    log = from_environment(sys.stderr)
+    run = run_headless(flights_graph(paced=False), FlightsConfig.load(settings), Console(stderr=True))
+    if log is not None:
+        log.close()
+    status, out = run.status(), Console()
+    if status.state != "failed":
+        out.print(table(run))
+        for line in counts(run):
+            out.print(line, highlight=False)
+    say(sentence(status), err=True)
+    return exit_code(status)
+
+
+def _in_lab(folder: Path, fresh: bool, browser: bool, port: int | None) -> int:
+    copy = place(find(), folder.resolve(), fresh=fresh)
+    if copy.changed:
+        say(
+            f"{copy.path} already exists and has been changed, so it opens as it is and nothing runs by itself; "
+            f"--fresh replaces it",
+            err=True,
+        )
+    try:
+        open_lab(copy.path, run=not copy.changed, browser=browser, port=port)
+    except SystemExit as ended:  # Jupyter's server has already printed why
+        sys.exit(ended.code)
+    return Exit.DRAINED
+
+
+# --- The result in the terminal ---
+
+
+def table(run: LocalRun) -> Table:
+    """Return a table of each airline's mean delay, the worst first."""
+    drawn = Table(title="How late airlines left New York in 2013", title_justify="left")
+    drawn.add_column("airline")
+    drawn.add_column("flights", justify="right")
+    drawn.add_column("mean delay (min)", justify="right")
+    airlines: list[AirlineSoFar] = sorted(run["year"].items.values(), key=lambda airline: -airline.mean_delay)
+    for airline in airlines:
+        drawn.add_row(airline.carrier, f"{airline.flights:,}", f"{airline.mean_delay:.1f}")
+    return drawn
+
+
+def counts(run: LocalRun) -> Iterator[str]:
+    """Yield sentences that say how many rows went where."""
+    status = run.status()
+    rows, flights = (status.node(name).items_out["out"] for name in ("departures", "parse"))
+    yield f"{how_many(rows, 'row')}: {how_many(flights, 'flight')} and {len(run['cancelled'].items):,} cancelled"
+    hours = status.node("hourly").items_out["out"]
+    too_late = how_many(run["too_late"].count, "flight")
+    yield f"{how_many(hours, 'hour')} of airlines; {too_late} came too late for their hour"
+    if status.uptime > 0:
+        yield f"{status.uptime:.1f} s, {rows / status.uptime:,.0f} rows per second"
+
+
+__all__ = ["NAME", "TAG", "Copy", "counts", "find", "open_lab", "place", "quickstart", "table"]

@@ -1,0 +1,56 @@
+"""The command `streamweave-lab report`: how the recorded runs of a store ended, and their report."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from dataclasses import asdict
+from pathlib import Path
+
+import click
+
+import streamweave_lab as sw
+from streamweave_lab.cli.find_store import PLACES, store_at
+from streamweave_lab.cli.options import json_option
+from streamweave_lab.cli.output import put_json, say
+from streamweave_lab.ops.service_store import refuse_if_left
+from streamweave_lab.recording.reading import Record, index_of_run, read_record
+
+
+@click.command(help=f"""Say how the runs in a store ended, and write their report as one HTML file.
+
+STORE is {PLACES}. This only reads the record there, so it works after a crash, and also while a run is alive.
+""")  # fmt: skip
+@click.argument("path", metavar="STORE")
+@click.option("--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store.")
+@click.option("--run", "number", type=int, metavar="N", help="The run's number; default: -1, the newest.")
+@click.option(
+    "--to", "file", type=click.Path(dir_okay=False, path_type=Path), metavar="FILE",
+    help="Where to write the report; default: GRAPH-report.html.",
+)  # fmt: skip
+@click.option("--list", "only_list", is_flag=True, help="Only say how the runs ended, and write no file.")
+@json_option
+def report(path: str, name: str | None, number: int | None, file: Path | None, only_list: bool, as_json: bool) -> None:
+    """Write the report of a record."""  # `--help` shows the text above
+    if only_list and (file is not None or number is not None):
+        raise click.UsageError("--list lists all runs and writes no report; leave out --run and --to")
+    record = _record_at(path, name)
+    if number is not None:
+        try:
+            index_of_run(number, record)
+        except ValueError:
+            raise click.UsageError(f"--run {number}: the record has no such run; --list shows those it has") from None
+    if as_json:
+        put_json([asdict(run.end) for run in record.runs])
+    else:
+        say(repr(record))
+    if not only_list:
+        written = sw.open_record(record, run=number).report(file or Path(f"{Path(record.graph).name}-report.html"))
+        say(f"the report is in {written}", err=True)
+
+
+def _record_at(path: str, name: str | None) -> Record:
+    refuse_if_left(path)
+    if "://" not in path:  # without opening the store, which may be damaged
+        return read_record(path, name)
+    with closing(store_at(path)) as store:
+        return read_record(store, name)

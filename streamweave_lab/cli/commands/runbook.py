@@ -1,0 +1,125 @@
+"""The command `streamweave-lab runbook`: list the runbooks, or open the one for an alert."""
+
+from __future__ import annotations
+
+import os
+from datetime import UTC, datetime
+from difflib import get_close_matches
+from pathlib import Path
+from tempfile import mkdtemp
+
+import click
+from click.core import ParameterSource
+
+from streamweave_lab.cli.open_lab import open_lab
+from streamweave_lab.cli.options import process_options
+from streamweave_lab.cli.output import say
+from streamweave_lab.http.client.client import address
+from streamweave_lab.jupyter.lab.copies import copy_all, read, with_parameters, write
+from streamweave_lab.jupyter.lab.quickstart import find
+from streamweave_lab.runbooks.catalog import ALERTS, FAULT_OF, NOTEBOOK_OF, RUNBOOKS, START
+from streamweave_lab.runbooks.incident import masked
+
+_START_NOTEBOOK = f"00_{START}"
+
+
+@click.command()
+@click.argument("name", required=False)
+@process_options
+@click.option("--store", metavar="STORE", help="What the run was given as --checkpoint. It says how the run has ended.")
+@click.option("--graph", metavar="NAME", help="The graph's name, if several use the store.")
+@click.option("--drill", is_flag=True, help="Practise on a service that the notebook starts, instead of one at --url.")
+@click.option("--folder", type=click.Path(path_type=Path), default=Path(), help="Where to put the copy; default: here.")
+@click.option(
+    "--no-open", is_flag=True, help="Only make the copy and print its path, for papermill or your own Jupyter."
+)
+@click.option("--no-browser", is_flag=True, help="Only print JupyterLab's address; open it yourself.")
+@click.option(
+    "--port", type=click.IntRange(1, 65535), help="Port for JupyterLab; default: the first free one from 8888."
+)
+def runbook(
+    name: str | None,
+    url: str | None,
+    token_file: Path | None,
+    ca: Path | None,
+    store: str | None,
+    graph: str | None,
+    drill: bool,
+    folder: Path,
+    no_open: bool,
+    no_browser: bool,
+    port: int | None,
+) -> None:
+    """Open the runbook for NAME in JupyterLab. NAME is an alert or a runbook.
+
+    Without NAME, --url or --store opens the runbook that finds the cause. Without these too, the runbooks are listed.
+
+    The runbooks are copied into a new folder, with the run's address and store filled in. Keep that folder as the
+    record of the incident. No cell runs by itself.
+    """
+    has_url_option = click.get_current_context().get_parameter_source("url") is ParameterSource.COMMANDLINE
+    if name is None and not (has_url_option or store or drill):
+        _list()
+        return
+    name = _known(name or START)
+    parameters = {} if drill else _parameters(url, store, token_file, ca) | {"graph_name": graph or ""}
+    folder.mkdir(parents=True, exist_ok=True)
+    prefix = f"{'drill' if drill else 'incident'}-{datetime.now(UTC):%Y%m%d-%H%M}-"
+    copy = Path(mkdtemp(prefix=prefix, dir=folder)).resolve()
+    copy_all(find().parents[2], copy, parameters)
+    notebook = copy / "notebooks" / "runbooks" / f"{NOTEBOOK_OF.get(name, _START_NOTEBOOK)}.ipynb"
+    if drill and name in FAULT_OF:
+        write(with_parameters(read(notebook), {"fault": FAULT_OF[name]}), notebook)
+    say(str(notebook))
+    if not no_open:
+        open_lab(notebook, run=False, browser=not no_browser, port=port, root=copy)
+
+
+def _list() -> None:
+    width = max(map(len, FAULT_OF)) + 2
+    say(f"{'runbook, and its other names':{width}}  alert")
+    say(f"{START:{width}}  if you do not know the cause")
+    for notebook, faults in RUNBOOKS.items():
+        for name in dict.fromkeys([notebook, *faults]):
+            shown = name if name == notebook else f"  {name}"
+            alerts = " ".join(alert for alert, fault in ALERTS.items() if fault == name)
+            say(f"{shown:{width}}  {alerts}".rstrip())
+    say("\nOpen one with `streamweave-lab runbook NAME --url URL`, or practise it with --drill instead of --url.")
+
+
+def _known(given: str) -> str:
+    known = {_simplified(name): name for name in [*FAULT_OF, START]} | {_simplified(_START_NOTEBOOK): START}
+    if found := known.get(_simplified(given)):
+        return found
+    near = [key for key in known if _simplified(given) in key] or get_close_matches(_simplified(given), known, n=1)
+    hint = "`streamweave-lab runbook` lists them"
+    if near:
+        name = known[near[0]]
+        hint = f"did you mean {ALERTS.get(name, name)}?"
+    raise click.UsageError(f"there is no runbook or alert {given!r}; {hint}")
+
+
+def _simplified(name: str) -> str:
+    return "".join(filter(str.isalnum, name.lower().removesuffix(".ipynb"))).removeprefix("streamweave")
+
+
+def _parameters(url: str | None, store: str | None, token_file: Path | None, ca: Path | None) -> dict[str, str]:
+    if not (url or store):
+        raise click.UsageError("say which run with --url, STREAMWEAVE_URL or --store, or practise with --drill")
+    # The kernel starts in another folder, so paths must be absolute.
+    files = {"token_file": token_file or os.environ.get("STREAMWEAVE_TOKEN_FILE"), "ca_file": ca}
+    parameters = {name: str(Path(path).absolute()) for name, path in files.items() if path}
+    if url:
+        try:
+            parameters["url"] = address(url)
+        except ValueError as error:
+            raise click.UsageError(str(error).replace("token=", "--token-file")) from None
+    if store:
+        parameters["store"] = _checked_store(store)
+    return parameters
+
+
+def _checked_store(store: str) -> str:
+    if masked(store) != store:
+        raise click.UsageError("--store has a password, which would be saved in the notebooks; put it in PGPASSWORD")
+    return store if "://" in store else str(Path(store).absolute())

@@ -1,0 +1,183 @@
+"""Signals of a run in a terminal or service. In a Jupyter kernel they belong to Jupyter.
+
+SIGINT and SIGTERM drain the run; with `--on-term suspend` SIGTERM suspends it. A second signal stops the run. SIGHUP
+reloads its configuration. Two SIGTERMs within half a second count as one, because `timeout` and others send two.
+If the user's code keeps the run from ending in time, `last_resort.py` ends the command.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import signal
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from typing import Literal
+
+from streamweave_lab.actor import acting
+from streamweave_lab.cli.service.early_signals import EARLY, SAME_SECONDS
+from streamweave_lab.cli.service.last_resort import LastResort
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.config.model import files_of
+from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.event_loop import in_kernel
+from streamweave_lab.engine.events.recording import note_signal
+from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.reports import Reloaded
+from streamweave_lab.errors import IllegalMoveError
+from streamweave_lab.ops.systemd import notifier_of
+
+Say = Callable[[str], None]
+OnTerm = Literal["drain", "suspend"]
+Act = Callable[[signal.Signals, float], None]
+"""Carries out a signal, given the time at which it came."""
+
+
+ENDING = [signal.SIGINT, signal.SIGTERM]
+UNHEARD_SECONDS = 1.5
+"""If a signal has had no effect after this time, the user gets the reason."""
+
+
+@contextlib.contextmanager
+def handle_signals(
+    run: OwnRun, drain_timeout: float, say: Say, verify: float = 0.0, on_term: OnTerm = "drain"
+) -> Iterator[None]:
+    """Let signals control `run` inside this block, and call `say` with a sentence about each.
+
+    Enter it on the run's event loop. `on_term="suspend"` needs a run with a store. Events name the signal as the actor,
+    such as "signal SIGTERM". In a Jupyter kernel, and outside the main thread, this does nothing.
+    """
+    if in_kernel() or threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    actions: dict[int, Act] = dict.fromkeys(ENDING, _Ending(run, drain_timeout, say, on_term))
+    if hasattr(signal, "SIGHUP"):
+        actions[signal.SIGHUP] = lambda *_: _reload(run, say, verify)
+    loop, last_resort = asyncio.get_running_loop(), LastResort(run, drain_timeout, say)
+
+    def arrives(number: int, _: object) -> None:
+        # loop.add_signal_handler would not say when a signal came, or that it came at all while the loop is blocked.
+        came = signal.Signals(number)
+        if came in ENDING:
+            note_signal(run, came.name)
+            last_resort.hear(came)
+        loop.call_soon_threadsafe(actions[number], came, SYSTEM_CLOCK.now())
+        waiting = threading.Timer(UNHEARD_SECONDS, _unheard, (run, came, say))
+        waiting.daemon = True
+        waiting.start()
+
+    with contextlib.ExitStack() as undo:
+        undo.enter_context(last_resort.watching())
+        for number in actions:
+            undo.callback(signal.signal, number, signal.signal(number, arrives) or signal.SIG_DFL)
+        for early in EARLY.hand_over():
+            last_resort.hear(early)
+            loop.call_soon(actions[early], early, SYSTEM_CLOCK.now())
+        yield
+
+
+def _unheard(run: OwnRun, number: signal.Signals, say: Say) -> None:
+    """Say why a signal has no effect yet, if the event loop is blocked."""
+    loop = run.status().loop
+    if loop.stalled_seconds:
+        place = f" at {loop.blocked_in}" if loop.blocked_in else ""
+        say(f"{number.name} must wait: the event loop is blocked by {loop.blocked_by or 'something'}{place}")
+
+
+class _Ending:
+    """Drains or suspends the run at the first signal, and stops it at the next."""
+
+    def __init__(self, run: OwnRun, drain_timeout: float, say: Say, on_term: OnTerm) -> None:
+        self._run, self._drain_timeout, self._say, self._on_term = run, drain_timeout, say, on_term
+        self._received = 0
+        self._same_until = 0.0
+        """Until this time another SIGTERM counts as the first one."""
+
+    def __call__(self, number: signal.Signals, came: float) -> None:
+        if self._run.settled:
+            return
+        if number is signal.SIGTERM and came < self._same_until:
+            return
+        if number is signal.SIGTERM and self._received == 0:
+            self._same_until = came + SAME_SECONDS
+        self._received += 1
+        with acting(f"signal {number.name}"), contextlib.suppress(IllegalMoveError):  # the run has ended meanwhile
+            if self._received == 1 and self._run.status().state == "suspending":
+                self._say(f"already suspending, at most {self._drain_timeout:g} s more; signal again to stop now")
+                asyncio.get_running_loop().call_later(self._drain_timeout, self._stop)
+            elif self._received == 1 and self._suspends(number):
+                self._say(f"suspending, at most {self._drain_timeout:g} s; signal again to stop now")
+                self._suspend()
+            elif self._received == 1:
+                self._say(f"draining, at most {self._drain_timeout:g} s; signal again to stop now")
+                self._run.ask("drain", timeout=self._drain_timeout)
+                if isinstance(self._run, LocalRun) and self._run.execution.draining is not None:
+                    self._run.execution.draining.hurry(self._drain_timeout)  # an earlier request may give it more time
+            else:
+                self._stop()
+
+    def _suspends(self, number: signal.Signals) -> bool:
+        """Return whether to suspend: not if the run already drains."""
+        may = self._run.status().state in ("starting", "running", "paused")
+        return may and self._on_term == "suspend" and number is signal.SIGTERM
+
+    def _suspend(self) -> None:
+        """Suspend, also during the start. A drain would then close the windows that the run has just resumed."""
+        is_starting = self._run.status().state == "starting"
+        if is_starting and isinstance(self._run, LocalRun):
+            self._run.ask("stop")  # it has read nothing yet
+            return
+        if is_starting:  # the suspend waits for the workers, which may never come
+            asyncio.get_running_loop().call_later(self._drain_timeout, self._stop)
+        self._run.ask("suspend", timeout=self._drain_timeout)
+
+    def _stop(self) -> None:
+        if not self._run.settled:
+            self._say("stopping")
+            self._run.ask("stop")
+
+
+def _reopen_files(run: LocalRun) -> None:
+    """Reopen the files of sinks, because logrotate sends SIGHUP after it has moved them."""
+    for drawn in run.graph:
+        reopen = getattr(run[drawn.name], "reopen", None)
+        if callable(reopen):
+            reopen()
+
+
+def _reload(run: OwnRun, say: Say, verify: float) -> None:
+    notifier = notifier_of(run)
+    if isinstance(run, LocalRun):
+        _reopen_files(run)
+    if notifier is not None:
+        notifier.reload_begins()
+    if run.config is None or not files_of(run.config):  # not an error: logrotate sends SIGHUP to every service
+        say("there is no configuration file to reload; the files of sinks were reopened")
+        if notifier is not None:
+            notifier.reload_ended("")
+        return
+
+    def ended(sentence: str, refused: str = "") -> None:
+        say(sentence)
+        if notifier is not None:
+            notifier.reload_ended(refused)
+
+    def answered(asked: Future[Reloaded]) -> None:
+        if asked.cancelled():  # the event loop has ended
+            return
+        error = asked.exception()
+        if error is not None:
+            ended(str(error), str(error))
+        elif refused := "; ".join(asked.result().refused):
+            ended(f"reload refused: {refused}", refused)
+        else:
+            report = asked.result()
+            changes = "; ".join(map(str, report.changes)) or "nothing changed"
+            ended("; ".join([f"reloaded: {changes}", *report.notes]))
+
+    try:
+        with acting("signal SIGHUP"):
+            run.ask("reload", verify=verify).add_done_callback(answered)
+    except IllegalMoveError as error:
+        ended(str(error), str(error))

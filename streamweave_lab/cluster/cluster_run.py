@@ -1,0 +1,340 @@
+"""ClusterRun: a graph that runs on several workers, watched and controlled like a run of this process."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from copy import copy
+from dataclasses import replace
+from os import PathLike
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.cluster.coordinator import final_status as account
+from streamweave_lab.cluster.coordinator import savepoints, settling, shard_verbs
+from streamweave_lab.cluster.coordinator.config_target import ShardsTarget
+from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS, Coordinator
+from streamweave_lab.cluster.coordinator.questions import ClusterInsight
+from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine import registry
+from streamweave_lab.engine.base_run import REPLACED_SECONDS, OwnRun, on_own_loop
+from streamweave_lab.engine.events.event_log import Observing
+from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.protocol import Verb, check_verb
+from streamweave_lab.engine.questions.tap import Tapped
+from streamweave_lab.engine.reconfigure.changes import Changes
+from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
+from streamweave_lab.engine.step import Stepped
+from streamweave_lab.errors import IllegalMoveError, NotHereError, RemoteError, RunFailedError, StateError
+from streamweave_lab.graph.drawing.shape import size_text
+from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.graph.source import Source
+from streamweave_lab.operators.values.tabular import from_run
+from streamweave_lab.ops.events import emit_event
+from streamweave_lab.state.savepoints import Savepoint, check_name
+from streamweave_lab.status.diagnosis.trouble import trouble_of
+from streamweave_lab.status.document import Status
+from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of
+from streamweave_lab.status.losses import Loss, losses_text
+
+if TYPE_CHECKING:
+    pass
+
+
+class ClusterRun(OwnRun):
+    """A graph that runs on several workers. `graph.start(workers=…)` and `graph.start(cluster=…)` return it.
+
+    It has the verbs of a LocalRun. `run.status()` has the sums over all shards, and the state of each in `shards`.
+    `run["name"]` is a node with what all shards had gathered at their last commits.
+    """
+
+    detached = False
+    """Always False: this run belongs to this process."""
+
+    loop: asyncio.AbstractEventLoop
+    """The loop of the coordinator. Observers are called on it, in its thread."""
+
+    def __init__(self, cluster: Coordinator, loop: asyncio.AbstractEventLoop, *, has_store: bool) -> None:
+        self._target = ShardsTarget(cluster, lambda number: changes.take_back(number))
+        changes = Changes(cluster.plan.graph, cluster, self._target, SYSTEM_CLOCK)
+        super().__init__(cluster.plan.graph, loop, cluster, changes, has_store=has_store)
+        self.url = f"cluster://{self.name}"
+        self._cluster = cluster
+        self._earlier: OwnRun | None = None
+        self._over: Future[None] = Future()
+
+    def __repr__(self) -> str:
+        return f"<Run of {self.name!r} on {self.spread.shards} shards: {size_text(self.graph.nodes, self.graph.edges)}>"
+
+    def __getitem__(self, name: str) -> Any:
+        """Return a node with what all shards had gathered at their last commits.
+
+        Raises: NotHereError for sources and sinks that do not define `gathered`: opening them here could change files.
+        """
+        node, cluster = self.graph[name], self._cluster
+        if isinstance(node, Source | Sink) and type(node).gathered in (Node.gathered, Source.gathered):
+            raise NotHereError(self.name, name)
+        states = cluster.log.states(cluster.run_number, name) if cluster.orders.is_begun else []
+        parts = [copy(node) for _ in range(len(states) or 1)]
+        for part in parts:
+            part.opened()
+        for part, stored in zip(parts, states, strict=False):
+            if (state := stored.value(pickled=node.pickled_state)["state"]) is not None:
+                part.restore(part.brought_up(state, stored.version))
+        whole = parts[0].gathered(parts) if len(parts) > 1 else parts[0]
+        return from_run(whole, self, cluster.secrets, lambda: trouble_of(self), copied=True, parts=parts)
+
+    async def _live(self) -> None:
+        await self._cluster.live(self._make_room)
+        if (earlier := next((each for each in self._all_earlier() if not each.settled), None)) is not None:
+            registry.put_back(self, earlier)
+            if not self._cluster.events.replaced_by:
+                why = self.status().events[0].message
+                said = f"a newer run of {self.name!r} could not start, and this one continues: {why}"
+                emit_event(earlier, "run.not_replaced", said, "warning")
+        else:
+            self._earlier = None
+        self._write_record(lambda _: error_of(self.status()))
+        over, self._over = self._over, Future()  # a future keeps its callbacks, and with them consoles and servers
+        self._over.set_result(None)
+        over.set_result(None)
+
+    # --- Looking at the run ---
+
+    @property
+    def spread(self) -> SpreadPlan:
+        """How the graph is divided among the shards. A resume learns their number from its store."""
+        return self._cluster.plan
+
+    @property
+    def scheduler(self) -> str:
+        """The address of the Dask scheduler, known once the run has started. `dask worker ADDRESS` adds a worker."""
+        return self._cluster.workers.address
+
+    @property
+    def dropped(self) -> dict[str, int]:
+        """Items dropped at the end of the run, by edge and by node."""
+        return dropped_at_end(self.status())
+
+    @property
+    def failure(self) -> RunFailedError | None:
+        """Why the run has failed; None if it has not. An error in a worker is known only as text."""
+        failed = failure_of(self.status())
+        if failed is None:
+            return None
+        shown = failed.error or failed.message
+        error = self._cluster.error or RemoteError(failed.traceback or shown)
+        failure = RunFailedError(self.name, failed.node or "", None, error, item_shown=failed.item, error_shown=shown)
+        failure.__cause__ = error
+        return failure
+
+    def status(self) -> Status:
+        """Return the latest sums over all shards, at once and from any thread."""
+        return self._cluster.status
+
+    def heartbeat(self) -> float:
+        """Return when the coordinator last asked the workers, in seconds of the system's monotonic clock."""
+        return SYSTEM_CLOCK.now() if self._cluster.lifecycle.state is State.STARTING else self._cluster.round_at
+
+    def tell(self, event: str, message: str, level: str = "info") -> None:
+        """Add an event about the run. From any thread."""
+        self.loop.call_soon_threadsafe(lambda: self._cluster.events.add(event, message, level=level))
+
+    def on_end(self, callback: Callable[[], object]) -> None:
+        """Call `callback` once when the run has ended, in another thread; or now if it already has."""
+        self._over.add_done_callback(lambda _: Observing(callback).call())
+
+    def keep_history(self, path: str | PathLike[str]) -> None:
+        """Write every configuration version to the journal `path` on this machine; see LocalRun."""
+        super().keep_history(path)
+        self.loop.call_soon_threadsafe(self._target.send_present)
+
+    # --- Acting on the run ---
+
+    def ask(self, verb: Verb, /, *args: Any, **kwargs: Any) -> Future[Any]:
+        """Call a verb from any thread. Returns: a future of its report. Raises: ValueError for an unknown verb."""
+        check_verb(verb)
+        return asyncio.run_coroutine_threadsafe(getattr(self, verb)(*args, **kwargs), self.loop)
+
+    @on_own_loop
+    async def started(self) -> None:
+        """Wait until the shards have started.
+
+        Raises: UnreachableError without a scheduler or workers; GraphError if a worker cannot run the graph; StateError
+        if the store cannot be used; RunFailedError if a node has failed.
+        """
+        with self._awaited():
+            await self._state()
+            self._raise(self._cluster.error or self.failure)
+
+    @on_own_loop
+    async def drain(self, timeout: Duration = 30.0) -> Drained:
+        """Take in nothing new, finish everything on all shards, and stop. The report is one account for all."""
+        timeout = seconds_if_duration("drain", "timeout", timeout)
+        cluster, began = self._cluster, SYSTEM_CLOCK.now()
+        state = await self._state(timeout)
+        if state in (State.RUNNING, State.PAUSED) and cluster.orders.wanted != "stop":
+            self._move(State.DRAINING, "drain", "run.draining", f"draining, at most {timeout:g} s")
+            cluster.want("drain", timeout)
+        elif state is State.SUSPENDING and cluster.orders.wanted != "stop":
+            cluster.want("suspend", timeout)
+        elif not self.settled:
+            cluster.want("stop" if state is State.STARTING else cluster.orders.wanted, timeout)
+        await self.over()
+        report = account.drained(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
+        return replace(report, replaced_by=cluster.events.replaced_by)
+
+    @on_own_loop
+    async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
+        """Save the state of all shards, and stop. `start(…, resume=True)` continues from there.
+
+        Items between shards are finished first, so that the state can be resumed on any number of shards.
+
+        Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
+        """
+        timeout = seconds_if_duration("suspend", "timeout", timeout)
+        cluster, began = self._cluster, SYSTEM_CLOCK.now()
+        if not self._has_store:
+            raise StateError(f"run {self.name!r} cannot suspend: it was started without a store; pass store= to start")
+        await self._state()
+        if cluster.lifecycle.state is not State.SUSPENDING and cluster.orders.wanted != "suspend":
+            self._move(State.SUSPENDING, "suspend", "run.suspending", f"suspending, at most {timeout:g} s")
+            cluster.begin_chore("suspend", lambda: settling.suspend(cluster, timeout))
+        await self.over()
+        return account.suspended(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
+
+    @on_own_loop
+    async def stop(self) -> Stopped:
+        """Stop all shards now. Items in flight, also those between shards, are dropped and counted."""
+        began = SYSTEM_CLOCK.now()
+        self._cluster.want("stop", 0.0)
+        await self.over()
+        return Stopped(SYSTEM_CLOCK.now() - began, self.dropped, self._cluster.events.replaced_by, self.status().losses)
+
+    @on_own_loop
+    async def checkpoint(self) -> Checkpointed:
+        """Have every shard commit now. Raises: IllegalMoveError unless the run is running."""
+        await self._require(State.RUNNING, "checkpoint")
+        return await shard_verbs.checkpoint(self._cluster)
+
+    @on_own_loop
+    async def savepoint(self, name: str) -> Savepoint:
+        """Save the state of all shards under a name. `resume=name` goes back to it, on any shards or on one loop.
+
+        The sources pause until the items between shards are finished, which usually takes a second or two.
+
+        Raises: StateError if the name is invalid or taken, the run has no store, or the state cannot be written;
+        IllegalMoveError unless the run is running or paused.
+        """
+        if not self._has_store:
+            raise StateError(
+                f"run {self.name!r} cannot savepoint: it was started without a store; pass store= to start"
+            )
+        check_name(name)
+        if (state := await self._state()) not in (State.RUNNING, State.PAUSED):
+            raise IllegalMoveError(self.name, "savepoint", state.value)
+        return await asyncio.shield(asyncio.ensure_future(savepoints.save(self._cluster, name)))
+
+    @on_own_loop
+    async def pause(self) -> None:
+        """Pause all shards until `resume`. Raises: IllegalMoveError unless the run is running."""
+        await self._state()
+        self._move(State.PAUSED, "pause", "run.paused", "paused; no items flow until it is resumed")
+        self._cluster.want("pause")
+        await self._until_no_shard_is("running")
+
+    @on_own_loop
+    async def resume(self) -> None:
+        """Continue after `pause`. Raises: IllegalMoveError unless the run is paused."""
+        await self._require(State.PAUSED, "resume")
+        self._move(State.RUNNING, "resume", "run.resumed", "resumed")
+        self._cluster.want("run")
+        await self._until_no_shard_is("paused")
+
+    @on_own_loop
+    async def step(self, items: int | None = None, *, until: float | None = None, timeout: Duration = 30.0) -> Stepped:
+        """While the run is paused, bring in items and let them pass through all shards; see LocalRun."""
+        timeout = seconds_if_duration("step", "timeout", timeout)
+        await self._require(State.PAUSED, "step")
+        return await shard_verbs.step(self._cluster, items, until, timeout)
+
+    @on_own_loop
+    async def tap(self, pattern: str, n: int = 10, seconds: Duration | None = None, every: int = 1) -> Tapped:
+        """Return a sample of the items that pass the matching ports on any shard; see LocalRun."""
+        seconds = seconds_if_duration("tap", "seconds", seconds)
+        await self._state()
+        return await shard_verbs.tap(self._cluster, pattern, n, seconds, every)
+
+    async def over(self) -> None:
+        """Wait until the run has ended, in whatever way."""
+        await asyncio.shield(asyncio.wrap_future(self._over))
+
+    def raise_failure(self) -> None:
+        """Raise RunFailedError if the run has failed. A shard whose last commit is not written fails it."""
+        self._raise(self.failure)
+
+    # Inside
+
+    async def _until_started(self) -> None:
+        await self._state()
+
+    async def _until_over(self) -> None:
+        await self.over()
+
+    def _tell(self, event: str, message: str, level: str = "info") -> None:
+        self.tell(event, message, level)
+
+    @property
+    def _waits_for(self) -> OwnRun | None:
+        return self._earlier
+
+    async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:
+        # A drain would wait for the start, and then close the windows of the state that it has resumed.
+        return await super()._give_way("stop" if self.lifecycle.state is State.STARTING else verb, seconds)
+
+    def _all_earlier(self) -> Iterator[OwnRun]:
+        earlier = self._earlier
+        while earlier is not None:
+            yield earlier
+            earlier = earlier._waits_for  # one that never began waits for a third run
+
+    async def _make_room(self) -> None:
+        for earlier in self._all_earlier():
+            if not earlier.settled and earlier.loop is not None and not earlier.loop.is_closed():
+                shares_store = any(_store_of(each) == _store_of(self) for each in self._all_earlier())
+                await self._cluster.try_out(is_on_workers_machine=not self._outlives_process, shares_store=shares_store)
+                lost = losses_text(await earlier._give_way(), "0 items dropped")
+                self._cluster.events.add("run.replaced", f"replaced an earlier run of this name; {lost}")
+        self._earlier = None
+
+    def _insight(self) -> ClusterInsight:
+        return ClusterInsight(self._cluster, self.loop)
+
+    async def _state(self, seconds: float | None = None) -> State:
+        """Return the state of the run once it has started."""
+        lifecycle = self._cluster.lifecycle
+        await self._cluster.until(lambda: lifecycle.state is not State.STARTING, seconds)
+        return lifecycle.state
+
+    async def _require(self, state: State, verb: str) -> None:
+        if (found := await self._state()) is not state:
+            raise IllegalMoveError(self.name, verb, found.value)
+
+    def _move(self, state: State, verb: str, event: str, message: str) -> None:
+        self._cluster.lifecycle.move(state, verb)
+        self._cluster.events.add(event, message)
+
+    async def _until_no_shard_is(self, state: str) -> None:
+        shards = self._cluster.roster.shards.values()
+        await self._cluster.until(lambda: all(shard.state != state for shard in shards), MARGIN_SECONDS)
+
+
+def _store_of(run: OwnRun) -> str:
+    """Return a text that is the same for two objects that stand for one store."""
+    writer = run._cluster.log if isinstance(run, ClusterRun) else getattr(run, "checkpoints", None)
+    return repr(getattr(writer, "store", None))
+
+
+__all__ = ["ClusterRun"]

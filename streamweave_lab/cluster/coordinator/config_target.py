@@ -1,0 +1,107 @@
+"""Bring a configuration to all shards: first into the store, then into the orders."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+from streamweave_lab.cluster.coordinator.coordinator import Coordinator
+from streamweave_lab.cluster.messages import pack
+from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.reconfigure.target import Applied, Proposal, Refused, why_not_now
+from streamweave_lab.engine.reconfigure.verify import Health, Work
+from streamweave_lab.errors import StateError
+from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
+from streamweave_lab.status.ending import failure_of
+from streamweave_lab.status.health import hanging_calls, without_item
+
+_ACKNOWLEDGE_SECONDS = HANGS_SECONDS + 2
+"""After this time a change is reported without the shards that have not met its barrier. A hang is known by then."""
+
+
+class ShardsTarget:
+    """The nodes of a run on workers; see ConfigTarget. Each shard changes at a barrier of its own.
+
+    `take_back` is called with the number of a version that a shard has refused, however late.
+    """
+
+    def __init__(self, cluster: Coordinator, take_back: Callable[[int], Awaitable[None]]) -> None:
+        self._cluster, self._take_back = cluster, take_back
+
+    async def apply(self, proposal: Proposal) -> Applied | Refused:
+        """Order a version, and wait until all shards that run have taken it or one has refused it."""
+        cluster, number, notes = self._cluster, proposal.version, []
+        if reasons := tuple(why_not_now(cluster.config, cluster.lifecycle.state)):
+            return Refused(reasons)
+        if not proposal.is_way_back and (hangs := hanging_calls(cluster.status)):
+            return Refused(hangs)
+        try:  # the store comes first, because a shard that starts without a coordinator reads it there
+            await cluster.in_store(cluster.log.publish_config, cluster.run_number, number, proposal.config.public())
+        except StateError as error:
+            if not proposal.is_way_back:
+                return Refused((str(error),))
+            notes.append(f"the store still has the refused version: {error}")  # the orders reach every shard anyway
+        cluster.order(config_version=number, config=pack(proposal.config), verify=proposal.verify)
+        await cluster.until(self._is_decided, _ACKNOWLEDGE_SECONDS)
+        if cluster.lifecycle.over:
+            return Refused((f"the run ended before every shard had taken version {number}",))
+        behind = [str(shard.number) for shard in cluster.roster.working() if shard.answer.acknowledged != number]
+        if behind and not self.refusals():
+            notes.append(f"these shards take it as soon as they can: {', '.join(behind)}")
+            notes += hanging_calls(cluster.status)
+        if not proposal.is_way_back:
+            cluster.begin_chore(f"version {number}", partial(self._await_refusal, number))
+        return Applied(notes=tuple(notes))
+
+    def send_present(self) -> None:
+        """Put the present configuration and its number into the orders."""
+        cluster = self._cluster
+        cluster.order(config_version=cluster.reloads.version, config=pack(cluster.config), verify=0.0)
+
+    def health(self) -> Health:
+        """Return the sums over all shards, as of their last answers."""
+        status = self._cluster.status
+        nodes = {
+            node.name: Work(
+                sum((node.items_in or node.items_out).values()),
+                node.errors,
+                node.restarts + (node.resting_seconds is not None),
+            )
+            for node in status.nodes
+        }
+        return Health(nodes, tuple(map(without_item, status.reasons)))
+
+    def refusals(self) -> tuple[str, ...]:
+        """Return why the first shard that has refused the version in the orders did so."""
+        for shard in self._cluster.roster.working():
+            if shard.answer.acknowledged == self._cluster.orders.config_version and shard.answer.refusal:
+                return tuple(f"shard {shard.number}: {reason}" for reason in shard.answer.refusal)
+        return ()
+
+    def failure(self) -> str:
+        """See ConfigTarget."""
+        failed = failure_of(self._cluster.status)
+        return f"failed: {failed.node}" if failed is not None and failed.node else "failed"
+
+    def tell(self, event: str, message: str, level: str = "info") -> None:
+        """Add an event, and show it in the Status at once, together with the counters."""
+        self._cluster.events.add(event, message, level=level)
+        self._cluster.publish()
+
+    def _is_decided(self) -> bool:
+        cluster = self._cluster
+        number = cluster.orders.config_version
+        answered = all(shard.answer.acknowledged == number for shard in cluster.roster.answering())
+        is_in_vain = bool(self.refusals() or hanging_calls(cluster.status))
+        return answered or is_in_vain or cluster.lifecycle.state is not State.RUNNING
+
+    async def _await_refusal(self, number: int) -> None:
+        """Wait for a shard that was away or paused, or that fails with the version, until there is a newer one."""
+        cluster = self._cluster
+
+        def is_refused() -> bool:
+            return bool(self.refusals()) and cluster.lifecycle.state is State.RUNNING
+
+        await cluster.until(lambda: cluster.orders.config_version != number or is_refused())
+        if cluster.orders.config_version == number and is_refused():
+            await self._take_back(number)

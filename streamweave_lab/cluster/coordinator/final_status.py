@@ -1,0 +1,98 @@
+"""Make one account of how a run on several workers ended, and of what it dropped."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from streamweave_lab.cluster.coordinator.roster import Roster
+from streamweave_lab.cluster.shard.tables import Wanted
+from streamweave_lab.engine.events.event_log import Events
+from streamweave_lab.engine.reports import Checkpointed, Drained
+from streamweave_lab.status.document import DrainStatus, NodeStatus, Status
+from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of, how_ended
+from streamweave_lab.status.losses import (
+    by_the_end,
+    losses_text,
+)
+from streamweave_lab.status.progress import ProgressMeter
+
+_CLEAN = ("finished", "drained", "suspended")
+
+
+def close_account(status: Status, roster: Roster, wanted: Wanted, error: Exception | None, events: Events) -> Status:
+    """Add the event that says how the run ended, and return its last Status."""
+    shards = roster.statuses().values()
+    silent = tuple(f"shard {shard.number}" for shard in roster.working())
+    failed = next((each for each in shards if each.state == "failed"), None)
+    is_clean = error is None and not silent and all(how_ended(each) in _CLEAN for each in shards)
+    changes: dict[str, Any] = {"state": "stopped", "reasons": ("stopped",), "causes": ("state",)}
+    if not is_clean:
+        # Queued items include those in the store, between two shards.
+        edges = [each.model_copy(update={"queued": 0, "dropped": each.dropped + each.queued}) for each in status.edges]
+        nodes = tuple(_with_items_of_silent_shards(each, roster) for each in status.nodes)
+        status = status.model_copy(update={"edges": tuple(edges), "nodes": nodes})
+    losses = status.losses
+    dropped, lost = by_the_end(losses), losses_text(losses, "0 items dropped")
+    if silent:
+        lost += f", as far as is known: {', '.join(silent)} did not report an end"
+    held_by = (*silent, *(status.drain.held_by if status.drain else ()))
+    if status.state == "draining":
+        seconds = status.drain.seconds if status.drain else 0.0
+        changes["drain"] = DrainStatus(
+            phase="over", complete=is_clean and not dropped, seconds=seconds, dropped=dropped, held_by=held_by
+        )
+    if failed is not None or error is not None:
+        why = str(error) if failed is None else error_of(failed)
+        if failed is not None and (event := failure_of(failed)) is not None and event.node:
+            events.adopt(event)
+        events.add("run.failed", f"{why}; {lost}", level="error", dropped=dropped, quotes=why)
+        changes |= {"state": "failed", "reasons": (f"failed: {why}",), "causes": ("failed",)}
+    elif wanted == "drain" and is_clean:
+        events.drained(losses)
+    elif wanted == "drain":
+        said = f"the drain ran out of time: {lost}; held by {', '.join(held_by) or 'commits to the store'}"
+        events.add("run.drain_timed_out", said, level="warning", dropped=dropped)
+    elif wanted == "suspend" and is_clean:
+        events.ended_in_order("suspended; the last commit of each shard holds its state", "suspended", losses)
+    elif wanted == "suspend":
+        said = f"stopped, because not all shards were suspended in time; {lost}; a resumed run repeats their work"
+        events.add("run.stopped", said, level="warning", dropped=dropped, cause="not_suspended")
+    elif wanted == "stop" or not is_clean:
+        level = "warning" if dropped or silent else "info"
+        events.add("run.stopped", f"stopped; {lost}", level=level, dropped=dropped, cause="stopped")
+    else:
+        events.ended_in_order("all sources have ended, and everything is finished", "finished", losses)
+    last = status.model_copy(update=changes | {"ready": False, "ended_at": status.taken_at, "events": events.newest})
+    return last.model_copy(update={"progress": ProgressMeter().follow(last)})
+
+
+def _with_items_of_silent_shards(node: NodeStatus, roster: Roster) -> NodeStatus:
+    """Count as dropped what a node was working on in shards that did not report an end, such as a blocked one."""
+    statuses = (shard.status for shard in roster.working() if shard.status is not None)
+    left = sum(each.unfinished for status in statuses for each in status.nodes if each.name == node.name)
+    if not left:
+        return node
+    causes = node.dropped_by | {"end": node.dropped_by.get("end", 0) + left}
+    return node.model_copy(update={"dropped": node.dropped + left, "dropped_by": causes})
+
+
+def drained(last: Status, roster: Roster, seconds: float) -> Drained:
+    """Return the report of a drain from the last Status. A phase takes as long as on the slowest shard."""
+    every = [shard.answer.phases for shard in roster.shards.values() if shard.answer.phases]
+    phases = {name: max(each[name] for each in every) for name in (every[0] if every else ())}
+    dropped = dropped_at_end(last)
+    is_empty = not dropped and not any(edge.queued for edge in last.edges) and not any(n.held for n in last.nodes)
+    complete = last.drain.complete if last.drain else is_empty and last.state != "failed"
+    problem = last.checkpoint.problem if last.checkpoint else None
+    held_by = last.drain.held_by if last.drain else ()
+    return Drained(complete, seconds, phases, dropped, held_by, problem, losses=last.losses)
+
+
+def suspended(last: Status, roster: Roster, seconds: float) -> Checkpointed:
+    """Return the report of a suspend from the last Status."""
+    dropped, losses = dropped_at_end(last), last.losses
+    if how_ended(last) != "suspended":
+        return Checkpointed(False, seconds=seconds, problem=last.events[0].message, dropped=dropped, losses=losses)
+    size = sum(shard.answer.last_commit.bytes for shard in roster.shards.values() if shard.answer.last_commit)
+    newest = last.checkpoint.last_id if last.checkpoint else None
+    return Checkpointed(True, newest, last.epoch, seconds, size, dropped=dropped, losses=losses)

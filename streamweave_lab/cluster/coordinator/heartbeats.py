@@ -1,0 +1,163 @@
+"""Send the orders to all workers and gather their answers. A worker that hangs delays no other."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, Protocol
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.cluster.messages import Admission, Orders, PackedJob, WorkerAnswer
+from streamweave_lab.cluster.shard.config import ANSWER_SECONDS
+from streamweave_lab.cluster.worker import admit, heartbeat
+from streamweave_lab.engine.events.event_log import Events
+from streamweave_lab.errors import GraphError, RemoteError, UnreachableError
+
+_WAIT_SECONDS = 0.25
+"""How long one round waits for answers. Later ones are taken when they come."""
+_PATIENCE_SECONDS = 120.0
+"""How long one call may take. A new worker has to import the graph's modules first."""
+
+
+class Workers(Protocol):
+    """The worker processes of a cluster. Every coroutine raises UnreachableError if there is no answer."""
+
+    address: str
+
+    async def connect(self) -> None:
+        """Connect, or connect again."""
+
+    async def addresses(self) -> tuple[str, ...]:
+        """Return the addresses of all workers."""
+
+    async def submit(self, job: PackedJob, run: int, shard: int, worker: str) -> None:
+        """Have a worker run a shard, and another one if that worker dies. An earlier request for it is withdrawn."""
+
+    async def call(self, worker: str, function: Callable[..., Any], *arguments: Any, seconds: float = ...) -> Any:
+        """Call a function in a worker process. Raises: RemoteError if it fails there."""
+
+    def kill(self, name: str) -> bool:
+        """Kill a worker, such as "host:123". Return False if this process has not started it."""
+
+    async def close(self) -> None:
+        """Close the connection, and end the workers that this process has started."""
+
+
+@dataclass
+class Member:
+    """One worker process."""
+
+    address: str
+    name: str = ""
+    """Its host and process id; empty until it has answered."""
+    refusal: str | None = None
+    """Why it cannot run the graph."""
+    is_loaded: bool = False
+    is_paused: bool = False
+    """Whether it lacks memory, so that Dask would not start a shard there."""
+    event_count: int = 0
+    asked_at: float | None = None
+    """When the oldest heartbeat without an answer was sent."""
+    asking: asyncio.Task[None] | None = field(default=None, repr=False)
+
+    @property
+    def is_admitted(self) -> bool:
+        """Whether it can run the graph."""
+        return bool(self.name) and self.refusal is None
+
+    @property
+    def silent_seconds(self) -> float:
+        """For how long it has owed an answer."""
+        return 0.0 if self.asked_at is None else SYSTEM_CLOCK.now() - self.asked_at
+
+
+class Heartbeats:
+    """Knows the workers of one job, and calls `take` with each of their answers."""
+
+    def __init__(
+        self, workers: Workers, job: PackedJob, events: Events, take: Callable[[Member, WorkerAnswer], None]
+    ) -> None:
+        self._workers, self._job, self._events, self._take = workers, job, events, take
+        self.members: dict[str, Member] = {}
+        """By address."""
+        self._config_version = 0
+
+    def update(self, addresses: Sequence[str]) -> list[Member]:
+        """Note which workers there are. Return those that have gone."""
+        gone = [member for address, member in self.members.items() if address not in addresses]
+        for member in gone:
+            if member.asking is not None:
+                member.asking.cancel()
+        self.members = {address: self.members.get(address) or Member(address) for address in addresses}
+        return gone
+
+    async def admit_all(self, *, has_store: bool) -> None:
+        """Have all workers load the graph. Raises: GraphError if one cannot.
+
+        A worker on which an earlier run of the graph needs other code waits with that until this run `has_store`.
+        """
+        members = [member for member in self.members.values() if not member.is_loaded]
+        await asyncio.gather(*(self._admit(member, has_store=has_store) for member in members))
+        for member in members:
+            if member.refusal is not None:
+                raise GraphError(f"worker {member.name} cannot run {self._job.graph!r}: {member.refusal}")
+        if has_store and (edited := ", ".join(self._job.code.edited())):
+            said = (
+                f"{edited} was edited after this process imported it, and the workers run the new file; if the graph "
+                f"has other parts of the old one, call importlib.reload and draw the graph again"
+            )
+            self._events.add("run.code_edited", said, level="warning")
+
+    async def _admit(self, member: Member, *, has_store: bool) -> None:
+        """Have a worker load the graph, and note its name and whether it could."""
+        try:
+            found = await self._workers.call(member.address, admit, self._job, has_store, seconds=_PATIENCE_SECONDS)
+        except UnreachableError:
+            return
+        except RemoteError as error:
+            versions = f"Python {self._job.coordinator.python} and streamweave_lab {self._job.coordinator.package}"
+            found = Admission(member.address, f"{error}; install {versions} on all workers")
+        member.name, member.refusal, is_paused, member.is_loaded = found
+        self._note_pause(member, is_paused)
+
+    async def beat(self, orders: Orders) -> None:
+        """Send the orders to every worker that owes no answer, and wait briefly for them."""
+        asked = []
+        for member in self.members.values():
+            if member.refusal is None and (member.asking is None or member.asking.done()):
+                member.asking = asyncio.create_task(self._ask(member, orders) if member.name else self._greet(member))
+                asked.append(member.asking)
+        is_new_config, self._config_version = orders.config_version > self._config_version, orders.config_version
+        if asked:
+            await asyncio.wait(asked, timeout=ANSWER_SECONDS if is_new_config else _WAIT_SECONDS)
+
+    async def _greet(self, member: Member) -> None:
+        await self._admit(member, has_store=True)
+        if member.refusal is not None:
+            self._events.add("worker.refused", f"worker {member.name} gets no shards: {member.refusal}", level="error")
+        elif member.name:
+            self._events.add("worker.joined", f"worker {member.name} has joined")
+
+    async def _ask(self, member: Member, orders: Orders) -> None:
+        member.asked_at = member.asked_at or SYSTEM_CLOCK.now()
+        with suppress(RemoteError):  # the worker then counts as silent
+            answer = await self._workers.call(
+                member.address, heartbeat, self._job.id, orders, member.event_count, seconds=_PATIENCE_SECONDS
+            )
+            member.asked_at = None
+            if answer is None:  # a new process at the same address
+                member.name, member.event_count = "", 0
+            else:
+                member.event_count = answer.event_count
+                self._note_pause(member, answer.is_paused)
+                self._take(member, answer)
+
+    def _note_pause(self, member: Member, is_paused: bool) -> None:
+        if is_paused and not member.is_paused:
+            said = f"worker {member.name} has paused for lack of memory, and gets no more shards until it has enough"
+            self._events.add("worker.paused", f"{said}; raise its --memory-limit, or add a worker", level="warning")
+        elif member.is_paused and not is_paused:
+            self._events.add("worker.resumed", f"worker {member.name} has enough memory again, and can take shards")
+        member.is_paused = is_paused

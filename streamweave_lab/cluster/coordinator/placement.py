@@ -1,0 +1,35 @@
+"""Decide which worker runs which shard."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+
+from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.source import Source
+
+
+def idlest(workers: Sequence[str], placed: Mapping[int, str]) -> str:
+    """Return the worker with the fewest shards."""
+    return min(workers, key=Counter(placed.values()).__getitem__)
+
+
+def next_move(workers: Sequence[str], placed: Mapping[int, str], fixed: Collection[int]) -> tuple[int, str] | None:
+    """Return a shard and the worker to move it to; None if no move would make the workers' loads more equal."""
+    if not workers:
+        return None
+    loads, target = Counter(placed.values()), idlest(workers, placed)
+    movable = [shard for shard, worker in placed.items() if shard not in fixed and loads[worker] > loads[target] + 1]
+    # Sources and nodes without a key are on the first shards, and the whole graph would wait while they move.
+    return (max(movable, key=lambda shard: (loads[placed[shard]], shard)), target) if movable else None
+
+
+def fixed_shards(plan: SpreadPlan) -> frozenset[int]:
+    """Return the shards that must not be moved, because one of their nodes could not continue elsewhere."""
+    return frozenset(shard for node in plan.graph if not _can_move(node) for shard in plan.places[node.name])
+
+
+def _can_move(node: Node) -> bool:
+    seeks = isinstance(node, Source) and type(node).seek is not Source.seek
+    return seeks or node.spread == "anywhere" or type(node).snapshot is not Node.snapshot

@@ -1,0 +1,193 @@
+"""The coordinator's knowledge of each shard, and the health of the cluster that follows from it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.cluster.coordinator.heartbeats import Member
+from streamweave_lab.cluster.coordinator.split_progress import Reaches
+from streamweave_lab.cluster.messages import ShardAnswer
+from streamweave_lab.connector_base.splits.reach import Reach
+from streamweave_lab.engine.events.event_log import Events
+from streamweave_lab.status.document import ClusterStatus, ReasonCause, ShardState, ShardStatus, Status
+from streamweave_lab.status.ending import ENDED
+from streamweave_lab.status.shards.combined import continued, nodes_of_shard
+from streamweave_lab.status.shards.problems import quorum_reasons
+
+MISSING_SECONDS = 3.0
+"""A shard that no worker has answered for in this time counts as missing."""
+RESTART_SECONDS = 10.0
+"""After this time a missing shard is started on another worker, although its own worker is still connected."""
+_BY_NODE = ("outage", "hanging_item")
+SKEW_SECONDS = 30.0
+"""A run whose shards have had different configurations for this long is not ready."""
+
+
+@dataclass
+class KnownShard:
+    """One shard, as its workers have described it. Times are those of the system's monotonic clock."""
+
+    number: int
+    worker: Member = field(default_factory=lambda: Member(""))
+    answer: ShardAnswer = field(default_factory=lambda: ShardAnswer(0, None))
+    status: Status | None = None
+    """Its last Status, which stays while the shard is missing."""
+    earlier: Status | None = None
+    """Its last Status before the present epoch."""
+    submitted_at: float = field(default_factory=SYSTEM_CLOCK.now)
+    heard_at: float | None = None
+    heard_wall: float | None = None
+    is_moving: bool = False
+    was_missing: bool = False
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether it will not run again."""
+        return self.status is not None and self.status.state in ENDED
+
+    @property
+    def state(self) -> ShardState:
+        """The state of its run, or "missing" if no worker runs it."""
+        due = self.submitted_at + RESTART_SECONDS if self.heard_at is None else self.heard_at + MISSING_SECONDS
+        if not self.has_ended and (self.answer.problem or self.was_missing or SYSTEM_CLOCK.now() > due):
+            return "missing"
+        return "starting" if self.status is None else self.status.state
+
+    def document(self) -> ShardStatus:
+        """Return its part of the Status."""
+        status = self.status
+        return ShardStatus(
+            shard=self.number,
+            state=self.state,
+            problem=self.answer.problem,
+            worker=self.worker.name,
+            epoch=self.answer.epoch,
+            config_version=self.answer.config_version or None,
+            frontier=None if status is None else status.frontier,
+            lag=None if status is None else status.lag,
+            committed_at=None if status is None or status.checkpoint is None else status.checkpoint.last_at,
+            heard_at=self.heard_wall,
+            nodes=() if status is None else nodes_of_shard(status),
+        )
+
+
+class Roster:
+    """All shards of one run."""
+
+    def __init__(self, events: Events) -> None:
+        self._events = events
+        self.shards: dict[int, KnownShard] = {}
+        self.workers_lost = 0
+        self._agreed_at = SYSTEM_CLOCK.now()
+        self._cannot_commit = False
+
+    def working(self) -> list[KnownShard]:
+        """Return the shards that have not ended."""
+        return [shard for shard in self.shards.values() if not shard.has_ended]
+
+    def answering(self) -> list[KnownShard]:
+        """Return the shards that have not ended and are not missing."""
+        return [shard for shard in self.working() if shard.state != "missing"]
+
+    def is_resting(self) -> bool:
+        """Return whether no shard has anything to do."""
+        return all(shard.answer.is_resting and shard.state == "running" for shard in self.working())
+
+    def placed(self) -> dict[int, str]:
+        """Return the address of the worker of each shard that has not ended."""
+        return {shard.number: shard.worker.address for shard in self.working()}
+
+    def statuses(self) -> dict[int, Status]:
+        """Return the last Status of each shard that has had one."""
+        return {number: shard.status for number, shard in self.shards.items() if shard.status is not None}
+
+    def reaches(self, sources: Iterable[str]) -> Reaches:
+        """Return how far each shard has come with the splits of these sources."""
+        over = dict.fromkeys(sources, Reach())
+        return {
+            number: {**(over if each.has_ended else {}), **each.answer.reaches} for number, each in self.shards.items()
+        }
+
+    def take(self, number: int, worker: Member, answer: ShardAnswer) -> None:
+        """Note an answer about a shard, unless it comes from a copy that has been taken over."""
+        shard = self.shards[number]
+        if answer.epoch < shard.answer.epoch or shard.has_ended:
+            return
+        if answer.epoch > shard.answer.epoch and shard.status is not None:
+            if not shard.is_moving and answer.problem is None:
+                said = f"shard {number} continues on {worker.name}, from its last commit"
+                self._events.add("shard.taken_over", said, level="warning")
+            shard.earlier, shard.is_moving = shard.status, False
+        if answer.status is not None:
+            shard.status = answer.status if shard.earlier is None else continued(shard.earlier, answer.status)
+            shard.was_missing = False
+        shard.worker, shard.answer = worker, answer
+        shard.heard_at, shard.heard_wall = SYSTEM_CLOCK.now(), SYSTEM_CLOCK.wall()
+
+    def lose(self, worker: Member) -> None:
+        """Report a worker that has gone."""
+        held = [str(shard.number) for shard in self.working() if shard.worker is worker]
+        self.workers_lost += 1
+        shards = f"; another worker must take over shard{'s' * (len(held) > 1)} {', '.join(held)}" if held else ""
+        self._events.add("worker.lost", f"worker {worker.name} has gone{shards}", level="warning")
+
+    def report_changes(self) -> None:
+        """Add events for shards that have gone missing, and when commits begin to fail or succeed again."""
+        for shard in self.working():
+            if shard.state == "missing" and not shard.was_missing:
+                shard.was_missing = True
+                if shard.answer.problem is None:
+                    said = f"shard {shard.number} is missing: no worker answers for it"
+                    self._events.add("shard.missing", said, level="warning")
+        problems = self._commit_problems()
+        if problems and not self._cannot_commit:
+            self._events.add("checkpoint.failed", f"shards cannot commit, and try again: {problems[0]}", level="error")
+        elif self._cannot_commit and not problems:
+            self._events.add("checkpoint.committed", "the shards can commit again")
+        self._cannot_commit = bool(problems)
+        if not self._has_skew():
+            self._agreed_at = SYSTEM_CLOCK.now()
+
+    def health(self, workers: Sequence[str]) -> ClusterStatus:
+        """Return how many shards are healthy, and whether that is a strict majority."""
+        total = len(self.shards)
+        healthy = sum(shard.state not in ("missing", "failed") for shard in self.shards.values())
+        return ClusterStatus(
+            total=total,
+            healthy_count=healthy,
+            all_healthy=0 < total == healthy,
+            quorum_required=total // 2 + 1,
+            quorum_healthy=healthy > total // 2,
+            workers=tuple(workers),
+            workers_lost=self.workers_lost,
+            config_skew=self._has_skew(),
+        )
+
+    def why_not_ready(self, health: ClusterStatus) -> Iterator[tuple[str, ReasonCause]]:
+        """Yield the reasons why a running cluster is not ready."""
+        yield from quorum_reasons(health)
+        if health.config_skew and SYSTEM_CLOCK.now() - self._agreed_at > SKEW_SECONDS:
+            yield f"shards have had different configurations for more than {SKEW_SECONDS:g} s", "config_skew"
+        if len(self._commit_problems()) > len(self.working()) // 2:
+            yield "most shards cannot commit to the store, so no items pass between them", "lost_store"
+        troubles = {
+            # One reason for each cause; of outages and hangs, one for each node.
+            (cause, reason.partition(":")[0] if cause in _BY_NODE else ""): f"shard {shard.number}: {reason}"
+            for shard in self.answering()
+            if shard.status is not None
+            for reason, cause in zip(shard.status.reasons, shard.status.causes, strict=True)
+            if cause in ("stuck", "stalled_loop", *_BY_NODE)
+        }
+        for shard in self.working():
+            if shard.answer.store_problem and SYSTEM_CLOCK.now() <= (shard.heard_at or 0.0) + MISSING_SECONDS:
+                troubles.setdefault(("outage", "the run waits"), f"shard {shard.number}: {shard.answer.store_problem}")
+        yield from ((reason, cause) for (cause, _), reason in troubles.items())
+
+    def _has_skew(self) -> bool:
+        return len({shard.answer.config_version for shard in self.answering() if shard.answer.status}) > 1
+
+    def _commit_problems(self) -> list[str]:
+        commits = (shard.status.checkpoint for shard in self.working() if shard.status is not None)
+        return [each.problem for each in commits if each is not None and each.problem]

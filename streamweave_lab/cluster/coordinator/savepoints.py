@@ -1,0 +1,59 @@
+"""The verb `savepoint` of a run on workers."""
+
+from __future__ import annotations
+
+import asyncio
+
+from streamweave_lab.cluster.coordinator.coordinator import Coordinator
+from streamweave_lab.cluster.coordinator.settling import settle, sources_paused
+from streamweave_lab.cluster.resuming.whole_state import WholeState, read_present
+from streamweave_lab.cluster.shard.tables import ShardLog
+from streamweave_lab.errors import StateError
+from streamweave_lab.state.savepoints import Savepoint, check_free, write_of_workers
+from streamweave_lab.state.savepoints_offline import held_to_save
+from streamweave_lab.status.health import hanging_calls
+
+_SETTLE_SECONDS = 30.0
+
+
+async def save(cluster: Coordinator, name: str) -> Savepoint:
+    """Keep the state of all shards under a name; see `ClusterRun.savepoint`. Raises: StateError."""
+    log = cluster.log
+    await asyncio.to_thread(check_free, log.store, cluster.name, name)
+    _refuse_if_a_call_hangs(cluster, name)
+    async with cluster.resting, sources_paused(cluster):
+        # After the second time no row waits for a sink, which may still refuse it.
+        if await settle(cluster, _SETTLE_SECONDS):
+            await settle(cluster, _SETTLE_SECONDS)
+        else:
+            _refuse_if_a_call_hangs(cluster, name)
+        state = await asyncio.to_thread(_read, log, cluster.run_number, name)
+    saved = await asyncio.to_thread(_write, log, name, state)
+    cluster.events.add("savepoint.saved", f"savepoint {name!r} saved; resume={name!r} goes back to it")
+    return saved
+
+
+def save_stored(log: ShardLog, name: str) -> Savepoint:
+    """Keep the last commits of a run that has ended. Raises: StateError."""
+    with held_to_save(log.store, log.graph, name):
+        with log.store.reading() as db:
+            state = read_present(log, db)
+        return _write(log, name, state)
+
+
+def _refuse_if_a_call_hangs(cluster: Coordinator, name: str) -> None:
+    if hangs := hanging_calls(cluster.status):
+        raise StateError(f"savepoint {name!r} of {cluster.name} was not saved: {hangs[0]}")
+
+
+def _read(log: ShardLog, run: int, name: str) -> WholeState:
+    with log.store.reading() as db:
+        if (record := log.record_in(db)) is None or record.run != run:
+            raise StateError(f"savepoint {name!r} of {log.graph} was not saved: a newer run has taken over its shards")
+        return read_present(log, db)
+
+
+def _write(log: ShardLog, name: str, state: WholeState) -> Savepoint:
+    with log.store.transaction() as db:
+        head = state.head
+        return write_of_workers(log.store, db, name, head.as_checkpoint(log.graph), state.parts, head.shards)

@@ -1,0 +1,68 @@
+"""Bring a run on workers to rest: no item between two shards, and no row that waits for a sink.
+
+A suspend and a savepoint do this first. Windows stay open, and nodes keep what they hold back.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.cluster.coordinator.coordinator import Coordinator
+from streamweave_lab.cluster.coordinator.shard_verbs import pass_on
+from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.errors import RemoteError, StateError
+
+_SHARE = 0.7
+"""The share of a suspend's time that the items between shards may take."""
+_RETRY_SECONDS = 0.1
+
+
+async def suspend(cluster: Coordinator, timeout: float) -> None:
+    """Finish the items between shards if there is time for that, and then have all shards suspend."""
+    deadline = SYSTEM_CLOCK.now() + timeout
+    if cluster.orders.wanted in ("run", "pause"):
+        cluster.want("pause")
+        if not await settle(cluster, timeout * _SHARE) and cluster.orders.wanted == "pause":
+            said = (
+                f"items were still on their way between shards after {timeout * _SHARE:g} s; they are saved, and "
+                f"the next run continues with them"
+            )
+            cluster.events.add("run.unsettled", said, level="warning")
+    if cluster.orders.wanted == "pause":
+        cluster.want("suspend", max(0.0, deadline - SYSTEM_CLOCK.now()))
+
+
+@asynccontextmanager
+async def sources_paused(cluster: Coordinator) -> AsyncIterator[None]:
+    """Pause the shards during this block. The state of the run stays what it is."""
+    if cluster.orders.wanted == "run":
+        cluster.want("pause")
+    try:
+        yield
+    finally:
+        if cluster.orders.wanted == "pause" and cluster.lifecycle.state is State.RUNNING:
+            cluster.want("run")
+
+
+async def settle(cluster: Coordinator, seconds: float) -> bool:
+    """Have paused shards process and commit what they have sent each other. Return whether nothing is left."""
+    deadline = SYSTEM_CLOCK.now() + seconds
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            while cluster.orders.wanted == "pause" and not cluster.lifecycle.over:
+                if await _round_is_calm(cluster, deadline - SYSTEM_CLOCK.now()):
+                    return True
+    return False
+
+
+async def _round_is_calm(cluster: Coordinator, seconds: float) -> bool:
+    """Have every shard commit once. Return whether all did, and no items wait in the store afterwards."""
+    shards = cluster.roster.working()
+    with suppress(RemoteError, StateError):
+        if all(await asyncio.gather(*(cluster.ask(each, pass_on, seconds, seconds=seconds + 1) for each in shards))):
+            return not any((await asyncio.to_thread(cluster.log.waiting)).values())
+    await asyncio.sleep(_RETRY_SECONDS)
+    return False

@@ -1,0 +1,195 @@
+"""Send checkpoint, step, tap, peek and questions straight to each shard, and join the reports."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from contextlib import suppress
+from itertools import zip_longest
+from math import inf
+from typing import Any, TypeVar
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS, Coordinator
+from streamweave_lab.cluster.coordinator.roster import KnownShard
+from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.peek import MOST_ITEMS, Peek, Peeked
+from streamweave_lab.engine.questions.tap import Tapped, TappedPort, ports_to_tap, tap_ports
+from streamweave_lab.engine.reports import Checkpointed
+from streamweave_lab.engine.step import Stepped, StepTarget
+from streamweave_lab.status.diagnosis.causes import name_of
+from streamweave_lab.status.document import Status
+
+T = TypeVar("T")
+
+_COMMIT_SECONDS = 60.0
+_TAP_SECONDS = 1.0
+"""Shards are tapped for this long at a time, so that no tap stays behind on a shard without items."""
+_PEEK_SECONDS = 2.0
+"""The wait for a silent shard. It is so short that the other shards do not forget the reader."""
+_READ_SECONDS = 0.1
+"""The time that a paused shard gets to read what other shards have committed."""
+
+
+async def checkpoint(cluster: Coordinator) -> Checkpointed:
+    """Have every shard commit now."""
+    began, shards = SYSTEM_CLOCK.now(), cluster.roster.working()
+    reports = await asyncio.gather(*(cluster.ask(each, _checkpoint, seconds=_COMMIT_SECONDS) for each in shards))
+    done = [report for report in reports if report is not None and report.committed]
+    problems = [
+        f"shard {shard.number}: {'it does not run now; try again' if report is None else report.problem}"
+        for shard, report in zip(shards, reports, strict=True)
+        if report not in done
+    ]
+    return Checkpointed(
+        committed=not problems,
+        id=max((each.id for each in done), default=None),
+        epoch=max((each.epoch for each in done), default=None),
+        seconds=SYSTEM_CLOCK.now() - began,
+        bytes=sum(each.bytes for each in done),
+        problem=next(iter(problems), None),
+    )
+
+
+async def step(cluster: Coordinator, items: int | None, until: float | None, timeout: float) -> Stepped:
+    """Let sources bring in items, and then have the paused shards commit until the items have passed them all."""
+    target, before, deadline = StepTarget(items, until), await _fresh(cluster), SYSTEM_CLOCK.now() + timeout
+    sources: Counter[str] = Counter()
+    seconds, why = timeout + MARGIN_SECONDS, None
+    for shard in sorted(cluster.roster.answering(), key=_brought):
+        if _brought(shard) < inf and not target.granted(sources.total(), None):
+            report = await cluster.ask(shard, _step, items and items - sources.total(), until, timeout, seconds=seconds)
+            if report is not None:
+                sources.update(report.sources)
+                why = report.ended_by
+    after, rounds = before, len(cluster.plan.exchanged) + 1
+    while cluster.orders.wanted == "pause" and (rounds > 0 or any(edge.queued for edge in after.edges)):
+        left = deadline - SYSTEM_CLOCK.now()
+        if left <= 0 or cluster.lifecycle.over:
+            why = "the run has ended" if left > 0 else "the time is up, and items are still between the shards"
+            break
+        await asyncio.gather(*(cluster.ask(each, pass_on, left, seconds=left) for each in cluster.roster.answering()))
+        after, rounds = await _fresh(cluster), rounds - 1
+    pairs = zip(before.edges, after.edges, strict=True)
+    flowed = {name_of(now): now.received - then.received for then, now in pairs if now.received > then.received}
+    return Stepped(sources.total(), after.frontier, dict(sources), flowed, why)
+
+
+async def tap(cluster: Coordinator, pattern: str, n: int, seconds: float | None, every: int) -> Tapped:
+    """Return items that pass the matching ports on any shard."""
+    found = dict.fromkeys(ports_to_tap(cluster.plan.graph, pattern, n, seconds, every), TappedPort((), (), 0))
+    began, enough = SYSTEM_CLOCK.now(), any if seconds is None else all
+    deadline = inf if seconds is None else began + seconds
+
+    async def listen(shard: KnownShard) -> None:
+        while not shard.has_ended and not cluster.lifecycle.over and (left := deadline - SYSTEM_CLOCK.now()) > 0:
+            names, time = [name for name, port in found.items() if len(port.items) < n], min(left, _TAP_SECONDS)
+            report = await cluster.ask(shard, _tap, names, n, time, every, seconds=time + MARGIN_SECONDS)
+            if report is None or not report.ports:
+                await asyncio.sleep(time)
+                continue
+            for name, new in report.ports.items():
+                old = found[name]
+                items, times = (*old.items, *new.items)[:n], (*old.times, *new.times)[:n]
+                found[name] = TappedPort(items, times, old.passed + new.passed)
+            if enough(len(port.items) == n for port in found.values()):
+                for task in tasks:
+                    task.cancel()
+
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(listen(shard)) for shard in cluster.roster.working()]
+    return Tapped(pattern, found, SYSTEM_CLOCK.now() - began, all(len(port.items) == n for port in found.values()))
+
+
+async def peek(cluster: Coordinator, asked: Peek) -> Peeked:
+    """Return what has passed a port since the reader last asked, with a fair part of the items from each shard."""
+    shards = () if cluster.lifecycle.over else cluster.roster.answering()
+    answers = await asyncio.gather(*(cluster.ask(each, _peek, asked, seconds=_PEEK_SECONDS) for each in shards))
+    parts: list[Peeked] = [each for each in answers if each is not None]
+    newest_first = [item for row in zip_longest(*(each.items[::-1] for each in parts)) for item in row if item]
+    skipped = sum(each.skipped for each in parts) + len(newest_first[MOST_ITEMS:])
+    return Peeked(tuple(reversed(newest_first[:MOST_ITEMS])), sum(each.passed for each in parts), skipped)
+
+
+async def ask(cluster: Coordinator, question: Question[T]) -> T:
+    """Return the answer of the shards that run the node. One that has ended says only what its last Status tells.
+
+    Raises: ValueError if a shard does not answer, because a part would pass for the whole.
+    """
+    numbers, known = cluster.plan.places[question.node], cluster.roster.shards
+
+    def have_started() -> bool:
+        return cluster.lifecycle.over or all(each in known and known[each].state != "starting" for each in numbers)
+
+    await cluster.until(have_started, MARGIN_SECONDS)
+    shards = [each for each in cluster.roster.answering() if each.number in numbers and not cluster.lifecycle.over]
+    seconds = question.duration() + MARGIN_SECONDS
+    answers = await asyncio.gather(*(cluster.ask(each, _answer, question, seconds=seconds) for each in shards))
+    parts = {shard.number: each for shard, each in zip(shards, answers, strict=True) if each is not None}
+    if refused := next((each for each in parts.values() if isinstance(each, ValueError)), None):
+        raise refused
+    if cluster.lifecycle.over and len(parts) < len(numbers):
+        return question.without_nodes(cluster.status)
+    for number in sorted(set(numbers) - parts.keys()):
+        if (shard := known.get(number)) is None or shard.status is None or not shard.has_ended:
+            raise ValueError(f"shard {number} does not answer now; ask again when run.status().shards has it running")
+        with suppress(ValueError):  # it holds nothing in a worker any more
+            parts[number] = question.without_nodes(shard.status)
+    if not parts:
+        raise ValueError(f"node {question.node!r} has ended on all its shards, and cannot be asked any more")
+    return question.combined(parts)
+
+
+def _brought(shard: KnownShard) -> float:
+    """Return how many items the sources of a shard have brought in; infinity if it has no source that could."""
+    sent = [node.sent for node in shard.document().nodes if node.role == "source" and node.state != "ended"]
+    return sum(sent) if sent else inf
+
+
+async def _fresh(cluster: Coordinator) -> Status:
+    """Return a Status from heartbeats that were sent after this call."""
+    for _ in range(2):  # the first answer may have been on its way already
+        asked = SYSTEM_CLOCK.now()
+        cluster.order()
+        await cluster.until(lambda: all((each.heard_at or 0) > asked for each in cluster.roster.answering()))  # noqa: B023 - awaited here
+    return cluster.status
+
+
+# --- In a worker ---
+
+
+async def _checkpoint(run: LocalRun) -> Checkpointed:
+    return await run.checkpoint()
+
+
+async def _step(run: LocalRun, items: int | None, until: float | None, timeout: float) -> Stepped:
+    return await run.step(items, until=until, timeout=timeout)
+
+
+async def _tap(run: LocalRun, ports: list[str], n: int, seconds: float, every: int) -> Any:
+    return await tap_ports(run.execution, "", ports, n, seconds, every)
+
+
+async def _peek(run: LocalRun, asked: Peek) -> Peeked:
+    return run.execution.peeks.take(asked)
+
+
+async def _answer(run: LocalRun, question: Question[T]) -> T | ValueError:
+    try:
+        return await question.answer(run.execution)
+    except ValueError as refusal:  # Dask would log it as an error of the worker
+        return refusal
+
+
+async def pass_on(run: LocalRun, timeout: float) -> bool:
+    """Let a paused shard process what other shards have sent, and commit the results. Return whether it did."""
+    assert run.checkpointer is not None  # noqa: S101 - a shard has a store
+    if run.lifecycle.state is not State.PAUSED:
+        return False
+    with suppress(TimeoutError), run.execution.peeks.recording_step():
+        async with asyncio.timeout(timeout), run.stepper.without_new_items(run.execution):
+            await asyncio.sleep(_READ_SECONDS)
+            return (await asyncio.shield(run.checkpointer.take("demand"))).committed
+    return False

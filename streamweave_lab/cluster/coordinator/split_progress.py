@@ -1,0 +1,29 @@
+"""Tell each shard how far the others have come with the splits of a source.
+
+A shard that has nothing to read then promises as much as they do, and one that is far ahead of them waits.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from streamweave_lab.connector_base.splits.reach import UNKNOWN, Reach, together
+from streamweave_lab.engine.core.runners.split_source import SplitsRunner
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.local_run import LocalRun
+
+Reaches = Mapping[int, Mapping[str, Reach]]
+"""By shard and source."""
+
+
+def reaches_of(run: LocalRun | None) -> dict[str, Reach]:
+    """Return the reach of each source in splits of one shard. From any thread."""
+    sources = () if run is None else run.core.sources
+    return {source.node.name: source.reach() for source in sources if isinstance(source, SplitsRunner)}
+
+
+def reach_of_others(reaches: Reaches, source: str, shard: int, shards: int) -> Reach:
+    """Return how far the parts of a source on the other shards have come."""
+    return together(reaches.get(other, {}).get(source, UNKNOWN) for other in range(shards) if other != shard)

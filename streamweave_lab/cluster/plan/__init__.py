@@ -1,0 +1,4 @@
+"""Decide what runs where.
+
+Read `spread.py` first.
+"""

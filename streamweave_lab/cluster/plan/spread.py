@@ -1,0 +1,304 @@
+"""Decide where the nodes of a graph run on a number of shards, and which edges lead from one shard to another."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from inspect import getclosurevars, isfunction
+from typing import Any, Literal
+
+from streamweave_lab.cluster.exchange import Marks
+from streamweave_lab.cluster.plan.keys import KEY_GROUPS
+from streamweave_lab.cluster.user_code.classes import SentClasses
+from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.splits.in_splits import InSplits
+from streamweave_lab.engine.queue import Queue
+from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.drawing.shape import GraphShape, shape_of
+from streamweave_lab.graph.drawing.svg import EdgeLook, GraphLook, NodeLook, draw_html_image, draw_svg
+from streamweave_lab.graph.fields.picking import is_same_pick
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.own_names import declares
+from streamweave_lab.graph.port import Edge
+from streamweave_lab.graph.source import Source
+from streamweave_lab.operators import Debounce, Deduplicate, Delay, Filter, Route, Sample, Throttle
+from streamweave_lab.operators.combining.matching.node import JoiningNode, shard_key
+from streamweave_lab.showing import how_many, show
+
+How = Literal["local", "by key", "together"]
+
+DEFAULT_SHARDS = 16
+"""More than there usually are workers, so that a worker that is added can take over some."""
+
+_OURS = __name__.partition(".")[0] + "."
+_STATE_HOOKS = ("snapshot", "opened", "on_item", "on_batch", "work", "advanced", "woken", "finished")
+"""A subclass that defines one of these may keep something between items."""
+
+_WHOLE_HOOKS = ("snapshot", "advanced", "woken", "finished")
+"""These are called for the whole node, and not for one key."""
+
+_SAME_ITEMS = (Filter, Route, Deduplicate, Throttle, Debounce, Delay, Sample)
+"""Nodes that send the very items that they receive, which therefore stay divided by their keys."""
+
+
+@dataclass(frozen=True)
+class EdgePlan:
+    """How the items of an edge get to their node: on the same shard, by their key, or all to one shard."""
+
+    edge: Edge
+    how: How
+    key: Callable[[Any], Any] | None = None
+    marks: Marks = "own"
+    """How the watermarks of the sending shards are related."""
+
+
+@dataclass(frozen=True, repr=False)
+class SpreadPlan:
+    """Where each node of a graph runs, and how items get there. `print(plan)` says why; a notebook draws it."""
+
+    graph: Graph
+    shards: int
+    places: dict[str, frozenset[int]]
+    """By node: the shards on which it runs."""
+    edges: tuple[EdgePlan, ...]
+    reasons: dict[str, str]
+    """By node: why it runs there."""
+    parts: dict[str, Mapping[int, Source[Any]]] = field(default_factory=dict)
+    """Of sources that can be divided: the part that each shard reads."""
+    divided: dict[str, Callable[[Any], Any]] = field(default_factory=dict)
+    """By node: the key by which the items that it sends are divided among the shards, if they are."""
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Add the classes that workers cannot import, so that they can store and send objects of them."""
+        if "_classes" not in vars(self):
+            vars(self)["_classes"] = SentClasses.of(self.graph)
+        return vars(self)
+
+    def advice(self) -> dict[str, str]:
+        """Return, for each node that runs on one shard because it has no key, a sentence on how to make it faster."""
+        alone = {node.name: _why_alone(node) for node in self.graph if self.shards > 1 and not isinstance(node, Source)}
+        return {name: f"{name} runs on one shard only, because it {why}." for name, why in alone.items() if why}
+
+    @property
+    def exchanged(self) -> tuple[EdgePlan, ...]:
+        """The edges on which items go from one shard to another."""
+        return tuple(each for each in self.edges if each.how != "local")
+
+    @property
+    def together(self) -> tuple[str, ...]:
+        """The nodes that run on one shard only, although their items come from several."""
+        return tuple(dict.fromkeys(each.edge.target.node.name for each in self.edges if each.how == "together"))
+
+    def __repr__(self) -> str:
+        width, wide = max(map(len, self.places)), max(10, *(len(self.where(node)) for node in self.places))
+        rows = [f"  {node:<{width}}  {self.where(node):<{wide}}  {self.reasons[node]}" for node in self.places]
+        lines = [f"Graph {self.graph.name} on {how_many(self.shards, 'shard')}", *(row.rstrip() for row in rows)]
+        if self.exchanged:
+            lines += ["edges between shards", *(f"  {each.edge!r}  {each.how}" for each in self.exchanged)]
+        return "\n".join(lines)
+
+    def _repr_mimebundle_(self, **_: Any) -> dict[str, str]:
+        return {
+            "text/plain": repr(self),
+            "text/html": draw_html_image(*self._drawing()),
+            "image/svg+xml": self.svg(),
+        }
+
+    def svg(self) -> str:
+        """Return a drawing of the graph that shows where each node runs, and which edges lead to other shards."""
+        return draw_svg(*self._drawing())
+
+    def where(self, node: str) -> str:
+        """Return the shards of a node in words."""
+        places = self.places[node]
+        if len(places) == self.shards:
+            return "everywhere" if self.shards > 1 else "shard 0"
+        if len(places) > 2 and max(places) - min(places) == len(places) - 1:
+            return f"shards {min(places)}-{max(places)}"
+        return f"{'shard' if len(places) == 1 else 'shards'} {', '.join(map(str, sorted(places)))}"
+
+    def _drawing(self) -> tuple[GraphShape, GraphLook]:
+        nodes = {node: NodeLook(caption=self.where(node)) for node in self.places}
+        edges = {
+            (repr(each.edge.source), repr(each.edge.target)): EdgeLook(caption=each.how) for each in self.exchanged
+        }
+        return shape_of(self.graph), GraphLook(nodes, edges)
+
+
+def plan_spread(graph: Graph, shards: int) -> SpreadPlan:
+    """Decide where each node of `graph` runs on a number of shards.
+
+    Raises: ValueError for an impossible number; GraphError if the parts of a source do not fit.
+    """
+    check_numbers(None, shards)
+    return _Planner(graph, shards).plan()
+
+
+def check_numbers(workers: int | None, shards: int | None) -> None:
+    """Check the options `workers=` and `shards=`. Raises: ValueError."""
+    for option, number in (("workers", workers), ("shards", shards)):
+        if number is not None and type(number) is not int:
+            raise ValueError(f"{option}={show(number)}: give a whole number, such as {option}=4")
+    if workers is not None and workers < 1:
+        raise ValueError(f"workers={workers}: at least 1 is needed")
+    if shards is not None and shards < 1:
+        raise ValueError(f"shards={shards}: a graph needs at least 1 shard")
+    if shards is not None and shards > KEY_GROUPS:
+        raise ValueError(f"shards={shards}: keys are divided into {KEY_GROUPS} groups, so use at most as many shards")
+
+
+def are_in_splits(parts: Mapping[int, Source[Any]] | None) -> bool:
+    """Return whether the parts of a source divide its splits among them, and so hear of each other."""
+    return parts is not None and all(isinstance(part, InSplits) and part._part is not None for part in parts.values())
+
+
+def _is_stateless(node: Node) -> bool:
+    return node.spread == "anywhere" and _added(node, "spread", _STATE_HOOKS) is None
+
+
+def _why_alone(node: Node) -> str | None:
+    """Return why a node must have all its items on one shard, and the remedy; None if it need not."""
+    if _is_stateless(node):
+        return None
+    keys = [node.key_for(port) for port in node.inputs]
+    if None not in keys:
+        if hook := _added(node, "key_for", _WHOLE_HOOKS):
+            return f"defines {hook}(), which sees all keys; if it treats each by itself, define key_for in its class"
+        if _added(node, None, ("configure",)) and any(_uses(key, node) for key in keys):
+            return "has a key that may change with the configuration; use a key function that needs only the item"
+        return None
+    if node.spread == "anywhere":
+        hook = _added(node, "spread", _STATE_HOOKS)
+        return f'defines {hook}() and so may keep something; if it does not, set spread = "anywhere" in its class'
+    if isinstance(node, DestinationSink):
+        return "commits with the checkpoints, as the only writer; if it is too slow, aggregate items by key before it"
+    if not type(node).__module__.startswith(_OURS):
+        return (
+            "may keep something without a key; give it a key by defining key_for(port), "
+            'or set spread = "anywhere" if it keeps nothing between items'
+        )
+    if type(node).key_for is not Node.key_for:
+        return "keeps something without a key; give it a key with key= to use all shards"
+    return "needs all items in one place; filter or aggregate them by key before it"
+
+
+def _added(node: Node, declaration: str | None, hooks: tuple[str, ...]) -> str | None:
+    """Return one of `hooks` that a user's class defines, if the class that has `declaration` cannot know of it."""
+    for owner in (node, *type(node).__mro__):
+        if declaration and declares(owner, declaration):
+            break
+        if not owner.__module__.startswith(_OURS) and (own := [hook for hook in hooks if hook in vars(owner)]):
+            return own[0]
+    return None
+
+
+def _uses(key: Any, node: Node) -> bool:
+    """Return whether a key function is a method of the node, or refers to it."""
+    if getattr(key, "__self__", None) is node:
+        return True
+    return isfunction(key) and any(value is node for value in getclosurevars(key).nonlocals.values())
+
+
+class _Planner:
+    def __init__(self, graph: Graph, shards: int) -> None:
+        self._graph, self._shards = graph, shards
+        self._everywhere = frozenset(range(shards))
+        self._places: dict[str, frozenset[int]] = {}
+        self._reasons: dict[str, str] = {}
+        self._edges: dict[int, EdgePlan] = {}
+        self._parts: dict[str, Mapping[int, Source[Any]]] = {}
+        self._divided: dict[str, Callable[[Any], Any]] = {}
+        """By node: the key by which the items that it sends are divided among the shards."""
+        self._marks: dict[str, Marks] = {}
+        self._next = self._homes()
+
+    def plan(self) -> SpreadPlan:
+        into: dict[str, list[Edge]] = {}
+        for edge in self._graph.edges:
+            into.setdefault(edge.target.node.name, []).append(edge)
+        for node in self._graph:  # sources first
+            edges = into.get(node.name, [])
+            if isinstance(node, Source):
+                self._place_source(node)
+            elif _is_stateless(node):
+                places = frozenset[int]().union(*(self._places[edge.source.node.name] for edge in edges))
+                hint = "; if it is slow, give it workers=" if node.kind == "Map" and len(places) < self._shards else ""
+                self._place(node, places, f"runs where its items are{hint}")
+                self._keep_divided(node, edges)
+            elif why := _why_alone(node):
+                self._place_together(node, edges, why)
+            else:
+                self._place_by_key(node, edges)
+            self._marks[node.name] = self._marks_after(node, edges)
+        plans = tuple(self._edges.get(id(edge), EdgePlan(edge, "local")) for edge in self._graph.edges)
+        return SpreadPlan(self._graph, self._shards, self._places, plans, self._reasons, self._parts, self._divided)
+
+    def _marks_after(self, node: Node, edges: list[Edge]) -> Marks:
+        """Return how the watermarks that a node sends on its shards are related."""
+        places = self._places[node.name]
+        if len(places) == 1:
+            return "equal"
+        if isinstance(node, Source) and node.time is not None and are_in_splits(self._parts.get(node.name)):
+            return "shared"
+        local = [edge.source.node.name for edge in edges if id(edge) not in self._edges]
+        if not edges or any(self._marks[name] == "own" or self._places[name] != places for name in local):
+            return "own"
+        holds_nothing = type(node).frontier_out in (Node.frontier_out, Deduplicate.frontier_out)
+        is_straight = len(edges) == 1 and self._marks[edges[0].source.node.name] == "equal"
+        return "equal" if is_straight and holds_nothing else "shared"
+
+    def _place(self, node: Node, places: frozenset[int], reason: str) -> None:
+        self._places[node.name], self._reasons[node.name] = places, reason
+
+    def _place_source(self, source: Source[Any]) -> None:
+        if isinstance(source, Queue):
+            raise GraphError(
+                f"{source!r} is fed in this process, so its graph cannot run with workers=, cluster= or shards=; "
+                "run it without them, and give slow steps processes of their own with Map(…, workers=)"
+            )
+        parts = tuple(source.parts(self._shards)) if self._shards > 1 else (source,)
+        if len(parts) < 2:
+            self._place(source, frozenset((next(self._next),)), "a source with one part")
+            return
+        if len(parts) > self._shards or any(part.name != source.name for part in parts):
+            raise GraphError(
+                f"{source!r}: parts({self._shards}) must return at most {self._shards} sources that are all named "
+                f"{source.name!r}, not {show(parts)}"
+            )
+        self._parts[source.name] = dict(enumerate(parts))
+        self._place(source, frozenset(range(len(parts))), f"a source in {len(parts)} parts")
+
+    def _place_by_key(self, node: Node, edges: list[Edge]) -> None:
+        keys = [node.key_for(edge.target.name) for edge in edges]
+        if isinstance(node, JoiningNode):
+            keys = [key and shard_key(key) for key in keys]
+        if self._shards > 1:
+            for edge, key in zip(edges, keys, strict=True):
+                if edge.source.name == "error" or not is_same_pick(self._divided.get(edge.source.node.name), key):
+                    self._edges[id(edge)] = EdgePlan(edge, "by key", key, self._marks[edge.source.node.name])
+        self._place(node, self._everywhere, "keeps something for each key")
+        if type(node) in _SAME_ITEMS and keys[0] is not None:
+            self._divided[node.name] = keys[0]
+
+    def _place_together(self, node: Node, edges: list[Edge], why: str) -> None:
+        before = {self._places[edge.source.node.name] for edge in edges}
+        home = next(iter(before)) if len(before) == 1 else frozenset[int]()
+        if len(home) != 1:
+            home = frozenset((next(self._next),))
+        for edge in edges:
+            if self._places[edge.source.node.name] != home:
+                self._edges[id(edge)] = EdgePlan(edge, "together", None, self._marks[edge.source.node.name])
+        self._place(node, home, why)
+
+    def _keep_divided(self, node: Node, edges: list[Edge]) -> None:
+        keys = [None if edge.source.name == "error" else self._divided.get(edge.source.node.name) for edge in edges]
+        if type(node) in _SAME_ITEMS and (key := keys[0]) is not None and all(is_same_pick(key, each) for each in keys):
+            self._divided[node.name] = key
+
+    def _homes(self) -> Iterator[int]:
+        while True:
+            yield from range(self._shards)
+
+
+__all__ = ["DEFAULT_SHARDS", "EdgePlan", "SpreadPlan", "check_numbers", "plan_spread"]

@@ -1,0 +1,4 @@
+"""One shard in a worker.
+
+Read `hosted_shard.py` first.
+"""

@@ -1,0 +1,276 @@
+"""The tables of a graph on several workers: its desired state, who runs each shard, and the blocks between shards."""
+# ruff: noqa: S608 - statements are joined from our own constants
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.cluster.exchange import Reading
+from streamweave_lab.cluster.moving import layout_of
+from streamweave_lab.cluster.plan.shard_graph import shard_name
+from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.cluster.shard.commit import commit_in, end_stuck_commits
+from streamweave_lab.cluster.shard.writer import Commit
+from streamweave_lab.errors import StateError
+from streamweave_lab.state.store import Checkpoint, EncodedState, Info
+from streamweave_lab.state.stores.database import Database, TransactionalStore
+from streamweave_lab.status.document import Status
+from streamweave_lab.status.shards.combined import RECEIVE
+
+# These types mean the same in SQLite and PostgreSQL.
+_SCHEMA = (
+    """CREATE TABLE IF NOT EXISTS streamweave_clusters (
+        graph TEXT PRIMARY KEY, run BIGINT NOT NULL, shards BIGINT NOT NULL, config_version BIGINT NOT NULL,
+        config TEXT, wanted TEXT NOT NULL, layout TEXT NOT NULL)""",
+    """CREATE TABLE IF NOT EXISTS streamweave_shards (
+        graph TEXT NOT NULL, shard BIGINT NOT NULL, epoch BIGINT NOT NULL, worker TEXT NOT NULL,
+        taken_at DOUBLE PRECISION NOT NULL, committed_at DOUBLE PRECISION, checkpoint BIGINT, last_status TEXT,
+        run BIGINT NOT NULL, starts BIGINT NOT NULL, PRIMARY KEY (graph, shard))""",
+    """CREATE TABLE IF NOT EXISTS streamweave_blocks (
+        graph TEXT NOT NULL, receiver BIGINT NOT NULL, edge TEXT NOT NULL, sender BIGINT NOT NULL,
+        number BIGINT NOT NULL, items BIGINT NOT NULL, data BYTEA NOT NULL,
+        PRIMARY KEY (graph, receiver, edge, sender, number))""",
+    """CREATE TABLE IF NOT EXISTS streamweave_stopped (
+        graph TEXT NOT NULL, edge TEXT NOT NULL, receiver BIGINT NOT NULL, PRIMARY KEY (graph, edge, receiver))""",
+)
+
+_OF_SHARD = "graph = ? AND shard = ?"
+_OF_EPOCH = f"{_OF_SHARD} AND epoch = ? AND run > 0"
+_COLUMNS = "shard, epoch, worker, taken_at, committed_at, checkpoint, last_status, run, starts"
+
+Wanted = Literal["run", "pause", "drain", "suspend", "stop"]
+Layout = dict[str, list[int]]
+"""The shards of each node, and the edges between shards; see `layout_of`."""
+
+
+@dataclass(frozen=True)
+class ClusterRecord:
+    """What the store knows of a graph that runs on several shards."""
+
+    run: int
+    """How often it was started."""
+    shards: int
+    config_version: int
+    config: dict[str, Any] | None
+    """The public values of a configuration that was applied during the run."""
+    wanted: Wanted
+    layout: Layout
+
+
+@dataclass(frozen=True)
+class ShardRecord:
+    """What the store knows of one shard, also while its worker does not answer."""
+
+    shard: int
+    epoch: int
+    """How often it was taken over."""
+    worker: str
+    taken_at: float
+    committed_at: float | None
+    checkpoint: int | None
+    last_status: str | None
+    """As JSON, of a shard that has ended."""
+    run: int
+    """The run that it belongs to; 0 if the newest run does not use it."""
+    starts: int
+    """How often it was started since it last survived a start."""
+
+
+class ShardLog:
+    """What all shards of one graph have committed."""
+
+    def __init__(self, store: TransactionalStore, graph: str) -> None:
+        self.store, self.graph = store, graph
+
+    # --- The whole cluster ---
+
+    def next_run(self) -> int:
+        """Create the tables unless they exist, and return the number that `begin` will give. Raises: StateError."""
+        with self.store.transaction(alone=False) as db:
+            for statement in _SCHEMA:
+                db.execute(statement)
+            before = self.record_in(db)
+        return 1 if before is None else before.run + 1
+
+    def newest(self) -> Checkpoint | None:
+        """Return the graph's newest checkpoint, on one loop or of any shard, if it can be read."""
+        with suppress(StateError), self.store.reading() as db:
+            newest = max(self.store._newest_ids_in(db, self.graph))
+            row = db.execute("SELECT graph FROM streamweave_checkpoints WHERE id = ?", (newest,)).fetchone()
+            return row and self.store.read_in(db, row[0], newest)
+        return None
+
+    def begin(
+        self, plan: SpreadPlan, resume: bool, config_version: int, also: Callable[[Database], None] | None = None
+    ) -> int:
+        """Begin a new run of the graph and return its number. No shard of an earlier run can commit afterwards.
+
+        With `resume` the shards continue from their last commits. `also` is called last in the same transaction.
+        """
+        graph = self.graph
+        end_stuck_commits(self.store, graph)
+        with self.store.transaction(alone=False) as db:
+            # First, because this waits for commits that are under way.
+            db.execute("UPDATE streamweave_shards SET run = 0 WHERE graph = ?", (graph,))
+            before = self.record_in(db)
+            run = 1 if before is None else before.run + 1
+            if not resume:
+                db.execute("DELETE FROM streamweave_blocks WHERE graph = ?", (graph,))
+                db.execute(
+                    "UPDATE streamweave_shards SET checkpoint = NULL, committed_at = NULL WHERE graph = ?", (graph,)
+                )
+            db.execute("DELETE FROM streamweave_stopped WHERE graph = ?", (graph,))
+            db.execute("DELETE FROM streamweave_clusters WHERE graph = ?", (graph,))
+            db.execute(
+                "INSERT INTO streamweave_clusters VALUES (?, ?, ?, ?, NULL, 'run', ?)",
+                (graph, run, plan.shards, config_version, json.dumps(layout_of(plan))),
+            )
+            db.executemany(
+                "INSERT INTO streamweave_shards VALUES (?, ?, 0, '', 0, NULL, NULL, NULL, ?, 0) "
+                "ON CONFLICT (graph, shard) DO UPDATE SET run = excluded.run, epoch = streamweave_shards.epoch + 1, "
+                "starts = 0, last_status = NULL",
+                [(graph, shard, run) for shard in frozenset[int]().union(*plan.places.values())],
+            )
+            if also is not None:
+                also(db)
+        return run
+
+    def want(self, run: int, wanted: Wanted) -> None:
+        """Save what shards that start later should do."""
+        self._update(run, "wanted = ?", wanted)
+
+    def publish_config(self, run: int, version: int, values: Mapping[str, Any]) -> None:
+        """Save a configuration for shards that start later, without its secrets."""
+        self._update(run, "config_version = ?, config = ?", version, json.dumps(values))
+
+    def end(self, run: int) -> None:
+        """End a run: shards that have not reported their end can commit nothing any more."""
+        self.want(run, "stop")
+        with self.store.transaction(alone=False) as db:
+            db.execute(
+                "UPDATE streamweave_shards SET epoch = epoch + 1 WHERE graph = ? AND run = ? AND last_status IS NULL",
+                (self.graph, run),
+            )
+
+    def record(self) -> ClusterRecord | None:
+        """Return what is known of the graph; None if it never ran on several shards."""
+        with self.store.reading() as db:
+            return self.record_in(db)
+
+    def commits(self) -> dict[int, int]:
+        """Return by shard the id of the checkpoint of its last commit."""
+        with self.store.reading() as db:
+            return self.commits_in(db)
+
+    def commits_in(self, db: Database) -> dict[int, int]:
+        """As `commits`, in a transaction that is under way."""
+        query = "SELECT shard, checkpoint FROM streamweave_shards WHERE graph = ? AND checkpoint IS NOT NULL ORDER BY 1"
+        return dict(db.execute(query, (self.graph,)).fetchall())
+
+    def description(self) -> Checkpoint | None:
+        """Return the last commit of the first shard, without the state of its nodes. Raises: StateError."""
+        with self.store.reading() as db:
+            first = next(iter(self.commits_in(db).items()), None)
+            return first and self.store._read_nodes(db, shard_name(self.graph, first[0]), first[1], ())
+
+    def shards(self) -> tuple[ShardRecord, ...]:
+        """Return what is known of every shard of the newest run."""
+        return self._shards("graph = ? AND run > 0 ORDER BY shard")
+
+    def states(self, run: int, node: str) -> list[EncodedState]:
+        """Return the state of a node at the last commit of each of its shards. Raises: StateError."""
+        with self.store.reading() as db:
+            record = self.record_in(db)
+            if record is None or record.run != run:
+                raise StateError(f"{self.graph}: a newer run has replaced the state of this one; ask that run instead")
+            parts = (
+                self.store._read_nodes(db, shard_name(self.graph, shard), checkpoint, [node])
+                for shard, checkpoint in self.commits_in(db).items()
+                if shard in record.layout[node]
+            )
+            return [part.nodes[node] for part in parts if node in part.nodes]  # a new node has no state yet
+
+    def waiting(self) -> dict[int, int]:
+        """Return how many items that other shards have sent wait for each shard."""
+        with self.store.reading() as db:
+            rows = db.execute(
+                "SELECT receiver, sum(items) FROM streamweave_blocks WHERE graph = ? GROUP BY receiver", (self.graph,)
+            ).fetchall()
+        return {receiver: int(items) for receiver, items in rows}
+
+    def positions(self, shard: ShardRecord) -> dict[str, int]:
+        """Return how many items each source of the graph had brought in at a shard's last commit; see `Store.read`."""
+        last = self.last_commit(shard)
+        found = {} if last is None else last.positions
+        return {name: position for name, position in found.items() if not name.endswith(RECEIVE)}
+
+    # --- One shard ---
+
+    def shard(self, number: int) -> ShardRecord | None:
+        """Return what is known of one shard."""
+        return next(iter(self._shards(_OF_SHARD, number)), None)
+
+    def last_commit(self, shard: ShardRecord) -> Checkpoint | None:
+        """Return the checkpoint of a shard's last commit. An older one would not fit the blocks. Raises: StateError."""
+        if shard.checkpoint is None:
+            return None
+        with self.store.reading() as db:
+            try:
+                return self.store.read_in(db, shard_name(self.graph, shard.shard), shard.checkpoint)
+            except StateError as error:  # an error of the database itself is no StateError yet
+                remedy = "start the run again and resume, which takes all shards back to their newest intact state"
+                raise StateError(f"{error}; {remedy}") from error
+
+    def take_over(self, before: ShardRecord, worker: str) -> ShardRecord | None:
+        """Begin a new epoch, in which older copies of a shard cannot commit. None if another worker was faster."""
+        end_stuck_commits(self.store, self.graph)
+        with self.store.transaction(alone=False) as db:
+            row = db.execute(
+                "UPDATE streamweave_shards SET epoch = epoch + 1, starts = starts + 1, worker = ?, taken_at = ? "
+                f"WHERE {_OF_EPOCH} AND last_status IS NULL RETURNING {_COLUMNS}",
+                (worker, SYSTEM_CLOCK.wall(), self.graph, before.shard, before.epoch),
+            ).fetchone()
+        return None if row is None else ShardRecord(*row)
+
+    def save_end(self, shard: int, epoch: int, status: Status) -> bool:
+        """Save the last Status of a shard, so that nobody starts it again. Return False if it was taken over."""
+        with self.store.transaction(alone=False) as db:
+            found = db.execute(
+                f"UPDATE streamweave_shards SET last_status = ? WHERE {_OF_EPOCH} RETURNING shard",
+                (status.model_dump_json(), self.graph, shard, epoch),
+            ).fetchone()
+        return found is not None
+
+    def commit(self, shard: int, epoch: int, commit: Commit) -> tuple[Info, dict[str, Reading]]:
+        """Save a shard's checkpoint and publish its blocks, both or neither; see `CommitLog`."""
+        return commit_in(self.store, self.graph, shard, epoch, commit)
+
+    def record_in(self, db: Database) -> ClusterRecord | None:
+        """As `record`, in a transaction that is under way."""
+        row = db.execute(
+            "SELECT run, shards, config_version, config, wanted, layout FROM streamweave_clusters WHERE graph = ?",
+            (self.graph,),
+        ).fetchone()
+        if row is None:
+            return None
+        run, shards, version, config, wanted, layout = row
+        return ClusterRecord(run, shards, version, config and json.loads(config), wanted, json.loads(layout))
+
+    def _shards(self, where: str, *values: object) -> tuple[ShardRecord, ...]:
+        with self.store.reading() as db:
+            rows = db.execute(f"SELECT {_COLUMNS} FROM streamweave_shards WHERE {where}", (self.graph, *values))
+            return tuple(ShardRecord(*row) for row in rows.fetchall())
+
+    def _update(self, run: int, change: str, *values: object) -> None:
+        with self.store.transaction(alone=False) as db:
+            db.execute(
+                f"UPDATE streamweave_clusters SET {change} WHERE graph = ? AND run = ?", (*values, self.graph, run)
+            )
+
+
+__all__ = ["ClusterRecord", "ShardLog", "ShardRecord", "Wanted"]

@@ -1,0 +1,212 @@
+"""DestinationSink: a sink that writes each row once, on one loop and on workers."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from copy import copy
+from os import PathLike
+from threading import get_ident
+from typing import Any, ClassVar, Self
+
+from streamweave_lab.connector_base.destination import Destination, check_methods, optional_method
+from streamweave_lab.connector_base.driver.after_commit import AfterCommit
+from streamweave_lab.connector_base.driver.at_once import AtOnce
+from streamweave_lab.connector_base.driver.common import Driver
+from streamweave_lab.connector_base.driver.handover import MOVED, Handover
+from streamweave_lab.connector_base.undoable import Undoable
+from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.node import Sink
+from streamweave_lab.graph.placement import Placement
+from streamweave_lab.state.committing import Committing
+
+
+class DestinationSink(Sink[Any], Committing):
+    """A sink that writes each row exactly once to a `Destination`. Define `destination`.
+
+    The rows are saved in the next checkpoint, and written when that is durable. The sink asks for a checkpoint when
+    rows have waited for about a second, or when many wait. In a run without a store they are written at once.
+
+    The destination is used in a thread of its own. While it is locked or away, the run waits and shows why. Rows that
+    it refuses leave by the port `error`. With `timeout=`, a write that takes more seconds fails the run: nobody knows
+    whether its rows are stored, and a resume writes those that are not.
+    """
+
+    guarantee = "effectively once"
+    choosy = True
+    _can_time_out = True
+
+    _can_undo: ClassVar[bool] = False
+    """Whether `_undoable` returns one."""
+    _checks_each_start: ClassVar[bool] = False
+    """Whether the destination's `check` is called in a resumed run too."""
+    _driver: Driver
+    _handover: Handover | None = None
+    _is_restarting = False
+
+    def destination(self) -> Destination:
+        """Return a new destination for one run. Do not connect yet: do that in its `write`."""
+        raise NotImplementedError(f"{self.kind} must define destination")
+
+    def opened(self) -> None:
+        """Make the destination. Nothing is written before all nodes of the run are open."""
+        if self._is_restarting:
+            self._driver.reopened()
+            return
+        self.holds, self._own_thread, self._handover = 0, get_ident(), None
+        self._driver = self._new_driver()
+        self.wake_at(self.clock.now())
+
+    def accepts(self, port: str) -> bool:
+        """Return whether there is room for more rows."""
+        return self._driver.has_room
+
+    def on_batch(self, port: str, batch: Batch) -> None:
+        """Take the items that can be rows, and reject the others."""
+        self._driver.take(batch)
+
+    def woken(self, now: float) -> None:
+        """Forget the rows that were written, reject those that were refused, and write the next."""
+        if self._handover is not None:
+            self._handover.reject()
+        self._driver.woken(now)
+
+    def snapshot(self) -> dict[str, Any]:
+        """Return how much was written, or the rows that are not known to be."""
+        if self._is_restarting:  # a restart keeps the driver, and needs nothing
+            return {}
+        state = self._driver.snapshot()
+        return state if self._handover is None else self._handover.added_to(state)
+
+    def make_durable(self) -> None:
+        """Wait until the rows that were written before the last snapshot are on the disk."""
+        self._driver.sync()
+
+    def committed(self, state: Any) -> None:
+        """Write the rows of a committed checkpoint. Calling this again does no harm."""
+        self._driver.committed(state)
+
+    def restore(self, state: dict[str, Any]) -> None:
+        """Continue from a checkpoint. Later rows are removed once the run has started, if they will come again."""
+        if self._is_restarting:
+            self._is_restarting = False
+        elif MOVED in state:
+            self._take_over(state)
+        else:
+            self._driver.restore(state)
+
+    def restart_from(self, kept: Any) -> Any:
+        """Keep all rows and the destination: a restart only tries again what has failed."""
+        self._is_restarting, self._stays_open = True, True
+        return self.snapshot()
+
+    def finished(self) -> None:
+        """Write the last rows."""
+        self._driver.finish()
+
+    def closed(self) -> None:
+        """Release the destination."""
+        if self._is_restarting and self._stays_open:
+            self._stays_open = False
+        else:
+            self._driver.close()
+
+    def tell(self, event: str, message: str, level: str = "info") -> None:
+        """Report an event, as every node can. The destination may call this in its thread too."""
+        if get_ident() == getattr(self, "_own_thread", get_ident()):
+            super().tell(event, message, level)
+        else:
+            self._driver.tell_later(event, message, level)
+
+    def on_epoch(self, shard: int, epoch: int) -> Self:
+        """Return this sink as it runs on a shard, where it writes rows after their checkpoint is committed."""
+        own = copy(self)
+        own._placement = Placement(shard, self._placement.shards if self._placement else frozenset(), epoch)
+        return own
+
+    def after_commit(self, state: Any) -> None:
+        """Call `committed`, the present name of this method."""
+        self.committed(state)
+
+    def _new_driver(self) -> Driver:
+        check_methods(self, destination := self.destination())
+        if self._needs_commits(has_store=self._link is not None and self._link.has_store):
+            return AfterCommit(self, destination)
+        return AtOnce(self, destination, self._undoable(destination))
+
+    def _take_over(self, state: dict[str, Any]) -> None:
+        self._handover = Handover(self, state[MOVED])
+        if self._can_undo:  # its destination must know the new mode
+            self._driver.close()
+            self._driver = self._new_driver()
+        else:
+            self._driver.follow_others()
+        if own := {name: value for name, value in state.items() if name != MOVED}:
+            self._driver.restore(own)
+
+    def _as_it_was_on(self, shard: int | None) -> Self:
+        """Return this open sink as it ran on one of several shards; with None, as it ran in one place."""
+        former = copy(self)
+        former._placement = Placement(shard or 0, frozenset(), 0)
+        return former
+
+    def _was_continued(self, writer: str) -> bool:
+        """Return whether a start that failed later has finished the work of a former writer, and made it unknown."""
+        return False
+
+    def _undoable(self, destination: Any) -> Undoable | None:
+        """Return the journal with which this sink writes to `destination` on one loop."""
+        return None
+
+    def _check_before_replacing(self) -> None:
+        """Raise FileExistsError or StateError if `mode` will refuse what a run that still works has written.
+
+        This is called in a thread, on a sink that is not open, before that run is ended.
+        """
+
+    def _place_written_to(self) -> str:
+        """Return a text that differs if this sink is given another file, table, topic or stream."""
+        places = (getattr(self, name, None) for name in ("path", "table", "topic", "stream"))
+        return repr([self.kind, *(str(place) for place in places if isinstance(place, str | PathLike))])
+
+    def _adds_rows(self) -> bool:
+        """Return whether a run that is not resumed adds its rows to those of an earlier one."""
+        return True
+
+    def _skips_rows(self) -> bool:
+        """Return whether a resume from an older checkpoint skips as many rows as were written since."""
+        return self._counts_rows() and not self._can_undo
+
+    def _counts_rows(self) -> bool:
+        """Return whether the destination skips a row whose number it has had."""
+        return True
+
+    def _cut_back(self, lengths: Mapping[str, Any]) -> None:
+        """Return to the lengths of files in a savepoint of an earlier release. This may be repeated."""
+
+    def _replaces_by(self) -> tuple[str, ...]:
+        """Return the columns by which a row replaces an earlier one."""
+        return ()
+
+    def _removes_rows(self) -> bool:
+        """Return whether a resume on one loop removes the rows from after its checkpoint."""
+        return self._can_undo and not self._replaces_by()
+
+    def _can_write_anew(self) -> bool:
+        """Return whether rows can be numbered from 0 again. A layout may have placed them by their numbers."""
+        try:
+            return optional_method(copy(self).destination(), "layout") is None
+        except user_failure():  # it may need what `opened` prepares
+            return False
+
+    def _needs_commits(self, *, has_store: bool) -> bool:
+        return self._placement is not None or (has_store and not self._can_undo)
+
+    def _is_commit_due(self) -> bool:
+        return self._driver.is_commit_due()
+
+    def _may_pass(self, error: BaseException) -> bool:
+        return self._driver.may_pass(error)
+
+
+__all__ = ["DestinationSink"]

@@ -1,0 +1,127 @@
+"""Turn items into values that files and tables can hold: named fields, and JSON."""
+
+from __future__ import annotations
+
+import json
+from base64 import b64encode
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import is_dataclass
+from datetime import datetime, timedelta
+from typing import Any
+
+from msgspec import Struct
+from pydantic import BaseModel
+from pydantic_core import to_jsonable_python
+
+from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.items.item_fields import MAPPINGS, fields_of
+from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
+from streamweave_lab.showing import show
+
+_DEEPEST = 50
+_LONGEST_REPR = 100_000
+
+
+def with_types(columns: Sequence[str] | Mapping[str, str]) -> dict[str, str]:
+    """Return the columns of a table and their SQL types, "" for those without one."""
+    return dict(columns) if isinstance(columns, Mapping) else dict.fromkeys(columns, "")
+
+
+def values_of(
+    fields: Mapping[str, Any], names: tuple[str, ...], key: tuple[str, ...], *, all_fields: bool
+) -> tuple[Any, ...]:
+    """Return the fields `names`, which are the columns of a table. With `all_fields`, the item may have no others.
+
+    Raises: ValueError if one is missing, or a column of the key is None.
+    """
+    if all_fields and len(fields) != len(names):
+        raise ValueError(f"the item has the fields {', '.join(map(str, fields))}, not {', '.join(names)}")
+    try:
+        values = tuple(to_plain(fields[name]) for name in names)
+    except KeyError as missing:
+        raise ValueError(f"the item has no field {missing.args[0]!r}") from None
+    if any(to_plain(fields[name]) is None for name in key):
+        raise ValueError(f"no key column may be None: {', '.join(key)}")
+    return values
+
+
+def to_jsonable(value: Any, *, base64: bool = False) -> Any:
+    """Return `value` as JSON can hold it: named fields as an object, an error as its repr, a time as ISO 8601 text.
+
+    Bytes become text, or with `base64` that; a pydantic model decides for its own.
+
+    Raises: ValueError if JSON cannot hold it.
+    """
+    if type(value) in PLAIN_TYPES:
+        return value
+    if isinstance(value, Failure):
+        return _described(value, (), set())
+    if _has_fields(value):
+        named = fields_of(value)
+        if PLAIN_TYPES.issuperset(map(type, named.values())) and PLAIN_TYPES.issuperset(map(type, named)):
+            return named
+        return {to_plain(name): to_jsonable(field, base64=base64) for name, field in named.items()}
+    if isinstance(value, list | tuple | set | frozenset):
+        return [to_jsonable(each, base64=base64) for each in value]
+    if isinstance(value, BaseModel):
+        return value.model_dump(mode="json")
+    if isinstance(value, BaseException):
+        return repr(value)
+    if base64 and isinstance(value, bytes | bytearray):
+        return b64encode(value).decode()
+    return _single_value(value)
+
+
+def _single_value(value: Any) -> Any:
+    if type(plain := to_plain(value)) is not type(value):
+        return to_jsonable(plain)
+    if isinstance(value, datetime | timedelta) and nanoseconds_of(value):
+        return plain.isoformat()
+    return to_jsonable_python(value)
+
+
+def _has_fields(value: Any) -> bool:
+    return isinstance(value, MAPPINGS) or hasattr(value, "_fields") or is_dataclass(value) or isinstance(value, Struct)
+
+
+def _described(value: Any, inside: tuple[int, ...], cycles: set[int]) -> Any:
+    """Return any value as strict JSON can hold it. A part that it cannot hold becomes its repr.
+
+    Members of `cycles` are written once, because the paths through values that refer to each other are too many.
+    """
+    if id(value) in inside or id(value) in cycles:
+        cycles.update(inside[inside.index(id(value)) :] if id(value) in inside else ())
+        return f"<the same {type(value).__name__} again>"
+    inside = (*inside, id(value))
+    with suppress(Exception):  # the repr below stands for whatever fails
+        if len(inside) > _DEEPEST or isinstance(value, Iterator):  # reading an iterator would use it up, or never end
+            return show(value, _LONGEST_REPR)
+        if _has_fields(value):
+            pairs = [[_key_text(name), _described(field, inside, cycles)] for name, field in fields_of(value).items()]
+            return named if len(named := dict(pairs)) == len(pairs) else pairs
+        if isinstance(value, list | tuple | set | frozenset):
+            return [_described(each, inside, cycles) for each in value]
+        _encode(plain := show(value, _LONGEST_REPR) if isinstance(value, BaseException) else to_jsonable(value))
+        return plain
+    return repr(value) if type(value) in (bytes, bytearray) else show(value, _LONGEST_REPR)
+
+
+def _key_text(key: Any) -> str:
+    if isinstance(key, str):
+        return key
+    return json.dumps(key) if type(key) in PLAIN_TYPES else show(key, _LONGEST_REPR)
+
+
+_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+_encode_with_nan = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+
+
+def to_json_line(value: Any, *, allow_nan: bool = False, base64: bool = False) -> str:
+    """Return `value` as one line of JSON. Raises: ValueError or TypeError if JSON cannot hold it."""
+    with suppress(RecursionError):  # the encoder goes as deep as the decoder does, and names a cycle as such
+        value = to_jsonable(value, base64=base64)
+    return _encode_with_nan(value) if allow_nan else _encode(value)
+
+
+__all__ = ["fields_of", "to_json_line", "to_jsonable", "values_of", "with_types"]

@@ -1,0 +1,416 @@
+"""What every run of this process can do, whether its nodes are on an event loop here or on workers."""
+
+from __future__ import annotations
+
+import asyncio
+from abc import abstractmethod
+from collections.abc import Callable, Coroutine, Generator, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from functools import wraps
+from os import PathLike
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast
+
+from streamweave_lab.config.diff import Plan, plan
+from streamweave_lab.config.history import History
+from streamweave_lab.config.model import Config
+from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine.ended_run import EndedRun, without_frames
+from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.questions.asking import Asking
+from streamweave_lab.engine.readings.read_losses import has_no_viewer, warn_of_losses
+from streamweave_lab.engine.reconfigure.changes import Changes, ConfigRequest, RunParts, request_change
+from streamweave_lab.engine.reports import Reloaded
+from streamweave_lab.errors import ConfigError, IllegalMoveError, RunFailedError
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.losses import Loss
+from streamweave_lab.tracebacks.debugger import debug
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.http.server.access import Limits
+    from streamweave_lab.http.server.server import Server
+    from streamweave_lab.ops.config.watch import Watch
+    from streamweave_lab.ops.metrics.otel import Export
+    from streamweave_lab.status.explain import Explained
+else:
+    Run = object  # type checkers ask subclasses for every verb; at run time its empty methods would hide a missing one
+
+REPLACED_SECONDS = 10.0
+"""The time that a run gets to end when a newer one of its name has been started."""
+
+P = ParamSpec("P")
+R = TypeVar("R")
+Owned = TypeVar("Owned", bound="OwnRun")
+V = TypeVar("V", bound=Callable[..., Any])
+
+
+class Awaiting:
+    """The coroutine of a verb. Its repr says what to write if `await` was forgotten."""
+
+    _has_warned = False
+
+    def __init__(self, run: str, verb: str, coroutine: Coroutine[Any, Any, Any]) -> None:
+        self._run, self._verb, self._coroutine = run, verb, coroutine
+
+    def __await__(self) -> Generator[Any, Any, Any]:
+        return self._coroutine.__await__()
+
+    def __getattr__(self, name: str) -> Any:  # for asyncio, which calls `send`, and for debuggers
+        return getattr(self._coroutine, name)
+
+    def __repr__(self) -> str:
+        return f"not started: write `await` before {self._verb}(…) of run {self._run!r}"
+
+
+Coroutine.register(Awaiting)
+
+
+def _coroutine_of(verb: Callable[..., R], /, *args: Any, **kwargs: Any) -> R:
+    """Call an async method. That runs none of its code, so a TypeError is the caller's mistake, and no bug."""
+    try:
+        return verb(*args, **kwargs)
+    except TypeError as error:
+        raise TypeError(*error.args) from None
+
+
+def awaiting(verb: V) -> V:
+    """Let a verb of a run return an Awaiting."""
+
+    @wraps(verb)
+    def asked(run: OwnRun, /, *args: Any, **kwargs: Any) -> Awaiting:
+        return Awaiting(run.name, verb.__name__, _coroutine_of(verb, run, *args, **kwargs))
+
+    return cast("V", asked)
+
+
+def on_own_loop(
+    verb: Callable[Concatenate[Owned, P], Coroutine[Any, Any, R]],
+) -> Callable[Concatenate[Owned, P], Coroutine[Any, Any, R]]:
+    """Run a verb on the run's own event loop, whichever loop awaits it."""
+
+    @awaiting
+    @wraps(verb)
+    async def carried(run: Owned, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        asked = _coroutine_of(verb, run, *args, **kwargs)
+        if run.loop is None or run.settled or run.loop is asyncio.get_running_loop():
+            return await asked
+        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(asked, run.loop))
+
+    return carried
+
+
+class OwnRun(Asking, Run):
+    """A run that this process has started. Its subclasses add the verbs that depend on where the nodes are."""
+
+    _has_warned = False
+    _has_raised = False
+    """Whether a caller has got the failure of the run as an exception."""
+    _outlives_process = False
+    """Whether its nodes continue when this process has ended."""
+
+    def __init__(
+        self,
+        graph: Graph,
+        loop: asyncio.AbstractEventLoop | None,
+        parts: RunParts,
+        changes: Changes,
+        *,
+        has_store: bool,
+    ) -> None:
+        self.name, self.graph, self.loop = graph.name, graph, loop
+        self.lifecycle, self.changes, self._parts = parts.lifecycle, changes, parts
+        self._has_store = has_store
+        self._awaited_by: list[None] = []
+        """An entry for each call that waits, and will raise the failure of the run. Any thread may change a list."""
+        self.record: EndedRun | None = None
+        """What `sw.runs()` keeps when nobody uses the run any more."""
+
+    @property
+    def config(self) -> Config | None:
+        """The configuration in force."""
+        return self._parts.config
+
+    @property
+    def events(self) -> tuple[EventStatus, ...]:
+        """The last 200 events, newest first."""
+        return self._parts.events.newest
+
+    @property
+    @abstractmethod
+    def failure(self) -> RunFailedError | None:
+        """Why the run has failed; None if it has not."""
+
+    @property
+    @abstractmethod
+    def dropped(self) -> dict[str, int]:
+        """Items dropped at the end of the run, by edge and by node."""
+
+    @property
+    def settled(self) -> bool:
+        """Whether the run has ended, with its account made. Then no verb has anything left to do."""
+        return self.lifecycle.over
+
+    if not TYPE_CHECKING:  # type checkers shall refuse `await run` too
+
+        def __await__(self) -> Any:
+            raise TypeError(
+                f"a run cannot be awaited itself: write `await run.done()` to wait until {self.name!r} has ended"
+            )
+
+    def __dir__(self) -> list[str]:
+        """List what users need, for completion, and leave out what the engine keeps here."""
+        return sorted({name for name in dir(type(self)) if not name.startswith("_")} | {"graph", "name"})
+
+    def _ipython_key_completions_(self) -> list[str]:
+        return list(self.graph.nodes)
+
+    def _repr_mimebundle_(self, **_: Any) -> Any:
+        from streamweave_lab.jupyter.display import run_bundle
+
+        return run_bundle(self)
+
+    # --- Looking at the run ---
+
+    def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
+        """Call `observer` with each event from now on, on the run's `loop`. Return a function that ends this."""
+        return self._parts.events.observe(observer)
+
+    @abstractmethod
+    def heartbeat(self) -> float:
+        """Return when the run last showed that it is alive, in seconds of the system's monotonic clock."""
+
+    def explain(self) -> Explained:
+        """Explain why the frontier does not move, what slows the run, and why it is not ready."""
+        from streamweave_lab.status.explain import explain
+
+        return explain(self.status())
+
+    def report(self, path: str | PathLike[str]) -> Path:
+        """Write the run as it is now, or as it ended, to one HTML file that needs no network. An old file is replaced.
+
+        The report has the drawing, charts, the account of every node and edge, the settings with their history,
+        failures and events. Secrets are masked, and the graph's `redact` decides what is shown of items. Charts need
+        the extra `console`; they show rates over time if a console has shown the run. This blocks until the file is
+        written, and can be called from any thread.
+
+        Returns: the path. Raises: OSError if the file cannot be written.
+        """
+        from streamweave_lab.jupyter.report.page import write_report
+
+        return write_report(self, path)
+
+    def serve(
+        self, host: str = "127.0.0.1", port: int = 0, *, token: str | None = None,
+        token_file: str | PathLike[str] | None = None, certfile: str | PathLike[str] | None = None,
+        keyfile: str | PathLike[str] | None = None, hosts: tuple[str, ...] = (), limits: Limits | None = None,
+        verify: Duration = 0.0,
+    ) -> Server:  # fmt: skip
+        """Serve probes, metrics, and with a token everything else, over HTTP from a separate thread.
+
+        With port 0 a free port is used. The token is `token`, or comes from `token_file`, STREAMWEAVE_TOKEN_FILE or
+        STREAMWEAVE_TOKEN; without any of these a random one is made if `host` is a loopback address. `certfile` and
+        `keyfile` are PEM files for TLS, `hosts` are further names under which the server is reached, and `limits` are
+        the limits for requests and connections. A configuration change is watched for `verify` seconds unless the
+        request gives a time. GET /openapi.json describes all routes.
+
+        Returns: a Server with `.url`, `.token` and `.close()`. Raises: ConfigError for a token or certificate that
+        cannot be used, and for an address that other machines can reach without a token; OSError if the port is taken.
+        """
+        from streamweave_lab.http.server.server import serve
+
+        return serve(
+            self, host=host, port=port, token=token, token_file=token_file, certfile=certfile, keyfile=keyfile,
+            hosts=hosts, limits=limits, verify=verify,
+        )  # fmt: skip
+
+    def export(
+        self, endpoint: str | None = None, *, every: Duration | None = None, headers: Mapping[str, str] | None = None,
+        ports: int | None = None,
+    ) -> Export:  # fmt: skip
+        """Push the numbers of `/metrics` to an OpenTelemetry collector, by OTLP over HTTP, until this run has ended.
+
+        `endpoint` is for example "http://collector:4318", and `every` is in seconds. What is not given comes from the
+        OTEL_* environment variables; the defaults are port 4318 of this machine and 60 seconds. If the graph has more
+        than `ports` ports (None: STREAMWEAVE_METRICS_PORTS, or 1000), the numbers of some nodes are combined. If the
+        collector does not answer, an event reports that and the run continues.
+
+        Returns: an Export with `.pushed`, `.missed`, `.problem`, `.push()` and `.close()`. Raises: ValueError for an
+        invalid address or interval; ConfigError for environment variables that cannot be followed; MissingExtraError.
+        """
+        from streamweave_lab.ops.metrics.otel import export
+
+        return export(self, endpoint, every=every, headers=headers, ports=ports)
+
+    @awaiting
+    async def done(self) -> Status:
+        """Wait until the run has ended, and return its last Status. Cancelling this does not stop the run.
+
+        Raises: RunFailedError if a node failed, or if the last checkpoint of the run was not written.
+        """
+        with self._awaited():
+            await self._until_over()
+            self.raise_failure()
+        status = self.status()
+        if has_no_viewer(self) and not self._has_warned:
+            self._has_warned = True
+            warn_of_losses(self.name, status.losses)
+        return status
+
+    @abstractmethod
+    def raise_failure(self) -> None:
+        """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""
+
+    def debug(self) -> None:
+        """After a failure, open the debugger in the failing call of your function, with its item and local variables.
+
+        That is IPython's debugger in a notebook, and else pdb. The run cannot continue from there.
+
+        Raises: StreamweaveError if the run has not failed, or not in a Python function of yours in this process.
+        """
+        debug(self.name, self.failure)
+
+    # --- The configuration ---
+
+    @property
+    def history(self) -> History:
+        """The configuration versions of this run, newest first: who asked for each, when, why, and with what result."""
+        return self.changes.history
+
+    def keep_history(self, path: str | PathLike[str]) -> None:
+        """Write every configuration version durably to the journal `path`, and continue the versions that are in it.
+
+        Call this before the first change. Versions are numbered across all processes that wrote to the journal, and
+        `rollback` can restore any of them. Secrets are never written. A damaged journal is repaired, and the event
+        config.journal_mended says how.
+
+        Raises: StateError if the file is not a journal, belongs to another graph, or cannot be written; ConfigError if
+        the run was started without a configuration.
+        """
+        from streamweave_lab.ops.config.journal import keep_history
+
+        keep_history(self, path, self._parts.reloads, self._tell)
+
+    def watch_config(self, *, verify: Duration = 5.0) -> Watch:
+        """Reload whenever the configuration file, or the file of one of its secrets, changes, until the run ends.
+
+        The file may be replaced, be a link in a mounted folder, or be missing for a while. A configuration that cannot
+        be applied is refused once, and the old one stays. Each change is watched for `verify` seconds, as in `reload`.
+
+        Returns: a Watch with `.close()`. Raises: ConfigError if the configuration was not loaded from a file;
+        MissingExtraError.
+        """
+        from streamweave_lab.ops.config.watch import watch_config
+
+        return watch_config(self, verify=verify)
+
+    def plan_reload(self) -> Plan:
+        """Return what `reload` would change now, and change nothing. Raises: ConfigError."""
+        return self.changes.with_reach(plan(self._configured(), self._configured().reread()))
+
+    @on_own_loop
+    async def plan(self) -> Plan:
+        """Async version of `plan_reload`, for remote callers. Raises: ConfigError."""
+        return self.plan_reload()
+
+    @on_own_loop
+    async def configure(
+        self, config: Config | Mapping[str, Any] | None = None, verify: Duration = 0.0, /, **changes: Any
+    ) -> Reloaded:
+        """Apply a new configuration, or some changes of the present one, at a barrier.
+
+        Changes are keywords, or a mapping of dotted names: `configure(speed=60)`, `configure({"sink.path": "b"})`. Each
+        item is processed under exactly one version. A configuration that cannot be applied is refused as a whole, and
+        the old one stays. On workers each shard has a barrier of its own; if one refuses the change, all roll back.
+
+        `verify` is as in `reload`. Pass it by position, as in `configure({"speed": 60}, 5.0)`: as a keyword it would be
+        a field of that name.
+        """
+        verify = seconds_if_duration("configure", "verify", verify)
+        await self._until_started()
+        return await self.changes.carry_out(request_change(config, changes), verify)
+
+    @on_own_loop
+    async def reload(self, verify: Duration = 0.0) -> Reloaded:
+        """Read the configuration's file and environment again, and apply all changes or none.
+
+        With `verify` the run is watched for so many seconds afterwards. The earlier version is restored if the run is
+        no longer ready, a node fails and restarts, or a node rejects a clearly larger share of its items (more than
+        twice, and at least 3 items); the report then says why. Watching ends early if the run is paused or drained, or
+        if another change is requested; if that one is watched too, both are judged together.
+
+        A paused run refuses the reload now, and makes up for it when it is resumed.
+        """
+        verify = seconds_if_duration("reload", "verify", verify)
+        await self._until_started()
+        return await self.changes.carry_out(ConfigRequest(lambda present: present.reread(), is_reload=True), verify)
+
+    @on_own_loop
+    async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:
+        """Restore the values of an earlier configuration version; without `version`, of the one before the present one.
+
+        They get a new version number, so calling this twice without `version` goes two versions back. Secrets stay as
+        they are now, and the report's `notes` name those that have changed since. The next `reload` reads the file as
+        usual. `verify` is as in `reload`.
+        """
+        verify = seconds_if_duration("rollback", "verify", verify)
+        await self._until_started()
+        return await self.changes.go_back(version, verify)
+
+    # Inside
+
+    @contextmanager
+    def _awaited(self) -> Iterator[None]:
+        """Print no failure while this block runs, because the block will raise it."""
+        self._awaited_by.append(None)
+        try:
+            yield
+        finally:
+            self._awaited_by.pop()
+
+    def _raise(self, failure: BaseException | None) -> None:
+        """Raise `failure` if there is one, without the frames of earlier callers that have got it."""
+        if failure is not None:
+            self._has_raised = True
+            raise failure.with_traceback(None) if isinstance(failure, RunFailedError) else failure
+
+    async def _until_started(self) -> None:
+        """Wait for a start that the caller of `graph.start` could not wait for."""
+
+    @abstractmethod
+    async def _until_over(self) -> None:
+        """Wait until the run has ended, in whatever way."""
+
+    @property
+    @abstractmethod
+    def _waits_for(self) -> OwnRun | None:
+        """The earlier run of its name that has to end before this one begins."""
+
+    async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:
+        """End for a newer run, and return what was dropped. By default it is suspended if it can be, or drained."""
+        if not self.settled:
+            self._parts.events.replaced_by = f"replaced by a newer run of {self.name!r}"
+        if verb == "stop":
+            return (await self.stop()).losses
+        if verb != "drain" and self._has_store and self.lifecycle.state in (State.RUNNING, State.PAUSED):
+            with suppress(IllegalMoveError):  # on another loop, it has begun to end meanwhile
+                return (await self.suspend(seconds)).losses
+        return (await self.drain(seconds)).losses
+
+    def _write_record(self, shown: Callable[[RunFailedError], str]) -> None:
+        """Note in the record how the run ended. `shown` returns the text of its error."""
+        if (record := self.record) is not None:
+            record.dropped, record.replaced_by = self.dropped, self._parts.events.replaced_by
+            if (failure := self.failure) is not None:
+                record.failure = without_frames(failure, shown(failure))
+            record.last_status = self.status()
+            record.working = None
+
+    def _tell(self, event: str, message: str, level: str = "info") -> None:
+        self._parts.events.add(event, message, level=level)
+
+    def _configured(self) -> Config:
+        if self.config is None:
+            raise ConfigError(f"run {self.name!r}", ("it was started without a configuration; pass config= to start",))
+        return self.config

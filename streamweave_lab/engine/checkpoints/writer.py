@@ -1,0 +1,221 @@
+"""Encode the checkpoints of a run, write them to its store, and count them."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.config.model import Config
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.core.snapshots.changed_keys import LoggedState
+from streamweave_lab.engine.reports import Checkpointed
+from streamweave_lab.errors import StateError, StoreHeldError, user_failure
+from streamweave_lab.showing import show, show_text
+from streamweave_lab.state.outages import is_locked_or_away
+from streamweave_lab.state.pieces import takes_pieces
+from streamweave_lab.state.savepoints import has_savepoint
+from streamweave_lab.state.store import Checkpoint, EncodedState, GraphLease, Info, Reason, Store
+
+_LOOK_EVERY = 100
+"""After how many checkpoints to look again for savepoints, which other processes can make and delete."""
+
+
+class UnkeptError(StateError):
+    """A node's snapshot cannot be encoded. The message may quote items and keys."""
+
+    def __init__(self, node: str, error: StateError) -> None:
+        self.node = node
+        super().__init__(f"{node}: {error}")
+
+
+@dataclass
+class Cut:
+    """The snapshots of all nodes at one barrier."""
+
+    graph: str
+    epoch: int
+    reason: Reason
+    snapshots: Mapping[str, NodeSnapshot]
+    config: Config | None = None
+    _encoded: Checkpoint | None = field(default=None, repr=False)
+
+    @property
+    def positions(self) -> dict[str, int]:
+        """How many items each source had brought in."""
+        return {name: each.position for name, each in self.snapshots.items() if each.position is not None}
+
+    def encoded(self) -> Checkpoint:
+        """Return them as a checkpoint. This is slow the first time. Raises: UnkeptError."""
+        if self._encoded is None:
+            nodes = {name: encode_snapshot(name, each) for name, each in self.snapshots.items()}
+            self._encoded = self.as_checkpoint(nodes)
+        return self._encoded
+
+    def as_checkpoint(self, nodes: Mapping[str, EncodedState]) -> Checkpoint:
+        """Return a checkpoint with `nodes` for the snapshots."""
+        return Checkpoint(
+            graph=self.graph,
+            epoch=self.epoch,
+            taken_at=SYSTEM_CLOCK.wall(),  # the real time, even if the run's time is virtual: people read it
+            reason=self.reason,
+            nodes=nodes,
+            positions=self.positions,
+            config=None if self.config is None else self.config.public(),
+            config_sha256=None if self.config is None else self.config.fingerprint(),
+        )
+
+    def logged(self) -> list[LoggedState]:
+        """Return the states that have only what has changed."""
+        return [each.state for each in self.snapshots.values() if isinstance(each.state, LoggedState)]
+
+
+def encode_snapshot(name: str, kept: NodeSnapshot) -> EncodedState:
+    """Return the snapshot of the node `name` as bytes. Raises: UnkeptError."""
+    whole = kept.as_whole()
+    try:
+        if isinstance(kept.state, LoggedState):
+            return kept.state.encoded(whole, kept.version)
+        return EncodedState.of(whole, kept.version, pickled=kept.pickled)
+    except StateError as error:
+        raise UnkeptError(name, error) from error
+
+
+@dataclass
+class CheckpointWriter(ABC):
+    """Counts the checkpoints of a run. A subclass writes them."""
+
+    every: float | None = None
+    """Seconds between two checkpoints. None: only on request, at a suspend and at the end."""
+    committed: int = 0
+    failed: int = 0
+    last_id: int | None = None
+    problem: str | None = None
+    """Why the last checkpoint was not written; None if it was."""
+    last_at: float | None = None
+    """Wall time of the last checkpoint that was written."""
+    positions: Mapping[str, int] = field(default_factory=dict)
+    """How many items of each source the last checkpoint contains."""
+
+    @property
+    @abstractmethod
+    def lost(self) -> bool:
+        """Whether another run has taken this one's place. Then no checkpoint can be written any more."""
+
+    @abstractmethod
+    def write(self, cut: Cut) -> Info:
+        """Write a checkpoint. Called in a worker thread. Raises: StateError, OSError."""
+
+    @property
+    def takes_pieces(self) -> bool:
+        """Whether a checkpoint may have only what has changed since the one before."""
+        return False
+
+    @property
+    def has_place(self) -> bool:
+        """Whether the run is known to have the right to write."""
+        return True
+
+    def take_place(self, graph: str) -> object:  # noqa: B027 - only a store has a lease
+        """Get that right. Called in a worker thread. Raises: StateError."""
+
+    def earlier(self, graph: str) -> Checkpoint | None:
+        """Return the checkpoint that a run which is not resumed leaves behind. Called in a worker thread."""
+        return None
+
+    def leave(self) -> None:  # noqa: B027 - only a store has a lease
+        """Release the store for other runs, when the checkpoint that is being written is done."""
+
+    def note(self, report: Checkpointed, wall: float) -> None:
+        """Count a checkpoint that was or was not written. `wall` is the wall time now."""
+        self.problem = report.problem
+        if report.committed:
+            self.committed += 1
+            self.last_id, self.last_at = report.id, wall
+        else:
+            self.failed += 1
+
+
+class StoreWriter(CheckpointWriter):
+    """Writes checkpoints to a store, through its lease."""
+
+    def __init__(self, store: Store, every: float | None) -> None:
+        super().__init__(every)
+        self.store = store
+        self._place: GraphLease | None = None
+        self._over = False
+        self.taken_at = 0.0
+        """The wall time in the last checkpoint that was written."""
+        self.last_bytes = 0
+        """The size of the last checkpoint."""
+        self.has_savepoints = True
+        """False once the store is known to have no savepoint of the graph."""
+
+    def take(self, graph: str, alive: Callable[[], bool]) -> None:
+        """Take the store's lease for this graph, before anything is read there.
+
+        If the lease cannot be written, the first checkpoint tries again and reports the problem.
+
+        Raises: StoreHeldError; StateError if the store is locked or away for now.
+        """
+        self._hold = partial(self.store.hold, graph, alive)
+        try:
+            self._place = self._place or self._hold()
+        except StateError as error:
+            if isinstance(error, StoreHeldError) or is_locked_or_away(error):
+                raise
+
+    @property
+    def lost(self) -> bool:
+        """Whether another run has the lease, or its file is gone."""
+        return self._place is not None and self._place.is_lost
+
+    @property
+    def takes_pieces(self) -> bool:
+        """Whether the store is one of this package."""
+        return takes_pieces(self.store)
+
+    def write(self, cut: Cut) -> Info:
+        """Encode and write a checkpoint; see `CheckpointWriter`."""
+        checkpoint = cut.encoded()
+        self.last_bytes = checkpoint.bytes
+        try:
+            info = self.take_place(cut.graph).write(checkpoint)
+        except (StateError, OSError):
+            raise
+        except user_failure() as error:  # an error of a user's own store: the run continues without this checkpoint
+            raise StateError(f"{show(self.store)}: {type(error).__name__}: {show_text(error)}") from error
+        self.taken_at = checkpoint.taken_at
+        if self.committed % _LOOK_EVERY == 0:
+            with suppress(Exception):  # the checkpoint is written all the same
+                self.has_savepoints = has_savepoint(self.store, cut.graph)
+        return info
+
+    def earlier(self, graph: str) -> Checkpoint | None:
+        """Return the newest checkpoint, if it can be read."""
+        try:
+            return self.store.latest(graph)
+        except user_failure():  # starting anew is the remedy for a damaged store
+            return None
+
+    def leave(self) -> None:
+        """Release the lease."""
+        self._over = True
+        if self._place is not None:
+            self._place.leave()
+
+    @property
+    def has_place(self) -> bool:
+        """Whether the run has taken the lease."""
+        return self._place is not None
+
+    def take_place(self, graph: str) -> GraphLease:
+        """Return the lease, and take it first if that has failed so far. Raises: StateError."""
+        if self._place is None:
+            if self._over:
+                raise StateError(f"{graph}: the run ended before it could lock its store")
+            self._place = self._hold()
+        return self._place

@@ -1,0 +1,4 @@
+"""Event times, watermarks and late items.
+
+Read `watermarks.py` first.
+"""

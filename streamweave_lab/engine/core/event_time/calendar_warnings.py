@@ -1,0 +1,186 @@
+"""Warn of windows that do not begin where the user of a source's times expects: at local midnight, or on Monday.
+
+The source is watched and not the window, because only the items of the source are sure to show their zone.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta, tzinfo
+from math import inf
+from typing import Any, NamedTuple
+
+from streamweave_lab.graph.fields.times import changing_zone_of, named_time_of
+from streamweave_lab.graph.items.event_time import from_iso
+from streamweave_lab.graph.items.item_fields import fields_or_none
+from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.port import Edge
+from streamweave_lab.graph.source import Source
+from streamweave_lab.operators.values.exact_time import DAY
+from streamweave_lab.operators.windows.calendar import WEEK, Calendar
+from streamweave_lab.operators.windows.late_rule import late_rule_of
+from streamweave_lab.operators.windows.sizes import ZONE_GRAIN, Sliding, Tumbling
+
+_HOUR = 3600
+_SEASON = 30 * DAY
+"""Seconds of event time for which an offset is taken to last. That of a text changes with the season."""
+
+
+class _Windows(NamedTuple):
+    """A node with windows for which the user has chosen no offset."""
+
+    name: str
+    size: Tumbling | Sliding
+    starts: Tumbling
+    """The intervals from the start of one window to that of the next."""
+    zone_before: tzinfo | None
+    """The zone of earlier windows, whose results these get."""
+
+
+class CalendarDoubts:
+    """The doubts about the windows after one source. It is false once none are left."""
+
+    def __init__(self, source: Source[Any], edges: Sequence[Edge]) -> None:
+        found = list(_windows_after(source.name, edges))
+        self._from_thursday = [each for each in found if _begins_on_thursday(each)]
+        self._in_utc = [each for each in found if _depends_on_zone(each)]
+        named = named_time_of(source.time)
+        self._zone = changing_zone_of(source.time) if named is None else named.zone
+        self._asks_items = self._zone is None
+        self._asked_at = inf
+
+    def __bool__(self) -> bool:
+        return bool(self._from_thursday or self._in_utc)
+
+    def warnings(self, items: Sequence[Any], times: Sequence[float]) -> Iterator[tuple[str, str, str]]:
+        """Yield node, event and message for each doubt that these items confirm, and then drop that doubt."""
+        while self._from_thursday:
+            windows = self._from_thursday.pop(0)
+            yield windows.name, "data.week_start", _about_thursday(windows)
+        if self._in_utc and self._asks_items and abs(times[0] - self._asked_at) > _SEASON:
+            self._asked_at, self._zone = times[0], _zone_in(items[0], times[0])
+        for windows in self._in_utc.copy():
+            zone = windows.zone_before or self._zone
+            if zone is not None and (offset := _offset_that_matters(windows.starts, zone, times)):
+                self._in_utc.remove(windows)
+                yield windows.name, "data.window_zone", _about_zone(windows, zone, offset)
+
+
+def _windows_after(source: str, edges: Sequence[Edge]) -> Iterator[_Windows]:
+    zones: dict[str, tzinfo | None] = {source: None}
+    waiting = [source]
+    while waiting:
+        sender = waiting.pop()
+        for node in (edge.target.node for edge in edges if edge.source.node.name == sender):
+            if node.name in zones:
+                continue
+            size = _size_of(node)
+            zones[node.name] = _zone_of(size) or zones[sender]
+            waiting.append(node.name)
+            if size is not None and not size.has_chosen_offset:
+                starts = Tumbling(seconds=size.every) if isinstance(size, Sliding) else size
+                yield _Windows(node.name, size, starts, zones[sender])
+
+
+def _size_of(node: Node) -> Tumbling | Sliding | None:
+    """Return the size of a Window or a WindowJoin. Other nodes have intervals too, but their results show none."""
+    rule = late_rule_of(node) if node.cut_short_at_end else None
+    return rule.size if rule is not None and isinstance(rule.size, Tumbling | Sliding) else None
+
+
+def _zone_of(size: Tumbling | Sliding | None) -> tzinfo | None:
+    if not isinstance(size, Tumbling) or size.zone is None:
+        return None
+    from streamweave_lab.graph.checks.zones import (
+        find_zone,  # few programs need zoneinfo, whose import takes milliseconds
+    )
+
+    return find_zone(size.zone)
+
+
+def _begins_on_thursday(windows: _Windows) -> bool:
+    return not isinstance(windows.size, Calendar) and windows.starts.seconds % WEEK == 0
+
+
+def _depends_on_zone(windows: _Windows) -> bool:
+    """Return whether windows lack a zone, keep step with the days, and are long enough for a zone to move them."""
+    step = windows.starts.seconds
+    keeps_step = step % DAY == 0 or DAY % step == 0
+    return windows.starts.zone is None and keeps_step and ZONE_GRAIN % step != 0
+
+
+def _zone_in(item: Any, time: float) -> tzinfo | None:
+    """Return the zone of the value in an item that stands for its event time; None if there is no such value.
+
+    The function `time=` is not asked, because it may count on being called once for each item.
+    """
+    fields = fields_or_none(item)
+    values = item if isinstance(item, tuple | list) else [item]
+    for value in values if fields is None else fields.values():
+        with suppress(ValueError, OverflowError):
+            moment = from_iso(value) if isinstance(value, str) else value
+            if isinstance(moment, datetime) and moment.tzinfo and abs(moment.timestamp() - time) < 1:
+                return moment.tzinfo
+    return None
+
+
+def _offset_that_matters(starts: Tumbling, zone: tzinfo, times: Sequence[float]) -> float:
+    """Return how far the zone is ahead of UTC at a time whose window it would change; 0 if it changes none."""
+    with suppress(ValueError, OverflowError, OSError):  # a time that no datetime can hold
+        is_in_step = all(_offset(zone, time) % starts.seconds == 0 for time in (times[0], times[-1]))
+        if is_in_step and (zone is UTC or starts.seconds <= _HOUR or abs(times[-1] - times[0]) < _SEASON):
+            return 0
+        ordered, index = _in_order(times), 0
+        while index < len(ordered):
+            first = float(ordered[index])
+            start, end = starts.bounds(first)
+            index = max(index + 1, bisect_left(ordered, end, index))
+            for time in (first, float(ordered[index - 1])):
+                offset = _offset(zone, time)
+                if offset % starts.seconds and not start <= time + offset < end:
+                    return offset
+    return 0
+
+
+def _in_order(times: Any) -> Sequence[float]:
+    if isinstance(times, list):
+        return sorted(times)
+    ordered = times.seconds.copy()
+    ordered.sort()
+    return ordered  # type: ignore[no-any-return]  # an array, but this module does not import NumPy
+
+
+def _offset(zone: tzinfo, time: float) -> float:
+    return (datetime.fromtimestamp(time, UTC).astimezone(zone).utcoffset() or timedelta()).total_seconds()
+
+
+def _about_thursday(windows: _Windows) -> str:
+    remedy = 'offset="4d"'
+    if isinstance(windows.size, Tumbling) and windows.size.seconds == WEEK:
+        remedy = f"the size {_calendar('week', windows.size.zone)}"
+    return (
+        f"{windows.name}: its windows begin on Thursday, as 1970 did. For Monday, use {remedy}; to keep Thursday, give "
+        f"its size offset=0"
+    )
+
+
+def _about_zone(windows: _Windows, zone: tzinfo, offset: float) -> str:
+    size, name = windows.size, getattr(zone, "key", None) or getattr(zone, "zone", None)  # zoneinfo, or pytz
+    if isinstance(size, Sliding):
+        minutes = -offset % size.every / 60
+        remedy = f'give its size offset="{minutes:g}min", which ignores clock changes; to keep UTC, offset=0'
+    elif not isinstance(size, Calendar) and size.seconds == DAY and name:
+        remedy = f'use the size {_calendar("day", name)}; to keep UTC, give it zone="UTC"'
+    else:
+        given = f'zone="{name}"' if name else 'a zone such as zone="Europe/Berlin"'
+        remedy = f'give its size {given}; to keep UTC, zone="UTC"'
+    return (
+        f"{windows.name}: its windows follow UTC, but its items have the time zone {name or zone}, in which some "
+        f"belong to another window. For local windows, {remedy}"
+    )
+
+
+def _calendar(unit: str, zone: object) -> str:
+    return f'sw.Calendar("{unit}", zone="{zone}")' if zone else f'sw.Calendar("{unit}")'

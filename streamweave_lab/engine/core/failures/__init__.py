@@ -1,0 +1,4 @@
+"""Restart failed nodes, and clean up after them.
+
+Read `restarts.py` first.
+"""

@@ -1,0 +1,130 @@
+"""Keep `sys.exit()` and interrupts in the tasks of nodes, and in those that they start, as with `asyncio.gather`.
+
+asyncio lets the SystemExit or KeyboardInterrupt of any task out of the event loop. That would end the process, or a
+notebook's kernel. Here an exit is an error of the node's function, and in a kernel an interrupt fails the run.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine, Generator
+from contextvars import ContextVar, copy_context
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.engine.core.failures.interrupts import Guard, lets_interrupts_in
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.interfaces import Turns
+
+_GUARD: ContextVar[Guard | None] = ContextVar("guard", default=None)
+_IS_CONTAINED: ContextVar[bool] = ContextVar("is_contained", default=False)
+_ADOPT: ContextVar[Callable[[asyncio.Task[Any]], None] | None] = ContextVar("adopt", default=None)
+
+
+def start_task(core: Turns, node: str, coroutine: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
+    """Start a task of a node. In a kernel, an interrupt ends it and the tasks that it starts if they block the loop."""
+    loop = asyncio.get_running_loop()
+    if not lets_interrupts_in():
+        return loop.create_task(coroutine, name=name)
+    guard, context = Guard(core, node), copy_context()
+    context.run(_GUARD.set, guard)
+    return loop.create_task(_Guarded(coroutine, guard), name=name, context=context)
+
+
+def contain_exits() -> None:
+    """Turn SystemExit into RuntimeError in every task that is started from now on in this context."""
+    _IS_CONTAINED.set(True)
+    loop = asyncio.get_running_loop()
+    earlier = loop.get_task_factory()
+    if not isinstance(earlier, _Factory):
+        loop.set_task_factory(_Factory(earlier))
+
+
+def adopt_closing_generators(adopt: Callable[[asyncio.Task[Any]], None]) -> None:
+    """After `contain_exits`: give `adopt` each task in which asyncio closes a generator that this context has left."""
+    _ADOPT.set(adopt)
+
+
+def is_loop_ending() -> bool:
+    """Return whether `asyncio.run` is closing the running loop. Only then has every task been cancelled."""
+    try:
+        return all(task.cancelling() for task in asyncio.all_tasks())
+    except RuntimeError:  # no loop is running
+        return False
+
+
+class _Factory:
+    """Creates the tasks of a loop as before, except those of nodes, which are contained."""
+
+    def __init__(self, earlier: Any) -> None:
+        self._earlier = earlier
+
+    def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
+        adopt = _ADOPT.get() if type(coroutine).__name__ == "async_generator_athrow" else None
+        if _IS_CONTAINED.get() and asyncio.iscoroutine(coroutine) and not isinstance(coroutine, _Guarded):
+            guard = _GUARD.get() if lets_interrupts_in() else None
+            coroutine = _Contained(coroutine) if guard is None else _Guarded(coroutine, guard)
+        if self._earlier is not None:
+            task = self._earlier(loop, coroutine, **options)
+        else:
+            task = asyncio.Task(coroutine, loop=loop, **options)
+        if adopt is not None:
+            adopt(task)
+        return task
+
+
+class _Contained(Coroutine[Any, Any, Any]):
+    """A coroutine that raises RuntimeError where the coroutine within it raises SystemExit."""
+
+    def __init__(self, inner: Coroutine[Any, Any, Any]) -> None:
+        self._inner = inner
+
+    def send(self, value: Any) -> Any:
+        """Continue with `value`."""
+        try:
+            return self._inner.send(value)
+        except SystemExit as error:
+            raise _said(error) from error
+
+    def throw(self, *error: Any) -> Any:
+        """Raise an error at the point where the coroutine waits."""
+        try:
+            return self._inner.throw(*error)
+        except SystemExit as left:
+            raise _said(left) from left
+
+    def close(self) -> None:
+        """Close the coroutine."""
+        self._inner.close()
+
+    def __await__(self) -> Generator[Any, Any, Any]:
+        return self._inner.__await__()
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._inner, name)  # such as its name and its frame, which asyncio shows
+
+
+class _Guarded(_Contained):
+    """A contained coroutine whose steps a Guard calls. After an interrupt it counts as cancelled."""
+
+    def __init__(self, inner: Coroutine[Any, Any, Any], guard: Guard) -> None:
+        super().__init__(inner)
+        self._guard = guard
+
+    def send(self, value: Any) -> Any:
+        """Continue with `value`."""
+        return self._step(super().send, value)
+
+    def throw(self, *error: Any) -> Any:
+        """Raise an error at the point where the coroutine waits."""
+        return self._step(super().throw, *error)
+
+    def _step(self, go_on: Callable[..., Any], *args: Any) -> Any:
+        awaited = self._guard.call(go_on, *args)
+        if awaited is Guard.INTERRUPTED:
+            raise asyncio.CancelledError
+        return awaited
+
+
+def _said(error: SystemExit) -> RuntimeError:
+    return RuntimeError(f"a task called sys.exit({'' if error.code is None else repr(error.code)})")

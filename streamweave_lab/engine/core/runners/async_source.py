@@ -1,0 +1,182 @@
+"""A source in a run whose items are awaited."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from typing import Any
+
+from streamweave_lab.actor import clear_actor
+from streamweave_lab.engine.core.channel import Channel
+from streamweave_lab.engine.core.failures.clean_ups import current_task
+from streamweave_lab.engine.core.failures.contained_exits import is_loop_ending, start_task
+from streamweave_lab.engine.core.interfaces import IDLE, NodeSnapshot, Turns
+from streamweave_lab.engine.core.runners.node import NodeFailed
+from streamweave_lab.engine.core.runners.source import SourceRunner
+from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.batch import Barrier
+from streamweave_lab.graph.source import AsyncSource, Source
+from streamweave_lab.showing import show
+
+_LONGEST_LEAD = 0.5
+"""Seconds. A stream that takes longer for its items is probably waiting for them."""
+
+
+class AsyncSourceRunner(SourceRunner):
+    """Runs a source whose items are awaited by a task. The task waits while the outputs have no room."""
+
+    source: AsyncSource[Any]
+
+    def __init__(self, core: Turns, index: int, node: Source[Any]) -> None:
+        super().__init__(core, index, node)
+        self.task: asyncio.Task[None] | None = None
+        """None once it was told to end."""
+        self.is_flowing = False
+        self._in_hand: list[Any] = []
+        self._asked: asyncio.Future[None] | None = None
+        """The task waits for this until its items have been sent."""
+
+    def has_input(self) -> bool:
+        """Return whether the task has items to send."""
+        return bool(self._in_hand)
+
+    def opened(self) -> None:
+        """Start the task."""
+        super().opened()
+        self._start()
+
+    def step(self) -> int:
+        """Send the items that the task has ready."""
+        for channel in self.out_channels:
+            if channel.waiting:
+                return super().step()
+        return super().step() if self.finished else self._send_in_hand()
+
+    def inject(self, barrier: Barrier) -> None:
+        """Send a barrier after the items that were already brought in. The last barrier ends the task."""
+        if not self.finished:
+            self._send_in_hand()
+        super().inject(barrier)
+        if barrier.last:
+            self.rest()
+
+    def cancel(self) -> None:
+        """End the task and cancel all timers."""
+        self.rest()
+        super().cancel()
+
+    def rest(self) -> None:
+        """End the task. Items that it had ready are still sent."""
+        task, self.task = self.task, None
+        if task is not None:
+            self.core.clean_ups.end(self.node.name, [task])
+
+    def begin_again(self, kept: NodeSnapshot | None) -> None:
+        """Open the source again where it was, with a new task."""
+        self._send_in_hand()
+        super().begin_again(kept)
+        self._start()
+
+    def _start(self) -> None:
+        self.task = start_task(self.core, self.node.name, self._bring(), f"source {self.node.name}")
+
+    def _send_in_hand(self) -> int:
+        items, self._in_hand = self._in_hand, []
+        self.deliver(items)
+        self._ask_for_more()
+        return len(items)
+
+    def _hold(self, edge: Channel | None) -> None:
+        """Begin or cease to wait for credit. The task waits too, also if a barrier took its items."""
+        super()._hold(edge)
+        if not self._in_hand and not self.finished:
+            self._ask_for_more()
+
+    def _ask_for_more(self) -> None:
+        if self._asked is not None and not self._asked.done() and not self.held_by:
+            self._asked.set_result(None)
+            self.is_flowing = False
+
+    def send_some(self, limit: int) -> int:
+        """Send at most `limit` of the items that are ready. The task waits until the rest has been sent too."""
+        items, rest = self._in_hand[:limit], self._in_hand[limit:]
+        if not rest:
+            return self._send_in_hand()
+        self._in_hand = rest
+        self.deliver(items)
+        return len(items)
+
+    def _send_at_once(self) -> bool:
+        """Send without waiting for the event loop's next turn if the run is idle. Return whether that was possible."""
+        core = self.core
+        if core.runnable or core.paused or core.halted or core.watched or core.host.occupied:
+            return False
+        if self.activity is not IDLE or self.held_by:
+            return False
+        for channel in self.out_channels:
+            if channel.queued + len(self._in_hand) > channel.capacity:  # only a turn sends what did not fit
+                return False
+        items, self._in_hand = self._in_hand, []
+        self.deliver(items)
+        core.run_downstream_now(self)
+        core.host.run_now()
+        return True
+
+    async def _bring(self) -> None:
+        clear_actor()  # else everything the task does would count as asked for by the author of the restart
+        self.core.clean_ups.begin_task(self.node.name)
+        try:
+            await self._bring_all(self.source.stream())
+            if self._is_over():
+                return
+            self.core.report("source.ended", f"{self.node.name} has no more items", node=self.node.name)
+            self.inject(self.core.end_of_input())
+            self.core.mark_changed(self.bit)
+        except NodeFailed as failed:
+            self.core.fail(failed.failure.node, failed.failure.error, failed.failure.item)
+        except asyncio.CancelledError as error:
+            if not self._is_over():
+                self.core.fail_cancelled(self.node.name, error, loop_is_closing=is_loop_ending())
+            raise
+        except BaseException as error:  # the run fails, and reports the error
+            interrupted = isinstance(error, KeyboardInterrupt)
+            if not interrupted and self._is_over():
+                if not isinstance(error, GeneratorExit):  # else the loop has ended, and this coroutine is being closed
+                    self.core.clean_ups.failed(self.node.name, error)
+                return
+            if not interrupted and self.core.restarts.tolerate(self, error):
+                self.core.restarts.begin_again()
+                return
+            self.core.fail(self.node.name, error)
+            if interrupted:  # SystemExit would end the loop, and with it the kernel
+                raise
+
+    def _is_over(self) -> bool:
+        """Return whether the task that calls this has been replaced or cancelled."""
+        return self.task is not current_task()
+
+    async def _bring_all(self, stream: AsyncIterator[list[Any]]) -> None:
+        try:
+            async for items in stream:
+                if not isinstance(items, list):
+                    raise TypeError(f"{self.node.kind}.stream must yield lists of items, not {show(items)}")
+                if items:
+                    self._in_hand = items[:]  # the source may fill its list again
+                    self.is_flowing = True
+                    self.waited = min(self.core.clock.now() - self.quiet_since, _LONGEST_LEAD)
+                    if self._send_at_once() and not self.held_by:
+                        self.is_flowing = False
+                    elif not self._is_over():
+                        self._asked = asyncio.get_running_loop().create_future()
+                        self.core.mark_changed(self.bit)
+                        await self._asked
+                    if self._is_over():  # sending the items may have ended this task
+                        return
+        finally:
+            close = getattr(stream, "aclose", None)
+            if close is not None:
+                try:
+                    await close()
+                except user_failure() as error:  # it has ended, or its first failure is known
+                    if not isinstance(error, asyncio.CancelledError | GeneratorExit):  # else it was cut off
+                        self.core.clean_ups.failed(self.node.name, error)

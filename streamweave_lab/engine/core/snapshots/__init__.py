@@ -1,0 +1,4 @@
+"""Capture and restore the state of one node.
+
+Read `capture.py` first.
+"""

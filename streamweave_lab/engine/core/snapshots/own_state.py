@@ -1,0 +1,143 @@
+"""The state that a user's node keeps in its attributes: no run inherits it, and no resume loses it in silence."""
+
+from __future__ import annotations
+
+from copy import copy, deepcopy
+from dataclasses import dataclass
+from numbers import Number
+from random import Random
+from sys import getrefcount
+from typing import Any, TypeVar
+
+from streamweave_lab.graph.code.changed_attributes import changed_attributes
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.items.copying import CONTAINER_TYPES
+from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.own_names import users_hook
+from streamweave_lab.graph.source import Source
+
+N = TypeVar("N", bound=Node)
+
+_PACKAGE = __name__.partition(".")[0] + "."
+_FIRST_VALUES = "_streamweave_first_values"
+_OF_THE_ENGINE = frozenset(("position", "holds", "backlog", "total", "detected_format"))
+
+
+# --- What `__init__` has made. A run works on a shallow copy of a node, which shares these values with the drawing. ---
+
+
+@dataclass
+class _FirstValue:
+    untouched: Any
+    """A copy from before the first run."""
+    in_use: Any
+    """The object that the drawn node and its newest run have."""
+
+
+def note_first_values(drawn: Node) -> list[str]:
+    """Copy what a node has made for itself and will change, before a run does. Call this before the node is copied.
+
+    Returns: the attributes that an earlier run has had. What the program refers to elsewhere, such as a list that it
+    has passed in, is shared on purpose and does not count.
+    """
+    if type(drawn).__module__.startswith(_PACKAGE):
+        return []
+    own = vars(drawn)
+    before: dict[str, _FirstValue] = own.get(_FIRST_VALUES, {})
+    noted = {name: first for name, first in before.items() if own.get(name) is first.in_use}
+    used_before = list(noted)
+    for name in own.keys() - noted.keys():
+        if _will_change(drawn, name) and _references(own, name) <= _ONLY_THE_NODE:
+            try:
+                noted[name] = _FirstValue(deepcopy(own[name]), own[name])
+            except Exception:  # noqa: S112 - a lock or a connection cannot be copied, so the runs share it
+                continue
+    if noted or before:
+        own[_FIRST_VALUES] = noted
+    return used_before
+
+
+def renew(drawn: Node, node: Node, names: list[str]) -> None:
+    """Give the `node` of a run these attributes as `__init__` had made them. The drawn node shows them too."""
+    for name in names:
+        first = vars(drawn)[_FIRST_VALUES][name]
+        first.in_use = vars(drawn)[name] = vars(node)[name] = deepcopy(first.untouched)
+
+
+def renew_for_shards(graph: Graph) -> None:
+    """Renew the drawn nodes themselves, because shards are made from them."""
+    for drawn in graph:
+        renew(drawn, drawn, note_first_values(drawn))
+
+
+def throwaway_copy(drawn: N) -> N:
+    """Return a copy of a node that can work without changing what `__init__` has made for the real runs."""
+    node = copy(drawn)
+    noted = vars(drawn).get(_FIRST_VALUES, {})
+    for name, value in vars(drawn).items():
+        if name in noted:
+            vars(node)[name] = deepcopy(noted[name].untouched)
+        elif type(value) in CONTAINER_TYPES and _will_change(drawn, name):
+            vars(node)[name] = copy(value)
+    return node
+
+
+def _references(attributes: dict[str, Any], name: str) -> int:
+    return getrefcount(attributes[name])
+
+
+_ONLY_THE_NODE = _references({"new": []}, "new")
+
+
+def _will_change(node: Node, name: str) -> bool:
+    value, changed = vars(node)[name], changed_attributes(type(node))
+    if type(value) in CONTAINER_TYPES:
+        return name in changed.by_any_method and name not in Node._internal_attributes
+    return name in changed.used and _changes_itself(value, node)
+
+
+def _changes_itself(value: object, node: Node) -> bool:
+    """Return whether `value` is a random generator, or a helper from the node's own module that keeps state."""
+    kind = type(value)
+    if kind is Random:
+        return True
+    return kind.__module__ == type(node).__module__ and bool(changed_attributes(kind).by_any_method)
+
+
+# --- What no snapshot has ---
+
+
+def unsaved_attributes(drawn: Node, node: Node) -> list[str]:
+    """Return the attributes in which the `node` of a run has gathered something that its snapshot leaves out."""
+    hooks = ("snapshot", "seek") if isinstance(node, Source) else ("snapshot",)
+    if type(node).__module__.startswith(_PACKAGE) or users_hook(node, hooks) is not None:
+        return []
+    changed, noted = changed_attributes(type(node)), vars(drawn).get(_FIRST_VALUES, {})
+    found = []
+    for name, value in vars(node).items():
+        is_shared = name in vars(drawn) and vars(drawn)[name] is value and name not in noted
+        if is_shared or name in Node._internal_attributes or (name in _OF_THE_ENGINE and hasattr(type(node), name)):
+            continue
+        if (name in changed.by_items and _has_data(value)) or (name in changed.used and _changes_itself(value, node)):
+            found.append(name)
+    return found
+
+
+def _has_data(value: Any) -> bool:
+    """Return whether a value is data, and neither empty nor something like a file or a connection."""
+    if type(value) in CONTAINER_TYPES or isinstance(value, str | bytes | tuple | frozenset):
+        return len(value) > 0
+    if isinstance(value, Number):
+        return bool(value)
+    return value is not None and not hasattr(value, "close") and not callable(value)
+
+
+def lost_state_warning(node: Node, unsaved: list[str], still_shared: list[str]) -> str:
+    """Return a sentence if a resumed node has forgotten attributes that were `unsaved`; otherwise ""."""
+    lost = [name for name in unsaved if name not in still_shared]
+    if not lost:
+        return ""
+    return (
+        f"{node.name} has forgotten {', '.join(f'self.{name}' for name in lost)}, because {node.kind} had no "
+        f"snapshot(); define snapshot() and restore(state), or a snapshot() that returns None if it may forget"
+    )

@@ -1,0 +1,4 @@
+"""The events of a run, and its record.
+
+Read `event_log.py` first.
+"""

@@ -1,0 +1,46 @@
+"""The record of `run_to_end()`, whose run has virtual time but whose process lives and dies in real time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from concurrent.futures import Future, wait
+from typing import Any
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.events.recording import Recording
+from streamweave_lab.recording.writer import LAST_SECONDS
+from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.run_end import RunEnd
+
+
+class VirtualRecording(Recording):
+    """Records real times, and waits by blocking: a wait on the run's loop would let its virtual time jump."""
+
+    def __init__(self, run: Any, status: Callable[[Any], Status]) -> None:
+        super().__init__(run, status)
+        self._started_at = SYSTEM_CLOCK.wall()
+
+    def end(self) -> None:
+        """Record how the run ended, and wait briefly until that is written."""
+        super().end()
+        if self._writer is not None and not self._is_slow:
+            wait([self._writer.done], LAST_SECONDS)
+            self._is_slow = True
+
+    def _hear(self, event: EventStatus) -> None:
+        super()._hear(event.model_copy(update={"at": SYSTEM_CLOCK.wall()}))
+
+    def _mentions(self, before: RunEnd) -> bool:
+        return before.is_bad  # its real times would make each Status differ from that of the run before
+
+    async def _wait_for(self, future: Future[None], seconds: float) -> None:
+        wait([future], seconds)
+
+    def _look(self) -> Status | None:
+        if (status := super()._look()) is None:
+            return None
+        now, began = SYSTEM_CLOCK.wall(), self._started_at
+        ended_at = None if status.ended_at is None else now
+        return status.model_copy(
+            update={"taken_at": now, "started_at": began, "ended_at": ended_at, "uptime": now - began}
+        )

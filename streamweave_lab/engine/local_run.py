@@ -1,0 +1,351 @@
+"""A run in this process, and everything that can be asked of it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from functools import partial
+from typing import TYPE_CHECKING, Any, cast
+
+from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine.base_run import REPLACED_SECONDS, OwnRun, on_own_loop
+from streamweave_lab.engine.behind_hangs import checkpoint_unless_hanging
+from streamweave_lab.engine.checkpoints.savepoint import save
+from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
+from streamweave_lab.engine.checkpoints.writer import CheckpointWriter
+from streamweave_lab.engine.drain import Drain, Suspend
+from streamweave_lab.engine.execution import Execution
+from streamweave_lab.engine.former_names import former_attribute
+from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.protocol import Verb, check_verb
+from streamweave_lab.engine.questions.tap import Tapped, tap
+from streamweave_lab.engine.readings.build_status import build_status
+from streamweave_lab.engine.readings.read_losses import read_losses
+from streamweave_lab.engine.reconfigure.changes import Changes
+from streamweave_lab.engine.reconfigure.target import BarrierTarget
+from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
+from streamweave_lab.engine.step import Pause, Stepped, Stepper
+from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError
+from streamweave_lab.graph.drawing.shape import size_text
+from streamweave_lab.operators.values.tabular import from_run
+from streamweave_lab.state.committing import Committing
+from streamweave_lab.status.diagnosis.trouble import trouble_of
+from streamweave_lab.status.document import Status
+from streamweave_lab.status.losses import Loss
+
+if TYPE_CHECKING:
+    from streamweave_lab.operators.sinks import Collect
+    from streamweave_lab.state.savepoints import Savepoint
+    from streamweave_lab.state.store import Reason
+
+
+class LocalRun(OwnRun):
+    """One execution of a graph, in this process. `graph.start()` and `graph.run_to_end()` return it.
+
+    `run["name"]` is the node as it is in this run: a Collect has its `.items` there. `run.status()` describes the run
+    in one document. Methods that act are coroutines, and return a frozen report.
+    """
+
+    def __init__(self, execution: Execution, checkpoints: CheckpointWriter | None) -> None:
+        self._target = BarrierTarget(execution)
+        changes = Changes(execution.graph, execution, self._target, execution.core.clock)
+        super().__init__(execution.graph, execution.loop, execution, changes, has_store=checkpoints is not None)
+        self.execution, self.core = execution, execution.core
+        self.stepper = Stepper()
+        self.checkpoints = execution.checkpoints = checkpoints
+        self.checkpointer: CheckpointScheduler | None = None
+        self._scheduler: CheckpointScheduler | None = None
+        if checkpoints is not None or any(isinstance(node, Committing) for node in self.graph):
+            self._scheduler = execution.checkpointer = CheckpointScheduler(execution, checkpoints)
+            self.checkpointer = None if checkpoints is None else self._scheduler
+        self._drain: Drain | None = None
+        self._suspend: Suspend | None = None
+        self.replacing: asyncio.Task[None] | None = None
+        """Waits until the run that this one replaces has ended."""
+        execution.on_end(self._leave)
+
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name: str) -> Any:
+            """Return attributes that had another name in the first version."""
+            if "execution" not in vars(self):  # the object is being made or copied
+                raise AttributeError(name)
+            if name in ("scheduler", "spread"):
+                raise AttributeError(f"run {self.name!r} is on one event loop; only a run on workers has {name!r}")
+            return former_attribute(self.execution, name)
+
+    @property
+    def failure(self) -> RunFailedError | None:
+        """Why the run has failed; None if it has not."""
+        return self.execution.failure
+
+    @property
+    def dropped(self) -> dict[str, int]:
+        """Items dropped at the end of the run, by edge and by node."""
+        return self.execution.dropped
+
+    def on_end(self, callback: Callable[[], object]) -> None:
+        """Call `callback` once when the run has ended, or now if it already has. From any thread."""
+        self.execution.on_end(callback)
+
+    def __repr__(self) -> str:
+        return f"<Run of {self.name!r}: {size_text(self.graph.nodes, self.graph.edges)}>"
+
+    def __getitem__(self, name: str) -> Any:
+        """Return the node `name` as it is in this run."""
+        state = self.core.by_name.get(name)
+        if state is None:
+            raise KeyError(f"run {self.name!r} has no node {name!r}; it has {', '.join(self.graph.nodes)}")
+        trouble = partial(trouble_of, self, lambda run: read_losses(run.core))
+        # Editors complete from this annotation, so it names the commonest result. Type checkers get Any.
+        node: Collect[Any] = from_run(cast("Any", state.node), self, self.execution.secrets, trouble)
+        return node
+
+    # --- Looking at the run ---
+
+    def status(self) -> Status:
+        """Return the run as it is now, as a frozen document that can be written as JSON. Cheap, and from any thread."""
+        return build_status(self.execution)
+
+    def heartbeat(self) -> float:
+        """Return when the run's event loop last answered, in seconds of the system's monotonic clock."""
+        return self.core.clock.now() if self.execution.monitor is None else self.execution.monitor.beat_at
+
+    # --- Acting on the run ---
+
+    @on_own_loop
+    async def started(self) -> None:
+        """Wait until the run has begun, which takes time if it replaces another. Raises: RunFailedError."""
+        with self._awaited():
+            while self.replacing is not None and not self.replacing.done() and not self.settled:
+                await asyncio.wait([self.replacing])
+            self._raise(self.failure)
+
+    @on_own_loop
+    async def drain(self, timeout: Duration = 30.0) -> Drained:
+        """Take in nothing new, finish everything in flight, close windows, flush sinks, and stop.
+
+        After `timeout` seconds the run is stopped by force. The report says what was dropped on which edge, and which
+        nodes held items. This works in any state. A second call waits for the same drain. A call during a suspend waits
+        for the suspend, which cannot be called off; `complete` is then False if nodes hold items.
+
+        As with every end, the tasks of async nodes are cancelled once, and this waits up to 5 s more for what they
+        await in a `finally` or `__aexit__`. The event node.close_failed reports a clean-up that fails or is cut off.
+        """
+        timeout = seconds_if_duration("drain", "timeout", timeout)
+        ends_it = not self.lifecycle.over  # else `ask` may have no loop to wait on
+        report = await self._drained(timeout)
+        await self.execution.tidied(waits_for_record=ends_it)
+        return report
+
+    async def _drained(self, timeout: float) -> Drained:
+        execution = self.execution
+        if self._drain is None:
+            if self._suspend is not None and not self.lifecycle.over:
+                return await self._suspend.drained_within(timeout)
+            if self.lifecycle.state is State.STARTING:
+                execution.end(State.STOPPED, lambda: None)
+            if self.lifecycle.over:
+                complete = not execution.dropped and execution.failure is None
+                return Drained(
+                    complete,
+                    0.0,
+                    {},
+                    execution.dropped,
+                    replaced_by=execution.events.replaced_by,
+                    losses=execution.losses,
+                )
+            self._drain = Drain(execution, timeout)
+        return self._drain.report or await asyncio.shield(self._drain.reported)
+
+    @on_own_loop
+    async def checkpoint(self, *, reason: Reason = "demand") -> Checkpointed:
+        """Save the state of the whole graph at one barrier, with the positions of its sources.
+
+        The state is copied on the event loop and written in a thread. If that fails, or still waits for a hanging call
+        after five minutes, the report says why and the run continues.
+
+        Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
+        """
+        checkpointer = self._kept_somewhere("checkpoint")
+        await self._until_started()
+        if self.lifecycle.state is not State.RUNNING:
+            raise IllegalMoveError(self.name, "checkpoint", self.lifecycle.state.value)
+        return await checkpoint_unless_hanging(self.execution, checkpointer.take(reason))
+
+    @on_own_loop
+    async def savepoint(self, name: str) -> Savepoint:
+        """Save the state of the whole graph under a name, such as "before-1.5". It stays until it is deleted.
+
+        `start(store=…, resume=name)` goes back to it. A paused run first finishes its items in flight, takes no new
+        ones, and stays paused.
+
+        Raises: StateError if the name is invalid or taken, the run has no store, or the state cannot be written;
+        IllegalMoveError unless the run is running or paused.
+        """
+        checkpointer = self._kept_somewhere("savepoint")
+        await self._until_started()
+        if self.settled:  # `ask` then has no loop on which a task could run
+            raise IllegalMoveError(self.name, "savepoint", self.lifecycle.state.value)
+        return await asyncio.shield(asyncio.ensure_future(save(self, checkpointer, name)))
+
+    @on_own_loop
+    async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
+        """Finish what is in flight, save everything else in a checkpoint, and stop.
+
+        Windows stay open, and items that nodes hold back are saved: `start(store=…, resume=True)` continues from there.
+        After `timeout` seconds the run is stopped, and the report's `problem` names the nodes that had not met the
+        barrier. If the checkpoint cannot be written, the run fails. In both cases `committed` is False, `dropped` says
+        what was lost, and the newest checkpoint is an earlier one, if there is any.
+
+        Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
+        """
+        timeout = seconds_if_duration("suspend", "timeout", timeout)
+        self._kept_somewhere("suspend")
+        await self._until_started()
+        ends_it = not self.lifecycle.over
+        if self._suspend is None:
+            self._suspend = Suspend(self.execution, timeout)
+        report = self._suspend.report or await asyncio.shield(self._suspend.reported)
+        await self.execution.tidied(waits_for_record=ends_it)
+        return report
+
+    @on_own_loop
+    async def stop(self) -> Stopped:
+        """Stop now. Items in flight are lost; the report counts them by edge and by node.
+
+        If a checkpoint is being written, this waits for it for at most 5 s, so that another run can then use the store.
+        For a write of a sink that is under way it waits at most 1 s, and for the clean-up of async nodes 5 s.
+        """
+        began = self.core.clock.now()
+        if ends_it := not self.lifecycle.over:
+            self.execution.stop()
+            if self._scheduler is not None:
+                await self._scheduler.written_within(5.0)
+                await self._scheduler.commits.closed_within(1.0)
+        await self.execution.tidied(waits_for_record=ends_it)
+        return Stopped(
+            self.core.clock.now() - began, self.dropped, self.execution.events.replaced_by, self.execution.losses
+        )
+
+    @on_own_loop
+    async def pause(self) -> None:
+        """Pause the run until `resume`. Recorded time that is replayed at a speed stops too.
+
+        Raises: IllegalMoveError unless the run is running.
+        """
+        await self._until_started()
+        with self.execution.events.changing_state():
+            self.lifecycle.move(State.PAUSED, "pause")
+            self.core.pause()
+            self.execution.pausing = Pause(self.core)
+            self.execution.events.add("run.paused", "paused; no items flow until it is resumed")
+
+    @on_own_loop
+    async def resume(self) -> None:
+        """Continue after `pause`. Raises: IllegalMoveError unless the run is paused."""
+        if self.lifecycle.state is not State.PAUSED:
+            raise IllegalMoveError(self.name, "resume", self.lifecycle.state.value)
+        with self.execution.events.changing_state():
+            self.lifecycle.move(State.RUNNING, "resume")
+            self.execution.events.add("run.resumed", "resumed")
+        self.core.resume()
+        self.stepper.wake()  # a step under way ends now
+
+    @on_own_loop
+    async def step(self, items: int | None = None, *, until: float | None = None, timeout: Duration = 30.0) -> Stepped:
+        """While the run is paused, let one source bring in one batch, and process it completely.
+
+        `items=1` brings in that many items. `until=` brings in items, always from the source that is furthest behind,
+        until the frontier has reached that event time in seconds. Items already in flight are processed first. Then the
+        run is paused again. A step does not wait for live sources: it ends early if they have nothing now. It waits
+        at most `timeout` seconds for items in flight.
+
+        Raises: IllegalMoveError unless the run is paused.
+        """
+        timeout = seconds_if_duration("step", "timeout", timeout)
+        return await self.stepper.step(self.execution, items, until, timeout)
+
+    @on_own_loop
+    async def tap(self, pattern: str, n: int = 10, seconds: Duration | None = None, every: int = 1) -> Tapped:
+        """Return the next `n` items at each port whose name matches `pattern`, or one in `every` that pass.
+
+        Patterns are as for file names: "parse.*", "*.error". The tap ends when one of the ports has had its `n` items;
+        with `seconds`, when all have, or when that time has passed; and when the run ends. The graph's `redact` decides
+        how much of an item is shown.
+
+        Raises: ValueError if no connected port matches.
+        """
+        seconds = seconds_if_duration("tap", "seconds", seconds)
+        return await tap(self.execution, pattern, n, seconds, every)
+
+    def raise_failure(self) -> None:
+        """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""
+        self._raise(self.failure)
+        last = self.execution.last_checkpoint
+        if last is not None and not last.committed:
+            problem = f"everything was finished, but its last checkpoint was not written: {last.problem}"
+            raise RunFailedError(self.name, "", None, StateError(problem), error_shown=problem)
+
+    def ask(self, verb: Verb, /, *args: Any, **kwargs: Any) -> Future[Any]:
+        """Call a verb from any thread, callback or signal handler. It runs on the run's event loop.
+
+        Returns: a future of the verb's report. Raises: ValueError for an unknown verb.
+        """
+        check_verb(verb)
+        loop, asked = self.loop, getattr(self, verb)
+        if self.settled and not self.core.clean_ups.under_way:
+            return _carried_out_at_once(asked(*args, **kwargs))
+        if loop is None or loop.is_closed():
+            raise IllegalMoveError(self.name, verb, self.lifecycle.state.value)
+        return asyncio.run_coroutine_threadsafe(asked(*args, **kwargs), loop)
+
+    # Inside
+
+    def _node_to_complete(self, name: str) -> object:
+        state = self.core.by_name.get(name)
+        return state and state.node
+
+    async def _until_started(self) -> None:
+        # Only the earlier run is waited for, because a store may stay away for ever.
+        if self.replacing is not None and self._waits_for is not None and not self.settled:
+            await asyncio.wait([self.replacing])
+
+    async def _until_over(self) -> None:
+        await self.execution.over()
+
+    @property
+    def _waits_for(self) -> OwnRun | None:
+        earlier: OwnRun | None = self.execution.waits_for
+        return earlier
+
+    async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:
+        if not self.settled and self.execution.started_at is None:
+            self.execution.events.replaced_by = f"replaced by a newer run of {self.name!r}"
+            self.execution.events.add("run.stopped", "it had not begun", cause="not_begun")
+        return await super()._give_way(verb, seconds)
+
+    def _leave(self) -> None:
+        """Record how the run ended, and release what only a working run needs."""
+        execution = self.execution
+        self._write_record(lambda failure: execution.error_shown(failure.error))
+        commits = self._scheduler and self._scheduler.commits
+        execution.release((self.changes, self._target, self._scheduler, commits, self._drain, self._suspend))
+
+    def _kept_somewhere(self, verb: str) -> CheckpointScheduler:
+        if self.checkpointer is None:
+            raise StateError(f"run {self.name!r} cannot {verb}: it was started without a store; pass store= to start")
+        return self.checkpointer
+
+
+def _carried_out_at_once(verb: Coroutine[Any, Any, Any]) -> Future[Any]:
+    """Return the result of a verb that has nothing to wait for, because the run has ended."""
+    answer: Future[Any] = Future()
+    try:
+        verb.send(None)
+    except StopIteration as finished:
+        answer.set_result(finished.value)
+    except Exception as error:
+        answer.set_exception(error)
+    return answer

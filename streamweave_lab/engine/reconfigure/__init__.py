@@ -1,0 +1,4 @@
+"""Change the configuration of a run.
+
+Read `changes.py` first.
+"""

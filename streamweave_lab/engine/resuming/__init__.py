@@ -1,0 +1,4 @@
+"""Find, rehearse and restore the state that a run resumes from.
+
+Read `resume.py` first.
+"""

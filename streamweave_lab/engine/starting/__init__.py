@@ -1,0 +1,4 @@
+"""Start a run, up to its first item.
+
+Read `start.py` first.
+"""

@@ -1,0 +1,185 @@
+"""Run a new event loop in the caller's thread and context, until its work is done or an interrupt comes.
+
+A loop that already runs in this thread, as in a notebook, is set aside meanwhile. It is neither patched nor entered
+again: none of its callbacks runs, as during any other call that blocks.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import threading
+from collections import deque
+from collections.abc import Callable, Coroutine, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import copy_context
+from types import FrameType
+from typing import Any, TypeVar
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.core.failures import clean_ups
+from streamweave_lab.engine.event_loop import Scheduler, use
+from streamweave_lab.engine.starting.virtual_time import LONGEST_SLEEP, VirtualLoop
+from streamweave_lab.graph.node import Node
+
+T = TypeVar("T")
+
+_LOOP_MODULES = ("asyncio.base_events", "asyncio.events")
+
+
+def run_here(
+    main: Callable[[], Coroutine[Any, Any, T]],
+    stop: Callable[[], None],
+    *,
+    is_virtual: bool,
+    nodes: Iterable[Node] = (),
+) -> T:
+    """Run `main` on a loop of its own, and return its result.
+
+    After an interrupt, `stop` is called on that loop and must make `main` return. The interrupt is raised when the
+    tasks have cleaned up, or have had their time for it. If one of `nodes` has a timeout, this does not wait for calls
+    that have outlived it.
+    """
+    with interruptible(), _running_loop_set_aside():
+        runner = asyncio.Runner(loop_factory=VirtualLoop if is_virtual else _real_loop)
+        loop = runner.get_loop()
+        scheduler = _InCallersContext(loop)  # it exists as long as this variable does
+        use(scheduler)
+        task = loop.create_task(main())
+        try:
+            _run_until_done(task)  # `runner.run` would turn an interrupt into a cancellation, which a function ignores
+        except BaseException as interrupt:
+            try:
+                _wind_down(task, stop, interrupt)
+            finally:
+                loop.close()  # `runner.close` would wait for threads and tasks that may never end
+            raise
+        if any(node._call_timeout for node in nodes):
+            _wind_down(task, lambda: None, None)
+            loop.close()
+        else:
+            runner.close()
+        return task.result()
+
+
+def _real_loop() -> asyncio.AbstractEventLoop:
+    loop = asyncio.new_event_loop()
+    _keep_awake(loop)
+    return loop
+
+
+def _keep_awake(loop: asyncio.AbstractEventLoop) -> None:
+    loop.call_later(LONGEST_SLEEP, _keep_awake, loop)
+
+
+@contextmanager
+def interruptible() -> Iterator[None]:
+    """Let SIGINT raise KeyboardInterrupt in this block.
+
+    The handlers of `asyncio.run` and of a kernel hand the signal to their loop, which is blocked here. A handler of the
+    program's own is kept where no loop runs.
+    """
+    former, blocked = signal.getsignal(signal.SIGINT), asyncio._get_running_loop()
+    may_borrow = former is signal.default_int_handler or (callable(former) and blocked is not None)
+    if not may_borrow or threading.current_thread() is not threading.main_thread():
+        yield
+        return
+
+    def interrupt(_: int, frame: FrameType | None) -> None:
+        loop, error = asyncio._get_running_loop(), KeyboardInterrupt()
+        if loop is not None and loop is not blocked:
+            # The loop raises it too, because a bare `except` or a finalizer may swallow it here.
+            loop.call_soon_threadsafe(_raise, error)
+            if _is_between_callbacks(frame):  # the loop could lose the callback that it has just taken
+                return
+        raise error
+
+    signal.signal(signal.SIGINT, interrupt)
+    try:
+        yield
+    finally:
+        if signal.getsignal(signal.SIGINT) is interrupt:  # else a function has set its own
+            signal.signal(signal.SIGINT, former)
+
+
+def _is_between_callbacks(frame: FrameType | None) -> bool:
+    is_of_loop = frame is not None and frame.f_globals.get("__name__") in _LOOP_MODULES
+    return is_of_loop and clean_ups.current_task() is None
+
+
+def _raise(error: BaseException) -> None:
+    raise error
+
+
+@contextmanager
+def _running_loop_set_aside() -> Iterator[None]:
+    """Hide this thread's running loop and task from asyncio, with the functions that it exports for other loops."""
+    loop, task = asyncio._get_running_loop(), clean_ups.current_task()
+    if loop is None:
+        yield
+        return
+    if task is not None:
+        asyncio._leave_task(loop, task)
+    asyncio._set_running_loop(None)
+    try:
+        yield
+    finally:
+        asyncio._set_running_loop(loop)
+        if task is not None:
+            asyncio._enter_task(loop, task)
+
+
+class _InCallersContext(Scheduler):
+    """Gives all turns in one copy of the caller's context. Otherwise a turn has the context of whatever woke it."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        super().__init__(loop, loop.clock if isinstance(loop, VirtualLoop) else SYSTEM_CLOCK)
+        self._context = copy_context()
+
+    def _turn(self) -> None:
+        self._context.run(super()._turn)
+
+
+def _run_until_done(task: asyncio.Task[Any]) -> None:
+    loop = task.get_loop()
+    task.add_done_callback(lambda _: loop.stop())
+    while not task.done():
+        loop.run_forever()
+
+
+def _wind_down(main: asyncio.Task[Any], stop: Callable[[], None], interrupt: BaseException | None) -> None:
+    loop = main.get_loop()
+    loop.call_soon(stop)
+    # `stop` goes first, because another task that is due may be about to call the function that never returns.
+    getattr(loop, "_ready", deque()).rotate(1)
+    ending = loop.create_task(_end_tasks(main))
+
+    def give_up() -> None:
+        with suppress(RuntimeError):  # the loop is closed already
+            loop.call_soon_threadsafe(ending.cancel)
+
+    limit = threading.Timer(clean_ups.CLEAN_UP_SECONDS + 1, give_up)
+    limit.daemon = True
+    limit.start()
+    try:
+        while not ending.done():
+            try:
+                _run_until_done(ending)
+            except BaseException as error:
+                if error is not interrupt:  # the loop, and each task that awaited the interrupted one, raise it again
+                    raise
+    finally:
+        limit.cancel()
+
+
+async def _end_tasks(main: asyncio.Task[Any]) -> None:
+    await asyncio.wait([main])
+    if not main.cancelled():
+        main.exception()  # or asyncio would log it, although the interrupt is raised
+    # A task that was cancelled before has had its time.
+    others = [task for task in asyncio.all_tasks() if task is not asyncio.current_task() and not task.cancelling()]
+    for task in others:
+        task.cancel()
+    if others:
+        await asyncio.wait(others)
+    await asyncio.get_running_loop().shutdown_asyncgens()

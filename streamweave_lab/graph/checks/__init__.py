@@ -1,0 +1,4 @@
+"""Check a graph when it is drawn and before it starts.
+
+Read `structure.py` first.
+"""

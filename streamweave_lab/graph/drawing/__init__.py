@@ -1,0 +1,4 @@
+"""Draw a graph as SVG, text or Mermaid.
+
+Read `shape.py` first.
+"""

@@ -1,0 +1,259 @@
+"""sw.col and its expressions: functions of an item that also say which fields they need."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.fields.on_rows import condition_of, function_of
+from streamweave_lab.graph.values.casting import TYPES
+from streamweave_lab.graph.values.comparing import member_of
+from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.showing import show
+
+Function = Callable[[Any], Any]
+
+_METHODS = ("cast", "fill_null", "is_in", "is_null", "round")
+_ELSEWHERE = {
+    name: f"write {instead}"
+    for names, instead in (
+        ("isin", ".is_in(…)"),
+        ("astype", ".cast(float)"),
+        ("fillna fill_nan coalesce", ".fill_null(…)"),
+        ("struct field get", 'sw.col("place")["city"] for a nested field'),
+        ("isna isnull is_nan", ".is_null()"),
+        ("notna notnull is_not_null", '~sw.col("temp").is_null()'),
+        ("between is_between", '(sw.col("temp") >= 0) & (sw.col("temp") <= 40)'),
+        ("count first last max mean min std sum", 'an aggregate such as sw.mean("temp") in a Window or a Reduce'),
+    )
+    for name in names.split()
+}
+"""What to write for the methods that pandas and Polars have."""
+_MOST_DIGITS = 22
+"""Up to here, a float holds a power of ten exactly."""
+DEEPEST = 100
+"""How many operators may be nested in an expression. Each is a level of calls."""
+
+
+def col(name: str) -> Expression:
+    """Return the field `name` of an item, to calculate with: `sw.Filter("warm", sw.col("temp") > 20)`.
+
+    A field is a key of a dict, or an attribute of any other item; `sw.col("place")["city"]` is a nested one.
+    Expressions have comparisons, arithmetic, `&`, `|`, `~`, `cast`, `fill_null`, `is_in`, `is_null` and `round`, and go
+    wherever a function of an item goes. For anything else, write a function.
+
+    None, NaN and NaT are missing values, and so is a key that only some dicts have. As in SQL, a comparison or
+    calculation with one is missing too, and so is its opposite; a Filter keeps only what is true. `missing | True` is
+    true, and `missing & False` is false. Between two whole numbers, `&` and `|` work on their bits.
+
+    A constant takes the type of its column: 19.99 equals that decimal, a date is its midnight, and a time may be ISO
+    text, as in `sw.col("at") >= "2024-03-01"`. Times with a zone are instants, also across a clock change.
+
+    Raises: GraphError if `name` is not text.
+    """
+    if not isinstance(name, str):
+        raise GraphError(f'sw.col() needs the name of a field, such as "temp", not {show(name, 80)}')
+    return Expression("field", name)
+
+
+def _binary(symbol: str, *, reflected: bool = False) -> Callable[[Expression, object], Expression]:
+    def method(self: Expression, other: Any) -> Expression:
+        if not isinstance(other, Expression):
+            if is_missing(other):
+                raise GraphError(f"{self} {symbol} {show(other)} is always missing; write {_inner(self)}.is_null()")
+            if isinstance(other, list | set | frozenset) and symbol in ("==", "!="):
+                raise GraphError(f"{self} {symbol} … has several values; write {_inner(self)}.is_in(…)")
+            other = _operand(other)
+        return Expression(symbol, *((other, self) if reflected else (self, other)))
+
+    return method
+
+
+class Expression:
+    """A calculation with the fields of an item. `sw.col` begins one, and calling it with an item gives its value."""
+
+    __array_ufunc__ = None  # so that a NumPy number on the left leaves the operator to this class
+
+    def __init__(self, symbol: str, *operands: Any) -> None:
+        self.symbol, self.operands = symbol, operands
+        self._depth: int = 1 + max((each._depth for each in operands if isinstance(each, Expression)), default=0)
+        if self._depth > DEEPEST:
+            raise GraphError(f"an expression may nest {DEEPEST} operators; use is_in(…) or a function instead")
+
+    __lt__, __le__, __gt__, __ge__ = _binary("<"), _binary("<="), _binary(">"), _binary(">=")
+    __add__, __radd__ = _binary("+"), _binary("+", reflected=True)
+    __sub__, __rsub__ = _binary("-"), _binary("-", reflected=True)
+    __mul__, __rmul__ = _binary("*"), _binary("*", reflected=True)
+    __truediv__, __rtruediv__ = _binary("/"), _binary("/", reflected=True)
+    __floordiv__, __rfloordiv__ = _binary("//"), _binary("//", reflected=True)
+    __mod__, __rmod__ = _binary("%"), _binary("%", reflected=True)
+    __pow__, __rpow__ = _binary("**"), _binary("**", reflected=True)
+    __and__, __rand__ = _binary("&"), _binary("&", reflected=True)
+    __or__, __ror__ = _binary("|"), _binary("|", reflected=True)
+    __hash__ = object.__hash__
+    __iter__ = None  # or Python would iterate with __getitem__
+
+    def __eq__(self, other: object) -> Expression:  # type: ignore[override]  # it builds an expression
+        if isinstance(other, type):  # inspect.signature asks `f in (type, object)`
+            return NotImplemented
+        return _binary("==")(self, other)
+
+    def __ne__(self, other: object) -> Expression:  # type: ignore[override]  # it builds an expression
+        return _binary("!=")(self, other)
+
+    def __invert__(self) -> Expression:
+        return Expression("~", self)
+
+    def __neg__(self) -> Expression:
+        return Expression("negative", self)
+
+    def __abs__(self) -> Expression:
+        return Expression("abs", self)
+
+    def __round__(self, digits: int = 0) -> Expression:
+        return self.round(digits)
+
+    def __getitem__(self, name: str) -> Expression:
+        """Return a nested field. It is missing if the outer value is."""
+        if not isinstance(name, str):
+            raise GraphError(
+                f'{_inner(self)}[…] needs the name of a nested field, such as "city", not {show(name, 80)}'
+            )
+        return Expression("part", self, name)
+
+    def cast(self, to: type) -> Expression:
+        """Return the value as int, float, Decimal, str, bool, date or datetime. An item that has none is refused.
+
+        As in DuckDB, `cast(int)` rounds to the nearest whole number. Dates and times are read from ISO text, and from
+        numbers such as 20240301. Blank text becomes a missing value. Raises: GraphError for another type.
+        """
+        if not any(to is each for each in TYPES):
+            names = ", ".join(each.__name__ for each in TYPES)
+            raise GraphError(f"{_inner(self)}.cast() needs one of the types {names}, not {show(to, 80)}")
+        return Expression("cast", self, to.__name__)
+
+    def fill_null(self, value: Any) -> Expression:
+        """Return `value`, a constant or an expression, where this one is missing.
+
+        Single rows do not show the type of their column, so fill floats with 0.0 rather than 0.
+
+        Raises: GraphError for None.
+        """
+        if not isinstance(value, Expression) and (is_missing(value) or callable(value)):
+            raise GraphError(f"{_inner(self)}.fill_null() needs a value or an expression, not {show(value, 80)}")
+        return Expression("fill_null", self, _operand(value))
+
+    def round(self, digits: int = 0) -> Expression:
+        """Return the number with so many digits after the point; -2 gives hundreds. As in SQL, 2.5 becomes 3.
+
+        Raises: GraphError unless `digits` is a whole number from -22 to 22.
+        """
+        if type(digits) is not int or abs(digits) > _MOST_DIGITS:
+            raise GraphError(
+                f"{_inner(self)}.round() needs a whole number of digits from -{_MOST_DIGITS} to {_MOST_DIGITS}, "
+                f"not {show(digits, 80)}"
+            )
+        return Expression("round", self, digits)
+
+    def is_in(self, values: Iterable[Any]) -> Expression:
+        """Return whether the value is one of `values`. Raises: GraphError for a single text, or unhashable values."""
+        try:
+            listed = None if isinstance(values, str | bytes) else frozenset(values)
+        except TypeError:
+            listed = None
+        if listed is None:
+            raise GraphError(f'{_inner(self)}.is_in() needs plain values, such as ["a", "b"], not {show(values, 80)}')
+        if any(map(is_missing, listed)):
+            raise GraphError(f"{_inner(self)}.is_in() finds no missing values; add | {_inner(self)}.is_null()")
+        return Expression("is_in", self, listed)
+
+    def is_null(self) -> Expression:
+        """Return whether the value is missing: None, NaN or NaT."""
+        return Expression("is_null", self)
+
+    def __bool__(self) -> NoReturn:
+        raise GraphError(
+            f"{self} is true or false only for an item; write (a) & (b) for `and`, (a) | (b) for `or`, ~(a) for `not` "
+            f"and a.is_in(…) for `in`, with each comparison in brackets"
+        )
+
+    if not TYPE_CHECKING:  # type checkers would accept every name
+
+        def __getattr__(self, name: str) -> NoReturn:
+            hint = _ELSEWHERE.get(name, f"it has only {', '.join(_METHODS)}; for anything else, write a function")
+            raise AttributeError(f"an expression has no {name!r}; {hint}", name=name)
+
+    def __call__(self, item: Any) -> Any:
+        """Return the value for an item."""
+        return self.function(item)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Expression, (self.symbol, *self.operands)
+
+    def __repr__(self) -> str:
+        match self.symbol, self.operands:
+            case "field", (name,):
+                return f"col({name!r})"
+            case "value", (value,):
+                return show(value)
+            case "tuple", parts:
+                return f"[{', '.join(map(repr, parts))}]"
+            case "is_in", (inner, values):
+                return f"{_inner(inner)}.is_in({show(sorted(values, key=repr))})"
+            case "is_null", (inner,):
+                return f"{_inner(inner)}.is_null()"
+            case "cast" | "fill_null" | "round", (inner, argument):
+                return f"{_inner(inner)}.{self.symbol}({argument})"
+            case "part", (inner, name):
+                return f"{_inner(inner)}[{name!r}]"
+            case "abs", (inner,):
+                return f"abs({inner})"
+            case symbol, (inner,):
+                return f"{'-' if symbol == 'negative' else symbol}{_inner(inner)}"
+        return f" {self.symbol} ".join(map(_inner, self.operands))
+
+    @property
+    def fields(self) -> tuple[str, ...]:
+        """The names of the fields that it reads, each once."""
+        return tuple(dict.fromkeys(self._fields()))
+
+    @cached_property
+    def function(self) -> Function:
+        """A plain function that does the same, and is quicker to call. It has this expression as `expression`."""
+        return self._named(function_of(self))
+
+    @cached_property
+    def _condition(self) -> Function:
+        """The same for a node that asks whether the value is true."""
+        return self._named(condition_of(self))
+
+    def _named(self, function: Function) -> Function:
+        vars(function)["expression"] = self
+        function.__name__ = function.__qualname__ = repr(self)
+        return function
+
+    @cached_property
+    def _is_member(self) -> Callable[[Any], bool]:
+        """The test of an `is_in`. It is made once, because columns need it for each block and a list may be long."""
+        return member_of(repr(self), self.operands[1])
+
+    def _fields(self) -> Iterator[str]:
+        if self.symbol == "field":
+            yield self.operands[0]
+        for each in self.operands:
+            if isinstance(each, Expression):
+                yield from each._fields()
+
+
+def _inner(expression: Expression) -> str:
+    is_operator = expression.symbol not in ("field", "value", "part", "abs", *_METHODS)
+    return f"({expression})" if is_operator else repr(expression)
+
+
+def _operand(value: Any) -> Expression:
+    if isinstance(value, Expression):
+        return value
+    is_of_numpy = type(value).__module__ == "numpy" and value.dtype.kind in "biuf" and not value.ndim
+    return Expression("value", value.item() if is_of_numpy else value)

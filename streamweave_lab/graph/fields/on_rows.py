@@ -1,0 +1,309 @@
+"""Turn an expression into a function of an item. `columns/evaluation.py` gives the same results for whole columns.
+
+Numbers of Python's own types take a short way. For all other values, the package `values` decides.
+"""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Callable
+from decimal import Decimal
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.graph.fields.fields import field_reader
+from streamweave_lab.graph.values.calculating import bits_of, calculated, rounded
+from streamweave_lab.graph.values.casting import cast_value
+from streamweave_lab.graph.values.comparing import (
+    compared,
+    compared_texts,
+    comparer,
+    doubt_order_of_texts,
+    is_order,
+    may_be_misordered,
+    truth_of,
+)
+from streamweave_lab.graph.values.doubts import doubt
+from streamweave_lab.graph.values.equality import float32_of, settled
+from streamweave_lab.graph.values.kinds import GIVE_TYPES, as_written, is_numeral, time_in
+from streamweave_lab.showing import show
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.fields.expressions import Expression
+
+Function = Callable[[Any], Any]
+Operator = Callable[[Any, Any], Any]
+
+COMPARISONS: dict[str, Operator] = {
+    "==": operator.eq, "!=": operator.ne, "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge,
+}  # fmt: skip
+ARITHMETIC: dict[str, Operator] = {
+    "+": operator.add, "-": operator.sub, "*": operator.mul, "/": operator.truediv, "//": operator.floordiv,
+    "%": operator.mod, "**": operator.pow,
+}  # fmt: skip
+BITS: dict[str, Operator] = {"&": operator.and_, "|": operator.or_}
+
+_NUMBERS = (float, int)
+_TEXT_REMEDY = f"; one side is text, so change the constant, or {GIVE_TYPES}"
+
+
+def function_of(expression: Expression, *, settle: bool = True) -> Function:
+    """Return a new function for an expression. With `settle`, its times are fit to be keys; see `settled`."""
+    symbol, operands = expression.symbol, expression.operands
+    if symbol == "field":
+        return field_reader(operands[0], settle=settle)
+    if symbol == "value":
+        constant = settled(operands[0]) if settle else operands[0]
+        return lambda _item: constant
+    if symbol == "tuple":
+        parts = [function_of(each) for each in operands]
+        return lambda item: tuple([part(item) for part in parts])
+    if symbol == "fill_null":
+        first, second = (function_of(each, settle=settle) for each in operands)
+        return lambda item: second(item) if (value := first(item)) is None else value
+    if symbol in BITS:
+        return _logic(expression) if is_condition(expression) else _bits_or_logic(expression)
+    if symbol in COMPARISONS:
+        return _comparison(expression)
+    if symbol in ARITHMETIC:
+        return _calculation(expression)
+    if symbol == "part" and operands[0].symbol == "field":
+        read = field_reader(operands[0].operands[0], settle=False, is_outer=True)
+    else:
+        read = function_of(operands[0], settle=False)
+    if symbol == "is_null":
+        return lambda item: read(item) is None
+    if symbol == "part":
+        part = field_reader(operands[1], settle=settle, is_nested=True)
+        return lambda item: None if (value := read(item)) is None else part(value)
+    apply = of_one_value(expression)
+    return lambda item: None if (value := read(item)) is None else apply(value)
+
+
+def condition_of(expression: Expression) -> Function:
+    """Return a new function that gives True, False, or None for a missing value."""
+    read, owner = function_of(expression), repr(expression)
+    if is_condition(expression):
+        return read
+    return lambda item: None if (value := read(item)) is None else truth_of(owner, value)
+
+
+def is_condition(expression: Expression) -> bool:
+    """Return whether an expression gives truth values, whatever the items are."""
+    symbol, operands = expression.symbol, expression.operands
+    if symbol in BITS:
+        return any(map(is_condition, operands))
+    if symbol == "value":
+        return type(operands[0]) is bool
+    return symbol in COMPARISONS or symbol in ("~", "is_in", "is_null") or _is_cast(expression, "bool")
+
+
+def is_meant_as_text(expression: Expression) -> bool:
+    """Return whether an expression says, by `cast(str)`, that text is meant."""
+    operands = (each for each in expression.operands if isinstance(each, type(expression)))
+    return _is_cast(expression, "str") or any(map(is_meant_as_text, operands))
+
+
+def of_one_value(expression: Expression) -> Function:
+    """Return what an expression with one operand, such as `cast` or `~`, does with a value that is not missing."""
+    owner, argument = repr(expression), expression.operands[-1]
+    if expression.symbol == "cast":
+        return partial(_cast, owner, argument)
+    if expression.symbol == "~":
+        return operator.not_ if is_condition(expression.operands[0]) else partial(_opposite, owner)
+    functions: dict[str, Function] = {
+        "negative": operator.neg,
+        "abs": abs,
+        "round": lambda value: rounded(value, argument),
+    }
+    apply = expression._is_member if expression.symbol == "is_in" else functions[expression.symbol]
+
+    def checked(value: Any) -> Any:
+        try:
+            return apply(value)
+        except TypeError as error:
+            other = next(iter(argument), None) if expression.symbol == "is_in" else None
+            raise _unfit(owner, value, other, error) from None
+
+    return checked
+
+
+def of_two_values(expression: Expression) -> Operator:
+    """Return what a comparison or a calculation does with two values that are not missing."""
+    owner = repr(expression)
+    apply = _comparing(expression) if expression.symbol in COMPARISONS else _calculating(expression)
+
+    def checked(one: Any, other: Any) -> Any:
+        try:
+            return apply(one, other)
+        except TypeError as error:
+            raise _unfit(owner, one, other, error) from None
+        except ArithmeticError as error:
+            _explain(error, owner, one, other)
+            raise
+
+    return checked
+
+
+def _is_cast(expression: Expression, to: str) -> bool:
+    return expression.symbol == "cast" and expression.operands[1] == to
+
+
+def _cast(owner: str, to: str, value: Any) -> Any:
+    try:
+        return cast_value(value, to)
+    except ValueError:
+        raise ValueError(
+            f"{owner}: {show(value, 80)} cannot be read as {to}; filter out such items, or connect the port error"
+        ) from None
+
+
+def _opposite(owner: str, value: Any) -> bool:
+    if type(value) is int and value not in (0, 1):
+        doubt("data.not_of_a_number", f"{owner} asks whether a number is 0, and inverts no bits; write == 0 to say so")
+    return not truth_of(owner, value)
+
+
+def _logic(expression: Expression) -> Function:
+    """Return `&` or `|`. If one side has the truth `decides`, that is the result, and the right side is not needed."""
+    left, right = map(condition_of, expression.operands)
+    decides = expression.symbol == "|"
+
+    def logic(item: Any) -> bool | None:
+        if (one := left(item)) is not None and bool(one) is decides:
+            return decides
+        if (other := right(item)) is not None and bool(other) is decides:
+            return decides
+        return None if one is None or other is None else not decides
+
+    return logic
+
+
+def _bits_or_logic(expression: Expression) -> Function:
+    """Return `&` or `|` where only the values show whether they are numbers or conditions."""
+    left, right = map(function_of, expression.operands)
+    owner, apply, decides = repr(expression), BITS[expression.symbol], expression.symbol == "|"
+    has_constant = any(each.symbol == "value" for each in expression.operands)
+
+    def calculate(item: Any) -> Any:
+        values = [value for value in (left(item), right(item)) if value is not None]
+        try:
+            numbers = [number for number in map(bits_of, values) if number is not None]
+            if has_constant and len(numbers) < len(values) and numbers:
+                raise TypeError("& and | with a number work on the bits of whole numbers")
+        except TypeError as error:
+            raise _unfit(owner, values[0], values[-1], error) from None
+        if len(numbers) == 2:
+            return apply(*numbers)
+        # Two columns of 0 and 1 are conditions too, of which one may decide although the other is missing.
+        if numbers and len(values) == 1 and (has_constant or numbers[0] not in (0, 1)):
+            return None
+        if any(truth_of(owner, value) is decides for value in values):
+            return int(decides) if numbers and len(values) == 1 else decides
+        return not decides if len(values) == 2 else None
+
+    return calculate
+
+
+def _comparing(expression: Expression) -> Operator:
+    owner, compare, last = repr(expression), COMPARISONS[expression.symbol], expression.operands[1]
+    is_text = is_meant_as_text(expression)
+    with_constant = comparer(owner, compare, last.operands[0]) if last.symbol == "value" else None
+
+    def apply(one: Any, other: Any) -> Any:
+        if type(one) is str and type(other) is str:
+            if is_text:
+                return compare(one, other)
+            if is_order(compare) and time_in(one) is None:
+                doubt_order_of_texts(owner, one, other)
+            return compared_texts(compare, one, other)
+        return compared(owner, compare, one, other) if with_constant is None else with_constant(one)
+
+    return apply
+
+
+def _comparison(expression: Expression) -> Function:
+    left, right = (function_of(each, settle=False) for each in expression.operands)
+    compare, carefully, last = COMPARISONS[expression.symbol], of_two_values(expression), expression.operands[1]
+
+    def of_two(item: Any) -> Any:
+        one, other = left(item), right(item)
+        if type(one) in _NUMBERS and type(other) in _NUMBERS:
+            return compare(one, other)
+        return None if one is None or other is None else carefully(one, other)
+
+    if last.symbol != "value":
+        return of_two
+    constant = last.operands[0]
+    plain, float32 = _plainly_compared(compare, constant), float32_of(constant)
+
+    def with_constant(item: Any) -> Any:  # most filters are this, and it saves a call
+        value = left(item)
+        if type(value) in plain and (float32 is None or value != float32):
+            return compare(value, constant)
+        return None if value is None else carefully(value, constant)
+
+    return with_constant
+
+
+def _plainly_compared(compare: Operator, constant: Any) -> tuple[type, ...]:
+    """Return the types of the values that Python compares correctly with a constant."""
+    if type(constant) in _NUMBERS:
+        return _NUMBERS
+    if type(constant) is str:
+        is_ambiguous = time_in(constant) is not None or (is_order(compare) and may_be_misordered(constant))
+        return () if is_ambiguous else (str,)
+    return (bool,) if type(constant) is bool else ()
+
+
+def _calculating(expression: Expression) -> Operator:
+    owner, apply = repr(expression), ARITHMETIC[expression.symbol]
+    left_is_constant, right_is_constant = (each.symbol == "value" for each in expression.operands)
+    doubts_texts = not is_meant_as_text(expression)
+
+    def calculate(one: Any, other: Any) -> Any:
+        if apply is operator.add:
+            if doubts_texts and is_numeral(one) and is_numeral(other):
+                doubt(
+                    "data.numbers_as_text",
+                    f'{owner} joins numbers as text, so that "10" + "2" is "102"; {GIVE_TYPES}, '
+                    f"or write .cast(str) if text is meant",
+                )
+        elif (isinstance(one, str) and not left_is_constant) or (isinstance(other, str) and not right_is_constant):
+            raise TypeError("text cannot be calculated with")
+        if left_is_constant and isinstance(one, float) and isinstance(other, Decimal):
+            one = as_written(one)
+        if right_is_constant and isinstance(other, float) and isinstance(one, Decimal):
+            other = as_written(other)
+        return calculated(apply, one, other)
+
+    return calculate
+
+
+def _calculation(expression: Expression) -> Function:
+    left, right = (function_of(each, settle=False) for each in expression.operands)
+    apply, carefully = ARITHMETIC[expression.symbol], of_two_values(expression)
+
+    def calculate(item: Any) -> Any:
+        one, other = left(item), right(item)
+        if type(one) in _NUMBERS and type(other) in _NUMBERS:
+            try:
+                value = apply(one, other)
+            except ArithmeticError as error:
+                _explain(error, repr(expression), one, other)
+                raise
+            return value if value == value and type(value) is not complex else None
+        return None if one is None or other is None else carefully(one, other)
+
+    return calculate
+
+
+def _explain(error: ArithmeticError, owner: str, one: Any, other: Any) -> None:
+    """Give an error the expression and the remedy as its text. It keeps its class, by which programs may know it."""
+    problem = "the result is too large" if one and other else "division by zero"
+    error.args = (f"{owner}: {problem}; filter out such items, or connect the port error",)
+
+
+def _unfit(owner: str, one: Any, other: Any, error: TypeError) -> TypeError:
+    has_text = isinstance(one, str) or isinstance(other, str)
+    return TypeError(f"{owner}: {error}{_TEXT_REMEDY if has_text else ''}")

@@ -1,0 +1,160 @@
+"""The arguments `time=` and `zone=` of a source, as one function that returns an item's event time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from typing import Any, NamedTuple
+
+from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.checks.user_functions import function_name, kind_of
+from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.on_rows import function_of
+from streamweave_lab.graph.fields.picking import Names, expression_of, picker
+from streamweave_lab.graph.items.event_time import from_iso, seconds_since, to_seconds
+from streamweave_lab.showing import show
+
+Zone = str | tzinfo
+"""The name of a time zone, such as "Europe/Berlin"; an offset, such as "+01:00"; or a ZoneInfo."""
+
+_EPOCH = datetime(1970, 1, 1)
+_UTC_EPOCH = _EPOCH.replace(tzinfo=UTC)
+_since = datetime.__sub__  # also for a pandas Timestamp, whose own operators are ten times as slow
+
+
+class NamedTime(NamedTuple):
+    """Where a function of `time_function` finds the event time."""
+
+    expression: Expression
+    zone: tzinfo | None
+
+
+def time_function(
+    owner: object, pick: Callable[[Any], Any] | Names | None, zone: Zone | None
+) -> Callable[[Any], Any] | None:
+    """Return the function for `Source.time`. Without `zone`, a function of the user's is returned as it is.
+
+    A time without a zone is in `zone`; of an hour that the clocks repeat, it is in the first. A list of names gives
+    the parts of a time: a date and a time of day, or numbers from the year on.
+
+    Raises: GraphError if `pick` is not a function or name, or if `zone` is unknown or is given without `pick`.
+    """
+    if kind_of(pick) is not None:
+        raise not_plain_error(owner, pick)
+    read = picker(owner, "time", pick)
+    if read is None:
+        if zone is not None:
+            raise GraphError(f"{owner}: zone= is the zone of event times; add time=")
+        return None
+    expression = expression_of(read)
+    if expression is None and zone is None:
+        return read
+    known = None if zone is None else _checked(owner, zone)
+    # Only keys need settled times. These become seconds.
+    quick = read if expression is None else function_of(expression, settle=False)
+    function = _in_zone(quick, known, has_parts=expression is not None and expression.symbol == "tuple")
+    if expression is not None:
+        vars(function)["named_time"] = NamedTime(expression, known)
+    if known is not None and known.utcoffset(None) is None:
+        vars(function)["changing_zone"] = known
+    function.__name__ = function_name(read)
+    return function
+
+
+def not_plain_error(owner: object, f: object) -> GraphError:
+    """Return the error for a `time` that is a coroutine function or a generator function."""
+    return GraphError(
+        f"{owner}: time= needs a plain function that returns seconds, and {function_name(f)!r} is async or has yield "
+        f"in it; read the time from the item itself"
+    )
+
+
+def changing_zone_of(f: object) -> tzinfo | None:
+    """Return the `zone=` of a source's `time`, unless its clocks never change."""
+    zone: tzinfo | None = getattr(f, "__dict__", {}).get("changing_zone")
+    return zone
+
+
+def has_own_zone(f: object, item: Any) -> bool:
+    """Return whether a source's `time` names one field, in which an item has a time that does not need `zone=`."""
+    named = named_time_of(f)
+    if named is None or named.expression.symbol == "tuple":
+        return False
+    moment = _moment(named.expression.function(item))
+    return not isinstance(moment, datetime) or moment.tzinfo is not None
+
+
+def named_time_of(f: object) -> NamedTime | None:
+    """Return the field and zone of a source's `time`; None if it is a function of the user's."""
+    found = getattr(f, "__dict__", {}).get("named_time")
+    return found if isinstance(found, NamedTime) and not hasattr(f, "__wrapped__") else None
+
+
+def _checked(owner: object, zone: Zone) -> tzinfo:
+    from streamweave_lab.graph.checks.zones import (
+        find_zone,  # few programs need zoneinfo, whose import takes milliseconds
+    )
+
+    if isinstance(zone, tzinfo) and type(zone).__module__ in ("datetime", "zoneinfo"):
+        return zone
+    try:
+        return find_zone(zone)
+    except ValueError as error:
+        raise GraphError(f"{owner}: {error}") from None
+
+
+def _in_zone(read: Callable[[Any], Any], zone: tzinfo | None, *, has_parts: bool) -> Callable[[Any], float]:
+    fixed: timedelta | None = None if zone is None else zone.utcoffset(None)
+    epoch = _EPOCH + (fixed or timedelta())
+
+    def event_time(item: Any) -> float:
+        return seconds_of(read(item))
+
+    def at_once(items: list[Any]) -> list[float]:
+        values = [read(item) for item in items]
+        is_local = fixed is not None and bool(values) and getattr(values[0], "tzinfo", None) is None
+        return seconds_since(epoch if is_local else _UTC_EPOCH, values) or [seconds_of(each) for each in values]
+
+    def seconds_of(value: Any) -> float:
+        if type(value) is not datetime:
+            if type(value) is float or type(value) is int:
+                return to_seconds(value)
+            value = _moment(_joined(value) if has_parts else value)
+            if not isinstance(value, datetime):
+                return to_seconds(value)
+        if value.tzinfo is not None:
+            return datetime.timestamp(value)
+        if zone is None:
+            return to_seconds(value)
+        since: Any = _since(value, epoch)
+        seconds: float = (since if fixed is not None else since - zone.utcoffset(value)).total_seconds()
+        return seconds
+
+    vars(event_time)["event_times_at_once"] = at_once
+    return event_time
+
+
+def _moment(value: Any) -> Any:
+    """Return a datetime for all that stands for one, and anything else as it is."""
+    if isinstance(value, str):
+        return from_iso(value)
+    if type(value).__name__ == "datetime64":
+        value = value.astype("datetime64[us]").item()
+    if value is None or (isinstance(value, datetime) and value != value):
+        raise ValueError("the event time is missing; connect the port error of the source to keep such items")
+    is_day = isinstance(value, date) and not isinstance(value, datetime)
+    return datetime(value.year, value.month, value.day) if is_day else value
+
+
+def _joined(parts: tuple[Any, ...]) -> Any:
+    if len(parts) == 1 or None in parts:
+        return None if None in parts else parts[0]
+    if len(parts) == 2 and isinstance(parts[0], str | date) and isinstance(parts[1], str | time):
+        day, hour = _moment(parts[0]), parts[1]
+        return datetime.combine(day, time.fromisoformat(hour) if isinstance(hour, str) else hour)
+    if 3 <= len(parts) <= 6 and all(isinstance(each, int) for each in parts):
+        return datetime(*parts)
+    raise TypeError(
+        f"the fields of time= must be a date and a time of day, or 3 to 6 whole numbers from the year on, "
+        f"not {show(parts, 120)}"
+    )

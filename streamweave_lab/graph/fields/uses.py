@@ -1,0 +1,102 @@
+"""What a graph does with the fields of a source. A source of text cells needs this to know which are values."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from enum import Flag, auto
+from typing import TYPE_CHECKING
+
+from streamweave_lab.graph.fields.times import named_time_of
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.node import Node
+
+
+class Use(Flag):
+    """The ways in which a graph uses one field."""
+
+    NONE = 0
+    VALUE = auto()
+    """A node reads it by name, and takes any value."""
+    KEY = auto()
+    TEXT = auto()
+    """It is compared or joined up with a text."""
+    IN_FUNCTION = auto()
+    """A function of the user's may read it."""
+    SKIPS_MISSING = auto()
+    TESTS_MISSING = auto()
+    ORDERED = auto()
+    TRUTH = auto()
+    JOINED = auto()
+    """It must equal a key that may be a number or a date."""
+    CALCULATED = auto()
+    """It is calculated with, or compared with a constant that is not text."""
+    TIME = auto()
+    """It is the event time."""
+
+
+_NEVER_TEXT = Use.CALCULATED | Use.JOINED | Use.TIME
+_MISLED_BY_TEXT = Use.ORDERED | Use.TRUTH | Use.TESTS_MISSING
+
+
+@dataclass(frozen=True)
+class FieldUses:
+    """How a graph uses the fields of one source. By default nothing is known."""
+
+    by_name: Mapping[str, Use] = field(default_factory=dict)
+    pairs: tuple[tuple[str, str], ...] = ()
+    """Fields that are compared with each other or added up, so that both must be text if one is."""
+    is_table: bool = False
+    """Whether the rows reach a node for tables, such as Lookup, which wants values in all columns."""
+    shows_all: bool = True
+    """Whether whole rows reach a function or a sink. If not, the fields that no node names make no difference."""
+    function_texts: frozenset[str] = frozenset()
+    """The texts in the code of the user's functions: names of the fields that they read, and cells that they expect."""
+
+    def of(self, name: str) -> Use:
+        """Return the uses of a field."""
+        return self.by_name.get(name, Use.NONE)
+
+    def needs_values(self, name: str) -> bool:
+        """Return whether a field should have numbers, dates or truth values if its texts are such."""
+        use = self.of(name)
+        if use & _NEVER_TEXT:
+            return True
+        if use & Use.TEXT:
+            return False
+        return self.is_table or bool(use & _MISLED_BY_TEXT and not use & Use.IN_FUNCTION)
+
+    def needs_missing(self, name: str) -> bool:
+        """Return whether an empty text in a field should be None."""
+        return self.is_table or bool(self.of(name) & (Use.SKIPS_MISSING | Use.TESTS_MISSING))
+
+    def with_time(self, time: object) -> FieldUses:
+        """Return these uses, and those of a source's `time` if it is given by name."""
+        if (named := named_time_of(time)) is None:
+            return self
+        expression = named.expression
+        is_plain = expression.symbol == "field" or (expression.symbol == "tuple" and len(expression.operands) < 3)
+        use = Use.TIME if is_plain else Use.CALCULATED
+        return replace(self, by_name={**self.by_name, **{name: self.of(name) | use for name in expression.fields}})
+
+
+NO_USES = FieldUses()
+
+
+class GivesTexts:
+    """A source whose fields are texts in the file or message."""
+
+    _uses: FieldUses = NO_USES
+    """The engine sets this on the copy that runs, because a source may be in several graphs."""
+
+    def _keeps_text(self, name: str) -> bool | None:
+        """Return whether a field stays text whatever it holds; None if that depends on its uses."""
+        return None
+
+
+def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
+    """Give the sources among the nodes of a run their uses, which are by name."""
+    for node in nodes:
+        if isinstance(node, GivesTexts):
+            node._uses = uses.get(node.name, NO_USES)

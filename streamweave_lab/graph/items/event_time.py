@@ -1,0 +1,132 @@
+"""Turn the result of a source's `time` function into seconds, and explain why a value is not an event time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import UTC, date, datetime, timedelta
+from itertools import repeat
+from math import isfinite
+from numbers import Real
+from operator import sub
+from typing import Any, SupportsFloat
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.items.number_dates import digits_format
+from streamweave_lab.showing import show
+
+UNITS = {"milliseconds": 1_000, "microseconds": 1_000_000, "nanoseconds": 1_000_000_000}
+"""The units that are mistaken for seconds, and how many of each make a second."""
+
+_ADD_ZONE = 'give the source the zone in which it was recorded, such as zone="UTC"'
+
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+
+_EARLIEST_LIKELY = 1e8
+"""A day in 1973. Another unit is only suspected if it gives a later date."""
+
+
+def to_seconds(time: Any) -> float:
+    """Return a number as it is, and a datetime or ISO text with a zone as seconds since 1970-01-01 UTC.
+
+    Raises: TypeError or ValueError, with the remedy, for anything else.
+    """
+    if isinstance(time, str):
+        time = from_iso(time)
+    if isinstance(time, datetime):
+        if time.tzinfo is not None:
+            return time.timestamp()
+        if time != time:
+            raise ValueError("the event time is missing (NaT); connect the port error of the source to keep such items")
+        raise TypeError(f"the event time {time} has no time zone; {_ADD_ZONE}")
+    is_number = isinstance(time, Real)  # NumPy's numbers too
+    if not is_number:
+        raise TypeError(f"an event time must be a number of seconds, not {show(time)}{_remedy(time)}")
+    if not isfinite(time):
+        raise ValueError(f"an event time must be a finite number of seconds, not {time}")
+    seconds: float = time
+    return seconds
+
+
+def from_iso(text: str) -> datetime:
+    """Return the time that ISO 8601 text stands for. Raises: ValueError, with the remedy."""
+    is_number = len(text) != len("YYYYMMDD") and text.replace(".", "", 1).isdigit()
+    if not is_number:  # Python would take some numbers for a date and an hour
+        with suppress(ValueError):
+            return datetime.fromisoformat(text.strip())
+    remedy = "return float(…) of it" if is_number else "parse it in a function, as with datetime.strptime"
+    raise ValueError(f'the event time {show(text, 80)} is not ISO text such as "2024-03-01T12:00:00"; {remedy}')
+
+
+def event_times(
+    time: Callable[[Any], Any], ahead: float | None, items: list[Any]
+) -> tuple[list[Any], dict[int, BaseException]]:
+    """Return the event time of each item, and by index the errors of those whose time is None.
+
+    A time that is more than `ahead` seconds in the future is an error.
+    """
+    errors: dict[int, BaseException] = {}
+    if (times := _all_times(time, items)) is None:
+        times = [None] * len(items)
+        for index, item in enumerate(items):
+            try:
+                times[index] = to_seconds(time(item))
+            except user_failure() as error:
+                errors[index] = error
+    if ahead is not None and times:
+        now = SYSTEM_CLOCK.wall()  # virtual time begins in 1970, when all real data would be in the future
+        for index, each in enumerate(times) if errors or max(times) > now + ahead else ():
+            if each is not None and each > now + ahead:
+                times[index], errors[index] = None, too_far_ahead(each, now, ahead)
+    return times, errors
+
+
+def _all_times(time: Callable[[Any], Any], items: list[Any]) -> list[Any] | None:
+    """Return the event times quickly, or None if one may be wrong."""
+    try:
+        at_once = getattr(time, "__dict__", {}).get("event_times_at_once")  # of a function that `time_function` made
+        if at_once is not None and not hasattr(time, "__wrapped__"):
+            converted: list[Any] = at_once(items)
+            return converted
+        times: list[Any] = [time(item) for item in items]
+        if times and isinstance(times[0], datetime):
+            return seconds_since(_EPOCH, times) or list(map(to_seconds, times))
+        return times if isfinite(sum(times, 0.0)) else None  # true only if all are finite and can be added to a float
+    except user_failure():
+        return None
+
+
+def seconds_since(epoch: datetime, values: list[Any]) -> list[float] | None:
+    """Return the seconds since `epoch` at once; None unless all values are datetimes, with zones if it has one."""
+    if set(map(type, values)) != {datetime}:
+        return None
+    try:
+        if len(set(map(id, few := values[:32]))) > len(few) // 2:
+            return list(map(timedelta.total_seconds, map(sub, values, repeat(epoch))))
+        # Rows of a table often share their time with their neighbours.
+        last, seconds = None, 0.0
+        return [seconds if each is last else (seconds := ((last := each) - epoch).total_seconds()) for each in values]
+    except TypeError:
+        return None
+
+
+def too_far_ahead(time: float, now: float, ahead: float) -> ValueError:
+    """Return the error for an event time that is more than `ahead` seconds after `now`."""
+    remedy = "check the clock and the time zone of its sender, or increase ahead="
+    for unit, n in UNITS.items():
+        if _EARLIEST_LIKELY <= time / n <= now + ahead:
+            remedy = f"it looks like {unit}, so divide it by {n:,} in time="
+            break
+    if form := digits_format(time):
+        remedy = f'it looks like a date in the format "{form}", so parse it in time=, as with datetime.strptime'
+    return ValueError(
+        f"the event time {float(time):.15g} is {float(time) - now:,.1f} s in the future, "
+        f"and ahead= allows {float(ahead):g} s; {remedy}"
+    )
+
+
+def _remedy(time: object) -> str:
+    if isinstance(time, date) or type(time).__name__ == "datetime64":
+        return f"; {_ADD_ZONE}"
+    return "; return float(…) of it" if isinstance(time, SupportsFloat) else ""

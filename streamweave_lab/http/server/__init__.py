@@ -1,0 +1,4 @@
+"""Serve a run over HTTP.
+
+Read `routes.py` first.
+"""

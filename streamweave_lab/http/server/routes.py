@@ -1,0 +1,378 @@
+"""The table of endpoints. The ASGI application and the OpenAPI page are made from it."""
+
+from __future__ import annotations
+
+import inspect
+import logging
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field
+from functools import cache
+from typing import Any
+
+from pydantic import TypeAdapter
+from pydantic.json_schema import JsonSchemaMode
+from starlette.applications import Starlette
+from starlette.exceptions import HTTPException
+from starlette.middleware import Middleware
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from streamweave_lab.config.form import Form
+from streamweave_lab.engine.protocol import Verb
+from streamweave_lab.engine.questions import QUESTIONS
+from streamweave_lab.engine.questions.base import Question, adapter
+from streamweave_lab.engine.questions.peek import LONGEST_TEXT, Peeked
+from streamweave_lab.engine.questions.settings import NodeSettings
+from streamweave_lab.engine.questions.tap import Tapped
+from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
+from streamweave_lab.engine.step import Stepped
+from streamweave_lab.http.models import (
+    Body,
+    ClusterDocument,
+    ConfigureBody,
+    EmptyBody,
+    HealthDocument,
+    HistoryDocument,
+    OperationDocument,
+    OperationsDocument,
+    PlanDocument,
+    ProblemDocument,
+    ReloadBody,
+    RollbackBody,
+    SavepointBody,
+    StepBody,
+    TapBody,
+    TimeoutBody,
+    TopologyDocument,
+)
+from streamweave_lab.http.problems import Problem, problem_of, problem_response, to_json
+from streamweave_lab.http.server import endpoints, table_endpoints
+from streamweave_lab.http.server import question_endpoints as insight_endpoints
+from streamweave_lab.http.server.access import PROBES, Guard, demand_token
+from streamweave_lab.http.server.endpoints import Answer, Api
+from streamweave_lab.installation import VERSION
+from streamweave_lab.recording.past import Past
+from streamweave_lab.state.savepoints import Savepoint
+from streamweave_lab.status.document import ConfigStatus, Status
+
+
+@dataclass(frozen=True)
+class Parameter:
+    """A parameter in the path, the query or a header."""
+
+    name: str
+    place: str
+    description: str
+    schema: Mapping[str, Any]
+    required: bool = False
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """One row of the table."""
+
+    method: str
+    path: str
+    answer: Answer
+    summary: str
+    description: str
+    result: Any = None
+    """The type of the answer's body."""
+    media: tuple[str, ...] = ("application/json",)
+    open: bool = False
+    """Whether the endpoint needs no token."""
+    body: type[Body] | None = None
+    verb: Verb | None = None
+    parameters: tuple[Parameter, ...] = ()
+    statuses: Mapping[int, str] = field(default_factory=lambda: {200: "The answer."})
+    problems: tuple[int, ...] = ()
+    """The error statuses, besides those that any endpoint can answer."""
+
+
+WAIT = Parameter(
+    "wait", "query", "Seconds to wait for the end of the operation.",
+    {"type": "number", "minimum": 0, "maximum": endpoints.LONGEST_WAIT},
+)  # fmt: skip
+VERBOSE = Parameter("verbose", "query", "Answer with every check. Any value will do.", {"type": "string"})
+KEY = Parameter(
+    "Idempotency-Key", "header",
+    "A second request with the same key does nothing and answers with the first operation, while that is remembered.",
+    {"type": "string", "pattern": "^[!-~]{1,255}$"},
+)  # fmt: skip
+LAST = Parameter(
+    "Last-Event-ID", "header", "Continue after this event; 0 begins with the oldest that is kept.",
+    {"type": "string", "pattern": "^[0-9]{1,18}$"},
+)  # fmt: skip
+_SHORT = {"type": "string", "maxLength": LONGEST_TEXT}
+READER = Parameter("reader", "query", "Any name that no other client uses.", _SHORT)
+PORT = Parameter("port", "query", 'Such as "parse.out". Without it, the reader is forgotten.', {"type": "string"})
+TEXT = Parameter("text", "query", "Only items that contain this text, in upper or lower case.", _SHORT)
+NODE = Parameter("node", "query", "The name of the node.", {"type": "string"}, required=True)
+QUERY = Parameter("query", "query", "A JSON object with the arguments.", {"type": "string"})
+STARTED = Parameter("started_at", "query", "Refuse unless the run has this `started_at`.", {"type": "string"})
+ID = Parameter("id", "path", "The id of the operation.", {"type": "string", "minLength": 1}, required=True)
+
+
+def _open(path: str, answer: Answer, summary: str, description: str, result: Any = None, *media: str) -> Endpoint:
+    return Endpoint("GET", path, answer, summary, description, result, media or ("application/json",), open=True)
+
+
+def _probe(path: str, answer: Answer, summary: str, description: str) -> Endpoint:
+    statuses = {200: "Yes.", 503: "No, with the reasons."}
+    return Endpoint(
+        "GET", path, answer, summary, description, HealthDocument, open=True, parameters=(VERBOSE,), statuses=statuses
+    )
+
+
+def _read(path: str, answer: Answer, summary: str, description: str, result: Any, **more: Any) -> Endpoint:
+    return Endpoint("GET", path, answer, summary, description, result, **more)
+
+
+def _question(kind: type[Question[Any]]) -> Endpoint:
+    summary, _, description = inspect.cleandoc(kind.__doc__ or "").partition("\n")
+    schemas = adapter(kind).json_schema()["properties"]
+    parameters = tuple(
+        NODE if name == "node" else Parameter(name, "query", f"See `{name}` in the description.", schema)
+        for name, schema in schemas.items()
+    )
+    return _read(
+        f"/{kind.name}", insight_endpoints.question(kind), summary.rstrip("."), description.strip() or summary,
+        kind.answer_type, parameters=parameters, problems=(404, 409, 422),
+    )  # fmt: skip
+
+
+def _rows(path: str, answer: Answer, summary: str, description: str) -> Endpoint:
+    description += " Only what the graph's `redact` allows is sent, and secrets are masked."
+    parameters = (NODE, QUERY, STARTED)
+    return _read(path, answer, summary, description, dict[str, Any], parameters=parameters, problems=(404, 409, 422))
+
+
+def _act(verb: Verb, body: type[Body], summary: str, result: Any, *problems: int) -> Endpoint:
+    statuses = {200: "The operation ended within `wait`.", 202: "The operation has begun and continues."}
+    description = (
+        "Answers with the operation, and with its address in `Location`. With `wait`, answers when it has ended. "
+        "A refusal of the run is a problem that names the operation in `operation`."
+    )
+    return Endpoint(
+        "POST", f"/{verb}", endpoints.act(verb, body), summary, description, OperationDocument[result], body=body,
+        verb=verb, parameters=(WAIT, KEY), statuses=statuses, problems=(400, 409, 413, 422, *problems),
+    )  # fmt: skip
+
+
+TABLE: tuple[Endpoint, ...] = (
+    _open("/", endpoints.index, "Index", "A page with links.", None, "text/html"),
+    _probe("/live", endpoints.live, "Is the run's event loop alive?",
+           "503 once it has been silent for 60 s: then a restart would help."),
+    _probe("/ready", endpoints.ready, "Is the run ready for work?", "503 as soon as a drain begins."),
+    _probe("/startup", endpoints.startup, "Has the run been restored and started?", "Once it has, this stays 200."),
+    _open("/metrics", endpoints.metrics, "All metrics, for Prometheus", "Text 0.0.4 unless OpenMetrics is asked for.",
+          None, "text/plain", "application/openmetrics-text"),
+    _open("/openapi.json", endpoints.openapi, "This description", "OpenAPI 3.1.", dict[str, Any]),
+    _read("/status", endpoints.status, "The run as it is now", "The whole Status document.", Status),
+    _read("/cluster", endpoints.cluster, "The shards and workers of the run", "Only of a run on several workers.",
+          ClusterDocument, problems=(404,)),
+    _read("/events", endpoints.events, "Events as they happen",
+          "Server-Sent Events: `id` is a rising number, `event` the event's name, `data` an EventStatus. Without "
+          "Last-Event-ID, only new events. A comment every 15 s.",
+          None, media=("text/event-stream",), parameters=(LAST,), problems=(422,)),
+    _read("/plan", endpoints.plan, "What a reload would change", "Reads the sources again, and changes nothing.",
+          PlanDocument, problems=(409, 422)),
+    _read("/config", endpoints.config, "The configuration in force", "Secrets are masked.", ConfigStatus,
+          problems=(404,)),
+    _read("/config/form", endpoints.form, "The settings as a form",
+          "The type, limits, choices, description and value of each field. Secrets are masked.", Form),
+    _read("/config/history", endpoints.history, "All configuration versions", "Newest first.", HistoryDocument),
+    _read("/topology", endpoints.topology, "The drawing of the graph", "As Mermaid text and as SVG.", TopologyDocument,
+          problems=(404,)),
+    _read("/items", insight_endpoints.items, "The latest items of a port, as text",
+          "What has passed since this reader last asked. A reader that does not ask for 3 s is forgotten.", Peeked,
+          parameters=(READER, PORT, TEXT), problems=(404, 409, 422)),
+    _read("/arguments", insight_endpoints.arguments, "What a node was made with", "Secrets are masked.", NodeSettings,
+          parameters=(NODE,), problems=(404,)),
+    _read("/past", insight_endpoints.past, "The last ten minutes, and the runs before this one",
+          "Oldest first: how each run ended, its last Status, and some earlier ones. Earlier runs need a store.", Past),
+    *map(_question, QUESTIONS.values()),
+    _rows("/table", table_endpoints.page, "One page of a node's table, as text",
+          "The query may have `sort`, `descending`, `bars`, `start` (up to 10,000 if sorted), and `rows` up to 200."),
+    _rows("/table/values", table_endpoints.values, "All values of a node's table",
+          "`names` and `columns`; more than 1,000,000 rows or 100 MB are refused. A value that JSON lacks is an object "
+          "with one member, which names its type."),
+    _rows("/table/check", table_endpoints.check, "Whether a node has a table",
+          "`problem` says why the query's `table` or `chart` does not fit the rows."),
+    _rows("/chart", table_endpoints.chart, "What has changed in a node's chart",
+          "For `plot()` of an attached run. A chart that does not ask for 60 s is forgotten."),
+    _read("/operations", endpoints.operations, "The latest operations",
+          "Newest first. The items of a tap are only in the operation itself.", OperationsDocument),
+    _read("/operations/{id}", endpoints.operation, "How far an operation has come",
+          "With `wait`, answers when it has ended.", OperationDocument[Any], parameters=(ID, WAIT),
+          problems=(404, 422)),
+    _act("drain", TimeoutBody, "Take in nothing new, finish everything, and stop", Drained),
+    _act("suspend", TimeoutBody, "Save everything in a checkpoint, and stop", Checkpointed),
+    _act("stop", EmptyBody, "Stop now; items in flight are dropped and counted", Stopped),
+    _act("reload", ReloadBody, "Read the configuration's sources again, and apply the changes", Reloaded),
+    _act("configure", ConfigureBody, "Change values of the configuration, on a barrier", Reloaded),
+    _act("rollback", RollbackBody, "Go back to an earlier configuration version", Reloaded),
+    _act("checkpoint", EmptyBody, "Save the state of the whole graph", Checkpointed),
+    _act("savepoint", SavepointBody, "Save the state of the whole graph under a name, and keep it", Savepoint),
+    _act("pause", EmptyBody, "Pause the run", None),
+    _act("resume", EmptyBody, "Resume a paused run", None),
+    _act("step", StepBody, "Let a paused run process some items", Stepped),
+    _act("tap", TapBody, "Show items that pass some ports", Tapped),
+)  # fmt: skip
+
+
+# --- The ASGI application ---
+
+LOG = logging.getLogger("streamweave_lab.http")
+for _logger in (LOG, logging.getLogger("uvicorn")):
+    # Without a handler, Python would print warnings into whichever notebook cell runs.
+    _logger.addHandler(logging.NullHandler())
+
+
+def application(api: Api, hosts: frozenset[str], *, exposed: bool) -> Starlette:
+    """Return the application that serves `api.run`.
+
+    Requests must name one of `hosts` in their Host header ("*": any). If the server is `exposed` to other machines,
+    probes may name any host, because they are sent to an address.
+
+    The application waits for the run's loop only if a client asks for that; every other answer is made at once.
+    """
+    described = _description()
+    api.openapi = to_json(described | {"info": described["info"] | {"title": f"Run {api.run.name}"}})
+    app = Starlette(
+        routes=[Route(each.path, _answer(api, each), methods=[each.method]) for each in TABLE],
+        middleware=[Middleware(Guard, hosts=hosts, limits=api.limits, exposed=exposed)],
+        exception_handlers={Problem: _problem, HTTPException: _no_route},
+    )
+    app.router.redirect_slashes = False
+    return app
+
+
+def _answer(api: Api, endpoint: Endpoint) -> Callable[[Request], Awaitable[Response]]:
+    async def answer(request: Request) -> Response:
+        if endpoint.path not in PROBES:
+            await api.turn()
+        if not endpoint.open:
+            demand_token(api.token, api.wrong_tokens, request)
+        try:
+            return await endpoint.answer(api, request)
+        except Problem:
+            raise
+        except ClientDisconnect:
+            return Response(status_code=400)  # nobody reads it
+        except Exception as error:
+            LOG.exception("%s %s", endpoint.method, endpoint.path)
+            raise problem_of(error, endpoint.path) from error
+
+    return answer
+
+
+async def _problem(_: Request, problem: Exception) -> Response:
+    assert isinstance(problem, Problem)  # noqa: S101 - registered for this class only
+    return problem_response(problem)
+
+
+async def _no_route(request: Request, error: Exception) -> Response:
+    assert isinstance(error, HTTPException)  # noqa: S101 - registered for this class only
+    if error.status_code == 405:
+        allowed = (error.headers or {}).get("Allow", "")
+        kind, what = "method", f"use {allowed} here, not {request.method}"
+    else:
+        kind, what = "not-found", "there is nothing here; GET /openapi.json lists every endpoint"
+    return problem_response(Problem(error.status_code, kind, what, headers=error.headers))
+
+
+# --- The OpenAPI page ---
+
+ERRORS = {
+    400: "The request, its Host header or its body is malformed.",
+    401: "The token is missing or wrong.",
+    404: "There is no such thing.",
+    409: "The run cannot do this now.",
+    413: "The body is too large.",
+    422: "The body or a parameter has a wrong value.",
+    429: "Too many requests.",
+    431: "The headers are too large.",
+}
+
+
+@cache
+def _description() -> dict[str, Any]:
+    """Return the OpenAPI 3.1 document of the table."""
+    schemas, components = _schemas()
+    paths: dict[str, dict[str, Any]] = {}
+    for endpoint in TABLE:
+        paths.setdefault(endpoint.path, {})[endpoint.method.lower()] = _operation(endpoint, schemas)
+    return {
+        "openapi": "3.1.0",
+        "info": {
+            "title": "",
+            "version": VERSION,
+            "description": "Probes, metrics and controls of one run. Times are in seconds, sizes in items or bytes. "
+            "Every answer has the id of the request in X-Request-ID; clients may choose it.",
+        },
+        "servers": [{"url": "/"}],
+        "paths": paths,
+        "components": {
+            "schemas": components,
+            "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
+        },
+    }
+
+
+def _schemas() -> tuple[dict[Any, Any], dict[str, Any]]:
+    """Return the schema of each type in the table, and the schemas that these refer to."""
+    kinds: dict[Any, JsonSchemaMode] = {ProblemDocument: "serialization"}
+    kinds |= {each.result: "serialization" for each in TABLE if each.result is not None}
+    kinds |= {each.body: "validation" for each in TABLE if each.body is not None}
+    inputs = [(kind, mode, TypeAdapter(kind)) for kind, mode in kinds.items()]
+    found, rest = TypeAdapter.json_schemas(inputs, ref_template="#/components/schemas/{model}")
+    return {kind: schema for (kind, _), schema in found.items()}, rest.get("$defs", {})
+
+
+def _operation(endpoint: Endpoint, schemas: dict[Any, Any]) -> dict[str, Any]:
+    described: dict[str, Any] = {
+        "operationId": _name(endpoint),
+        "summary": endpoint.summary,
+        "description": endpoint.description,
+        "security": [] if endpoint.open else [{"token": []}],
+        "responses": _responses(endpoint, schemas),
+    }
+    if endpoint.parameters:
+        described["parameters"] = [_parameter(each) for each in endpoint.parameters]
+    if body := endpoint.body:
+        content = {"application/json": {"schema": schemas[body], "example": body.example}}
+        required = any(each.is_required() for each in body.model_fields.values())
+        described["requestBody"] = {"required": required, "content": content}
+    return described
+
+
+def _responses(endpoint: Endpoint, schemas: dict[Any, Any]) -> dict[str, Any]:
+    schema = {} if endpoint.result is None else {"schema": schemas[endpoint.result]}
+    content = {media: schema or {"schema": {"type": "string"}} for media in endpoint.media}
+    responses: dict[str, Any] = {str(s): {"description": d, "content": content} for s, d in endpoint.statuses.items()}
+    problems = {400, 429, 431, *endpoint.problems} | (set() if endpoint.open else {401})
+    for status in sorted(problems):
+        problem = {"application/problem+json": {"schema": schemas[ProblemDocument]}}
+        responses[str(status)] = {"description": ERRORS[status], "content": problem}
+    if endpoint.body is not None:
+        where = {"description": "The address of the operation.", "schema": {"type": "string"}}
+        for status in endpoint.statuses:
+            responses[str(status)]["headers"] = {"Location": where}
+    return responses
+
+
+def _parameter(parameter: Parameter) -> dict[str, Any]:
+    return {
+        "name": parameter.name,
+        "in": parameter.place,
+        "description": parameter.description,
+        "required": parameter.required,
+        "schema": dict(parameter.schema),
+    }
+
+
+def _name(endpoint: Endpoint) -> str:
+    words = endpoint.path.strip("/").replace("{", "").replace("}", "").replace(".json", "").replace("/", "_")
+    return f"{endpoint.method.lower()}_{words or 'index'}"

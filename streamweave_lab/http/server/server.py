@@ -1,0 +1,320 @@
+"""Serve a run over HTTP from a thread of its own, which answers even while the run's event loop is blocked."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import ipaddress
+import os
+import socket
+import threading
+import weakref
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, cast
+
+from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine.events.recording import keep_recent
+from streamweave_lab.errors import ConfigError
+from streamweave_lab.extras import needing
+
+with needing("run.serve()", "ops"):
+    import uvicorn
+
+    from streamweave_lab.http.server.access import ANY, Limits, Token, find_token
+    from streamweave_lab.http.server.connections import (
+        AT_ONCE,
+        CHECK_SECONDS,
+        BoundedListener,
+        Certificate,
+        File,
+        certificate_of,
+        limited_protocol,
+    )
+    from streamweave_lab.http.server.endpoints import Api
+    from streamweave_lab.http.server.operations import ServableRun
+    from streamweave_lab.http.server.routes import application
+    from streamweave_lab.ops.events import emit_event
+    from streamweave_lab.ops.metrics.series_limit import port_limit, report_folded
+
+if TYPE_CHECKING:
+    from types import TracebackType
+
+_EXPOSED = (
+    "other machines can reach this address, and there is no token; give token_file= (or set STREAMWEAVE_TOKEN_FILE), "
+    "or serve on 127.0.0.1 and reach it through a tunnel, such as ssh -L"
+)
+_REMEDIES = {
+    errno.EADDRINUSE: "end the program that uses it, or give port=0 to take a free one",
+    errno.EACCES: "ports below 1024 need administrator rights; use a higher one",
+}
+_LARGEST_PORT = 65535
+CLOSE_SECONDS = 5.0
+LOOPBACK = frozenset({"localhost", "127.0.0.1", "[::1]"})
+
+
+def serve(
+    run: ServableRun, host: str = "127.0.0.1", port: int = 0, *, token: str | None = None,
+    token_file: File | None = None, certfile: File | None = None, keyfile: File | None = None,
+    hosts: tuple[str, ...] = (), limits: Limits | None = None, verify: Duration = 0.0,
+) -> Server:  # fmt: skip
+    """Serve the HTTP API of `run`, which GET /openapi.json describes. Port 0 takes a free one.
+
+    Probes and metrics are open to everybody; the rest needs the token: `token`, or the content of `token_file`, of the
+    file that STREAMWEAVE_TOKEN_FILE names, or of STREAMWEAVE_TOKEN. Without any of these, a loopback address gets a
+    random token, and any other address is refused.
+
+    With `certfile` (and `keyfile`, unless the key is in the same file), both PEM, the server speaks TLS. New
+    connections use renewed files within seconds. If these cannot be used, the event `tls.refused` says so, and the old
+    certificate stays in use.
+
+    On loopback, only this machine's names are accepted as Host. Elsewhere, `hosts` are accepted, or any name if there
+    are none.
+
+    A change of the configuration is watched for `verify` seconds, as by `run.reload`, unless the request says how long.
+
+    A server that an earlier run of the same name has on this port is closed first, so a cell can be run twice.
+
+    Raises: ConfigError if the token or the certificate cannot be used, or if the address needs a token and has none;
+    OSError if the port is taken or the address belongs to another machine.
+    """
+    verify = seconds_if_duration("serve", "verify", verify)
+    if not 0 <= port <= _LARGEST_PORT:  # the resolver would take the lower 16 bits
+        raise ConfigError(
+            f"run {run.name!r}", (f"port {port} is out of range; use 1 to {_LARGEST_PORT}, or 0 for any free port",)
+        )
+    loopback = _is_loopback(host)
+    found = token_for(run.name, host, token, token_file)
+    certificate = certificate_of(certfile, keyfile)
+    for earlier in [each for each in _servers if (each.port, each.name) == (port, run.name)]:
+        earlier.close(CLOSE_SECONDS)
+    allowed = {*map(bracketed, hosts), *LOOPBACK, bracketed(host)} if hosts or loopback else {ANY}
+    listening = _listen(host, port)
+    report_folded(run, run.status(), port_limit())
+    keep_recent(run)
+    thread = _ServerThread(
+        run, listening, found, not loopback, frozenset(allowed), certificate, limits or Limits(), verify
+    )
+    _servers.add(thread)
+    return Server(run, thread, _url(host, thread.port, tls=certificate is not None))
+
+
+def check(
+    name: str, host: str, port: int, *, token_file: File | None = None, certfile: File | None = None,
+    keyfile: File | None = None,
+) -> None:  # fmt: skip
+    """Check that a run `name` could be served, before there is one. Raises: the errors of `serve`."""
+    token_for(name, host, None, token_file)
+    certificate_of(certfile, keyfile)
+    _listen(host, port).close()
+
+
+def token_for(name: str, host: str, token: str | None, token_file: File | None) -> Token:
+    """Return the token for run `name` at `host`. Raises: ConfigError if it cannot be used, or is needed and missing."""
+    exposed = not _is_loopback(host)
+    found = find_token(token, token_file, os.environ, exposed=exposed)
+    if found.made and exposed:
+        raise ConfigError(f"run {name!r} on {host!r}", (_EXPOSED,))
+    return found
+
+
+class Server:
+    """The HTTP server of one run: `url`, `token`, `close()`. A context manager.
+
+    The server ends with the process, or once the run has ended and nothing refers to the run or the server any more.
+    """
+
+    def __init__(self, run: ServableRun, thread: _ServerThread, url: str) -> None:
+        self.run, self.url, self.port = run, url, thread.port
+        self._thread = thread
+
+    def __repr__(self) -> str:
+        return f"<Server of run {self.run.name!r} at {self.url}{'' if self._thread.is_alive else ', closed'}>"
+
+    def __enter__(self) -> Server:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
+        self.close()
+
+    @property
+    def token(self) -> str:
+        """The token that clients send as `Authorization: Bearer …`. Keep it secret: it gives full control."""
+        return self._thread.token.text
+
+    @property
+    def _has_sent_tables(self) -> bool:
+        return self._thread._api.reading.is_used
+
+    def close(self, timeout: Duration = CLOSE_SECONDS) -> None:
+        """Stop answering and free the port, within `timeout` seconds. The run continues. Safe to call twice."""
+        self._thread.close(seconds_if_duration("close", "timeout", timeout))
+
+
+# --- The server's thread ---
+
+
+class _ServerThread:
+    """The thread that answers. It holds the run by a RunLink, so that it does not keep an ended run in memory."""
+
+    def __init__(
+        self, run: ServableRun, listening: socket.socket, token: Token, exposed: bool, hosts: frozenset[str],
+        certificate: Certificate | None, limits: Limits, verify: float,
+    ) -> None:  # fmt: skip
+        self.name, self.port = run.name, int(listening.getsockname()[1])
+        self.token, self._certificate = token, certificate
+        self._listener = BoundedListener(listening, limits.arriving)
+        self._run: ServableRun = cast("ServableRun", RunLink(run))
+        files = certificate.files if certificate is not None else (None, None)
+        self._api = Api(self._run, token, limits, verify)
+        self._uvicorn = uvicorn.Server(
+            uvicorn.Config(
+                application(self._api, hosts, exposed=exposed),
+                http=limited_protocol(limits, self._listener),
+                backlog=AT_ONCE,
+                ws="none",
+                lifespan="off",
+                log_config=None,
+                access_log=False,
+                server_header=False,
+                proxy_headers=False,
+                timeout_graceful_shutdown=1,
+                h11_max_incomplete_event_size=limits.head,
+                ssl_certfile=files[0],
+                ssl_keyfile=files[1],
+            )
+        )
+        self._thread = threading.Thread(target=self._serve, name=f"serve {run.name}", daemon=True)
+        self._thread.start()
+        self._stop_with_run = weakref.finalize(run, self.stop)
+        self._stop_with_run.atexit = False
+
+    @property
+    def is_alive(self) -> bool:
+        """Return whether the thread still runs."""
+        return self._thread.is_alive()
+
+    def stop(self) -> None:
+        """Begin to end, without waiting. May be called from any thread."""
+        self._api.close()
+        self._uvicorn.should_exit = True
+
+    def close(self, timeout: float) -> None:
+        """End, and free the port."""
+        self._stop_with_run.detach()
+        self.stop()
+        self._thread.join(timeout)
+
+    def _serve(self) -> None:
+        # A loop of its own, whatever the kernel's policy is. Outside the main thread there are no signal handlers.
+        with asyncio.Runner(loop_factory=_Loop) as runner, self._listener:
+            self._api.loop = runner.get_loop()
+            runner.run(self._answer())
+
+    async def _answer(self) -> None:
+        config, certificate = self._uvicorn.config, self._certificate
+        config.load()
+        emit = partial(emit_event, self._run)
+        checks: list[Callable[[], None]] = []
+        if certificate is not None and config.ssl is not None:
+            certificate.use_in(config.ssl)
+            checks.append(partial(certificate.check_files, emit))
+        if self.token.is_from_file:
+            self.token.emit_event = emit
+            checks.append(self.token.check_file)
+        checking = asyncio.create_task(check_regularly(checks))
+        await self._uvicorn.serve(sockets=[self._listener])
+        checking.cancel()
+        loop = asyncio.get_running_loop()
+        assert isinstance(loop, _Loop)  # noqa: S101 - see _serve
+        await loop.abort_connections()
+
+
+_servers: weakref.WeakSet[_ServerThread] = weakref.WeakSet()
+
+
+async def check_regularly(checks: list[Callable[[], None]]) -> None:
+    """Check the token and certificate files again and again, because they may be renewed."""
+    while checks:
+        await asyncio.sleep(CHECK_SECONDS)
+        for check in checks:
+            check()
+
+
+class _Loop(asyncio.SelectorEventLoop):
+    """The event loop of a server. A TLS handshake has as much time as a request."""
+
+    async def create_server(self, *args: Any, **kwargs: Any) -> Any:
+        if kwargs.get("ssl") is not None:
+            kwargs.setdefault("ssl_handshake_timeout", Limits.read_seconds)
+        return await super().create_server(*args, **kwargs)
+
+    async def abort_connections(self) -> None:
+        """Abort what uvicorn leaves open: unfinished handshakes, and clients that do not confirm the end of TLS."""
+        transports: dict[int, asyncio.Transport] = getattr(self, "_transports", {})  # only asyncio itself lists them
+        for transport in list(transports.values()):
+            transport.abort()
+        await asyncio.sleep(0)
+
+
+class RunLink:
+    """Passes on every attribute of a run. Keeps the run in memory until it has ended, and no longer.
+
+    Raises: ReferenceError for every attribute once the run is gone.
+    """
+
+    def __init__(self, run: Any) -> None:
+        self._run = weakref.ref(run)
+        self._running: Any = run
+        run.on_end(self._release)
+
+    def __getattr__(self, name: str) -> Any:
+        run = self._run()
+        if run is None:
+            raise ReferenceError("the run has ended, and nothing refers to it any more")
+        return getattr(run, name)
+
+    def __getitem__(self, name: str) -> Any:
+        return self.__getattr__("__getitem__")(name)
+
+    def _release(self) -> None:
+        self._running = None
+
+
+# --- Addresses ---
+
+
+def _is_loopback(host: str) -> bool:
+    if host == "localhost":
+        return True
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return False
+
+
+def _listen(host: str, port: int) -> socket.socket:
+    try:
+        found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+        # "localhost" may be an IPv4 and an IPv6 address; all clients try IPv4.
+        family, _, _, _, address = min(found, key=lambda each: each[0] != socket.AF_INET)
+        return socket.create_server(address[:2], family=family, backlog=512)
+    except OSError as error:
+        # Not its strerror, to which create_server adds the address.
+        why = error.strerror if isinstance(error, socket.gaierror) else os.strerror(error.errno or 0)
+        remedy = _REMEDIES.get(error.errno or 0, "use an address of this machine")
+        raise OSError(error.errno, f"cannot listen on {host} port {port}: {why}; {remedy}") from error
+
+
+def _url(host: str, port: int, *, tls: bool) -> str:
+    """Return an address that clients on this machine can use."""
+    reachable = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)  # noqa: S104 - compared, not served
+    return f"{'https' if tls else 'http'}://{bracketed(reachable)}:{port}"
+
+
+def bracketed(host: str) -> str:
+    """Return a host as it is written in a URL."""
+    return f"[{host}]" if ":" in host and not host.startswith("[") else host.lower()
+
+
+__all__ = ["RunLink", "Server", "check", "serve", "token_for"]

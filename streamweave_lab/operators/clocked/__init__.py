@@ -1,0 +1,4 @@
+"""Nodes whose items wait for the clock.
+
+Read `delay.py` first.
+"""

@@ -1,0 +1,162 @@
+"""Batches: gathers items into lists, by their number and by the clock."""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from operator import itemgetter
+from typing import Any
+
+from streamweave_lab.durations import Duration, seconds_above_zero
+from streamweave_lab.errors import GraphError, user_failure
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.port import T
+from streamweave_lab.operators.clocked.delay import WaitingStep, with_times
+from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
+from streamweave_lab.operators.contents.facts import Due, Held, Items
+from streamweave_lab.operators.contents.state_views import Shelf, Shelved
+from streamweave_lab.operators.function_base import check_key
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.keyed.table import HasTables, KeyedTable
+from streamweave_lab.operators.reduce import no_key
+from streamweave_lab.operators.values.copies import returns_copy
+
+
+class Batches(WaitingStep[T, list[T]], HasTables, Divisible, Shelved):
+    """Sends the items of each key as a list, once there are `items` of them or the first has waited `seconds`.
+
+        sw.Batches("pairs", items=2, seconds=5)  # 1, 2, 3 → [1, 2], [3]
+
+    Give `items`, `seconds` or both. The seconds are of the run's clock. Without `key` all items are gathered together.
+    A list has the latest event time of its items, and holds the frontier back until it is sent. When `hold` items of
+    all keys wait, the oldest list is sent early. When the input ends, all lists are sent at once. An item on which
+    `key` raises leaves by `error`.
+
+    Raises: GraphError without `items` and `seconds`, or if one of them or `hold` is out of range.
+    """
+
+    cut_short_at_end = True
+
+    def __init__(
+        self,
+        name: str,
+        items: int | None = None,
+        seconds: Duration | None = None,
+        *,
+        key: Callable[[T], Hashable] | Names | None = None,
+        hold: int = 1_000_000,
+    ) -> None:
+        super().__init__(name, hold)
+        if items is None and seconds is None:
+            raise GraphError(f"{self!r} needs to know when a list is complete; give it items=, seconds= or both")
+        if items is not None:
+            check_at_least_one(self, "items", items)
+            if items > hold:
+                raise GraphError(f"{self!r}: {items} items do not fit into hold={hold}; give it a larger hold=")
+        if seconds is not None:
+            seconds = seconds_above_zero(self, "seconds", seconds)
+        key = picker(self, "key", key)
+        self._items, self._seconds, self._key = items or hold, seconds or math.inf, key
+        self._list_size = items if key is None else None
+        """After how many items a list is complete, if that is known."""
+
+    def opened(self) -> None:
+        """Start without items."""
+        super().opened()
+        self._open: OrderedDict[Any, tuple[float, list[Any], list[float]]] = OrderedDict()
+        """For each key, oldest first: when its list began, its items, and the event times of those that have one."""
+        self._key_table = KeyedTable(self._open, "rows")
+
+    def accepts(self, port: str) -> bool:
+        """Return True: the node makes room by sending a list, because only further items may complete one."""
+        return True
+
+    def on_batch(self, port: str, batch: Batch) -> None:
+        """Add each item to the list of its key, and send the lists that are complete."""
+        now, key_of, lists = self._alarm.now(), self._key or no_key, self._open
+        touch = self._key_table.toucher()
+        for item, time in with_times(batch):
+            try:
+                key = key_of(item)
+                if key not in lists:
+                    check_key(key)
+                    lists[key] = (now, [], [])
+            except user_failure() as error:
+                self.reject(item, error, time)
+                continue
+            if touch is not None:
+                touch(key)
+            _, items, times = lists[key]
+            items.append(item)
+            self.holds += 1
+            if time is not None:
+                if not times:
+                    self._earliest.add(time)
+                times.append(time)
+            if len(items) >= self._items:
+                self._send_list(key)
+            elif self.holds >= self._hold:
+                self._send_list(next(iter(lists)))
+        self._set_alarm()
+
+    def woken(self, now: float) -> None:
+        """Send the lists that are due."""
+        do_in_turns(self, self._sending(self._alarm.woken(now)))
+
+    def finished(self) -> None:
+        """Send all lists."""
+        do_in_turns(self, self._sending(math.inf))
+
+    def made_with(self) -> dict[str, object]:
+        """Return the arguments that give the saved state its meaning."""
+        return {"key": self._key}
+
+    def key_for(self, port: str) -> Callable[[Any], Any] | None:
+        """Return the function that gives the key of an item."""
+        return self._key
+
+    @returns_copy
+    def snapshot(self) -> Any:
+        """Return the lists that are not complete."""
+        return self._key_table
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        return {shard: sorted(rows, key=itemgetter(1)) for shard, rows in deal.lists(states, itemgetter(0)).items()}
+
+    def restore(self, state: Any) -> None:
+        """Continue with these lists."""
+        now = self._alarm.now()  # the clock may have been set back
+        for key, began, items, times in state:
+            self._open[key] = (min(began, now), items[:], times[:])
+            self._earliest.add(times[0] if times else None)
+            self.holds += len(items)
+        self._set_alarm()
+
+    def _next_due(self) -> float:
+        return next(iter(self._open.values()))[0] + self._seconds
+
+    def _set_alarm(self) -> None:
+        if self._open and self._seconds < math.inf:
+            self._alarm.set(self._next_due())
+
+    def _sending(self, until: float) -> Iterator[None]:
+        while self._open and self._next_due() <= until:
+            self._send_list(next(iter(self._open)))
+            yield
+        self._set_alarm()
+
+    def _shelves(self) -> Iterable[Shelf]:
+        return (Shelf(self._open, lambda own: Held(Items("in", own[1]), None, len(own[1]))),)
+
+    def _timers_of(self, key: Any) -> Iterable[Due]:
+        is_timed = key in self._open and self._seconds < math.inf
+        return [Due("the list is sent", self._open[key][0] + self._seconds)] if is_timed else ()
+
+    def _send_list(self, key: Any) -> None:
+        _, items, times = self._open[key]
+        self._key_table.remove(key)
+        self._earliest.remove(times[0] if times else None)
+        self.holds -= len(items)
+        self._put_out(items, float(max(times)) if times else None)

@@ -1,0 +1,159 @@
+"""The base classes of steps whose items wait for the clock, and Delay, the simplest of these steps."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from heapq import heappop, heappush
+from itertools import repeat
+from typing import Any
+
+from streamweave_lab.durations import Duration, seconds_above_zero
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.node import Step
+from streamweave_lab.graph.port import I_contra, O_co, T
+from streamweave_lab.operators.clocked.throttle import EarliestTime
+from streamweave_lab.operators.clocked.timers import Alarm
+from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
+from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+
+
+def with_times(batch: Batch) -> Iterator[tuple[Any, float | None]]:
+    """Return each item with its event time, or with None."""
+    return zip(batch.items, batch.times or repeat(None), strict=False)
+
+
+class WaitingStep(Step[I_contra, O_co]):
+    """A step whose items wait for the clock. They hold the frontier back, and `hold` of them make the sender wait."""
+
+    choosy = True
+
+    def __init__(self, name: str, hold: int, *, timeout: Duration | None = None) -> None:
+        super().__init__(name, timeout=timeout)
+        check_at_least_one(self, "hold", hold)
+        self._hold = hold
+
+    def opened(self) -> None:
+        """Start without items."""
+        self._alarm = Alarm(self)
+        self._earliest = EarliestTime()
+        self.holds = 0
+
+    def accepts(self, port: str) -> bool:
+        """Return whether fewer than `hold` items wait."""
+        return self.holds < self._hold
+
+    def frontier_out(self, frontier: float) -> float:
+        """Return the frontier, or the earliest event time of a waiting item if that is before it."""
+        return min(frontier, self._earliest.time)
+
+    def _put_out(self, item: Any, time: float | None) -> None:
+        """Send an item with exactly this event time. `emit` would give the frontier to an item that has none."""
+        if self._emitted and (self._emitted["out"][1][-1] is None) is not (time is None):
+            self.flush()  # a batch has event times for all of its items or for none
+        items, times = self._emitted.setdefault("out", ([], []))
+        items.append(item)
+        times.append(time)
+
+
+class PostponingStep(WaitingStep[I_contra, O_co], Divisible):
+    """A step that keeps each waiting item until a time of its own."""
+
+    _longest: float
+    """The most seconds that an item waits at a time."""
+
+    def opened(self) -> None:
+        """Start without items."""
+        super().opened()
+        self._waiting: list[tuple[float, int, Any, float | None, int]] = []
+        """A heap: when the item is due, a number for the order, the item, its event time, how often it was tried."""
+        self._number = 0
+
+    def woken(self, now: float) -> None:
+        """Process the items that are due."""
+        do_in_turns(self, self._releasing(self._alarm.woken(now)))
+
+    def finished(self) -> None:
+        """Process the items that are left. A run leaves none, because it waits until they are due."""
+        do_in_turns(self, self._releasing(math.inf))
+
+    def snapshot(self) -> Any:
+        """Return the waiting items, and when each is due."""
+        return self._waiting.copy()
+
+    def restore(self, state: Any) -> None:
+        """Continue with these items. Those that have become due meanwhile are processed soon."""
+        latest = self._alarm.now() + self._longest  # the clock may have been set back
+        for due, _, item, time, tried in sorted(state):
+            self._postpone(min(due, latest), item, time, tried)
+        self._set_alarm()
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        """It has no keys, so `deal` gives the shard of an item."""
+        waiting = sorted((each for state in states for each in state), key=lambda each: (each[0], each[1]))
+        numbered = [(due, number, *rest) for number, (due, _, *rest) in enumerate(waiting)]
+        return deal.lists([numbered], lambda each: each[2])
+
+    def _release(self, item: Any, time: float | None, tried: int) -> None:
+        """Process an item that is due."""
+        raise NotImplementedError
+
+    def _postpone(self, due: float, item: Any, time: float | None, tried: int = 0) -> None:
+        self._number += 1
+        heappush(self._waiting, (due, self._number, item, time, tried))
+        self._earliest.add(time)
+        self.holds += 1
+
+    def _take_due(self, until: float) -> Iterator[tuple[Any, float | None, int]]:
+        while self._waiting and self._waiting[0][0] <= until:
+            _, _, item, time, tried = heappop(self._waiting)
+            self._earliest.remove(time)
+            self.holds -= 1
+            yield item, time, tried
+
+    def _releasing(self, until: float) -> Iterator[None]:
+        for due in self._take_due(until):
+            self.holds += 1  # the item stays in the account if it fails the run
+            self._release(*due)
+            self.holds -= 1
+            yield
+        self._set_alarm()
+
+    def _set_alarm(self) -> None:
+        if self._waiting:
+            self._alarm.set(self._waiting[0][0])
+
+
+class Delay(PostponingStep[T, T]):
+    """Sends each item `seconds` after it arrived, in the same order and with the same event time.
+
+        sw.Delay("later", seconds=30)  # 1, 2, 3 → 1, 2, 3
+
+    The seconds are of the run's clock. Waiting items hold the frontier back, and checkpoints save them. The end of the
+    input and a drain wait until they are due. Once `hold` items wait, the sender waits. The batch that reaches this
+    limit is still accepted as a whole, and at a checkpoint so are the items on their way.
+
+    Raises: GraphError if `seconds` or `hold` is out of range.
+    """
+
+    spread = "anywhere"
+
+    def __init__(self, name: str, seconds: Duration, *, hold: int = 100_000) -> None:
+        super().__init__(name, hold)
+        seconds = seconds_above_zero(self, "seconds", seconds)
+        self._longest = seconds
+
+    def on_batch(self, port: str, batch: Batch) -> None:
+        """Keep the items until they are due."""
+        due = self._alarm.now() + self._longest
+        for item, time in with_times(batch):
+            self._postpone(due, item, time)
+        self._set_alarm()
+
+    def _seconds_left(self) -> float:
+        """Return the seconds until the last item is due; all of `seconds` if none waits. From any thread."""
+        last = getattr(self, "_waiting", ())[-1:]  # items are added in the order in which they are due
+        return max(0.0, last[0][0] - self._alarm.now()) if last else self._longest
+
+    def _release(self, item: Any, time: float | None, tried: int) -> None:
+        self._put_out(item, time)

@@ -1,0 +1,141 @@
+"""Retry: calls a function for every item, and again after a delay if it fails."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Coroutine
+from itertools import islice
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.durations import Duration, seconds_above_zero
+from streamweave_lab.errors import GraphError, NotAwaitedError, user_failure
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.port import I_contra, O_co
+from streamweave_lab.operators.clocked.delay import PostponingStep, with_times
+from streamweave_lab.operators.combining.holding import check_at_least_one
+from streamweave_lab.operators.function_base import FunctionNode, is_async
+from streamweave_lab.operators.map import check_concurrency
+
+if TYPE_CHECKING:
+    from streamweave_lab.config.model import Config
+
+_TELL_EVERY = 60.0
+
+
+class Retry(PostponingStep[I_contra, O_co], FunctionNode):
+    """Sends `f(item)` for every item, with the item's event time, and tries again later if `f` raises.
+
+        sw.Retry("numbers", int, attempts=5, delay=0.5, errors=OSError)  # "1", "2" → 1, 2
+
+    `f` is called at most `attempts` times for an item. The first wait is `delay` seconds of the run's clock, and each
+    further one is `backoff` times as long, up to `max_delay` (by default 60 seconds, or `delay` if that is longer).
+    The item leaves by `error` with its last failure, or at once with one that is not among `errors`. A coroutine
+    function is awaited, for at most `concurrency` items at a time, and an attempt that takes more than `timeout`
+    seconds fails with a CallTimeoutError. With `config=FlightsConfig` the node calls `f(item, config)` with the
+    current configuration.
+
+    Other items pass those that wait, so the order may change. Waiting items hold the frontier back, and checkpoints
+    save them. The end of the input and a drain wait for their attempts. Once `hold` items wait, the sender waits, as
+    for a `Delay`. The event `node.retrying` reports retries, at most once a minute.
+
+    Raises: GraphError if a number is out of range, or `errors` is not an exception class or a tuple of them.
+    """
+
+    one_value = True
+    ordered = False
+    spread = "anywhere"
+
+    def __init__(
+        self,
+        name: str,
+        f: Callable[..., Coroutine[Any, Any, O_co]] | Callable[..., O_co],
+        *,
+        attempts: int = 3,
+        delay: Duration = 1.0,
+        backoff: float = 2.0,
+        max_delay: Duration | None = None,
+        errors: type[Exception] | tuple[type[Exception], ...] = Exception,
+        concurrency: int = 1,
+        hold: int = 10_000,
+        config: type[Config] | None = None,
+        timeout: Duration | None = None,
+    ) -> None:
+        super().__init__(name, hold, timeout=timeout)
+        self.awaits = is_async(f)
+        self._set_function(f, config)
+        check_at_least_one(self, "attempts", attempts)
+        delay = seconds_above_zero(self, "delay", delay)
+        self._longest = max(60.0, delay) if max_delay is None else seconds_above_zero(self, "max_delay", max_delay)
+        if not isinstance(backoff, int | float) or not 1 <= backoff < math.inf:
+            raise GraphError(f"{self!r}: backoff must be a finite number of at least 1, not {backoff!r}")
+        kinds = errors if isinstance(errors, tuple) else (errors,)
+        if not kinds or not all(isinstance(kind, type) and issubclass(kind, Exception) for kind in kinds):
+            raise GraphError(f"{self!r}: errors must be an exception class or a tuple of them, not {errors!r}")
+        check_concurrency(self, concurrency)
+        if concurrency > 1 and not self.awaits:
+            raise GraphError(f"{self!r}: concurrency={concurrency} needs a coroutine function, not {f!r}")
+        self.concurrency = concurrency
+        self._attempts, self._delay, self._backoff, self._errors = attempts, delay, float(backoff), kinds
+
+    def opened(self) -> None:
+        """Start without items."""
+        super().opened()
+        self._tell_at = -math.inf
+        self._retries = 0
+        self._in_flight: dict[object, int] = {}
+        """For each awaited attempt but the first: how often its item was tried before."""
+
+    def on_batch(self, port: str, batch: Batch) -> None:
+        """Make the first attempt for each item."""
+        for item, time in with_times(batch):
+            self._release(item, time, 0)
+
+    def work(self, item: Any) -> CoroutineType[Any, Any, Any]:
+        """Return the coroutine of one attempt."""
+        coroutine: CoroutineType[Any, Any, Any] = self._logic(item)
+        return coroutine
+
+    def woken(self, now: float) -> None:
+        """Try the items that are due. Awaited attempts are handed to the engine, as far as it has room."""
+        if not self.awaits:
+            super().woken(now)
+            return
+        runner: Any = self._outbox
+        for item, time, tried in islice(self._take_due(self._alarm.woken(now)), runner.room()):
+            self._earliest.add(time)
+            self._in_flight[runner.begin_attempt(item, time)] = tried
+        self._set_alarm()
+
+    def _end_attempt(self, attempt: object, item: Any, time: float | None, error: BaseException | None) -> bool:
+        """Note the outcome of an awaited attempt, and return whether the item stays for another."""
+        if tried := self._in_flight.pop(attempt, 0):
+            self._earliest.remove(time)
+        return error is not None and self._try_later(item, time, tried + 1, error)
+
+    def _release(self, item: Any, time: float | None, tried: int) -> None:
+        try:
+            result = self._checked_logic(item)
+        except user_failure() as error:
+            if not self._try_later(item, time, tried + 1, error):
+                self.reject(item, error, time)
+        else:
+            self._put_out(result, time)
+
+    def _try_later(self, item: Any, time: float | None, tried: int, error: BaseException) -> bool:
+        """Keep a failed item if it gets another attempt, and return whether it does."""
+        if tried >= self._attempts or not isinstance(error, self._errors) or isinstance(error, NotAwaitedError):
+            return False
+        try:
+            wait = min(self._delay * self._backoff ** (tried - 1), self._longest)
+        except OverflowError:
+            wait = self._longest
+        now = self._alarm.now()
+        self._postpone(now + wait, item, time, tried)
+        self._set_alarm()
+        self._retries += 1
+        if now >= self._tell_at:
+            self._tell_at = now + _TELL_EVERY
+            said = f"{self.name} tries an item again after {type(error).__name__}; retries so far: {self._retries:,}"
+            self.tell("node.retrying", said, "warning")
+        return True

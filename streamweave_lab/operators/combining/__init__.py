@@ -1,0 +1,4 @@
+"""Nodes with several inputs.
+
+Read `merge.py` first.
+"""

@@ -1,0 +1,230 @@
+"""CombineLatest: the latest item of each of several streams, together."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from heapq import heappop, heappush
+from operator import or_
+from typing import Any, Literal, overload
+
+from typing_extensions import TypeVar
+
+from streamweave_lab.durations import Duration
+from streamweave_lab.errors import GraphError, HoldFullError, user_failure
+from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.port import In, Out, Outlet
+from streamweave_lab.operators.clocked.delay import with_times
+from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns, warn_of_no_effect
+from streamweave_lab.operators.combining.matching.flat_rows import Row, fields_of_all, saved_fields
+from streamweave_lab.operators.combining.matching.keys import KeyArgument, comparable, rekeyed
+from streamweave_lab.operators.combining.matching.node import JoiningNode
+from streamweave_lab.operators.contents.facts import Held, Item, Parts
+from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.reduce import no_key
+from streamweave_lab.operators.values.copies import returns_copy
+
+P = TypeVar("P", default=tuple[Any, ...])
+"""What the node sends: tuples, or with `flat=True` rows."""
+_Key = Callable[[Any], Hashable] | Names
+
+
+class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
+    """Sends a tuple with the latest item of each input whenever an item arrives, once every input has had one.
+
+        climate = sw.CombineLatest("climate", "heat", "damp")
+        sw.Replay("thermometer", [20, 21]) >> climate["heat"]
+        sw.Replay("hygrometer", [0.4]) >> climate["damp"]
+
+    A tuple has the event time of the item that caused it. With `key` each key has its own latest items; give one
+    function or name, or a dictionary with one for each input. `expire_after` forgets a key that has had no item for
+    that many seconds of the run's clock. Keys match as in an `IntervalJoin`, so a missing key gives no tuple.
+
+    Items are used as they arrive, so the results depend on which input is faster. With `in_order=True` they are first
+    sorted by event time, as by a `Merge` with the same `every` and `hold`, and late ones leave by `late`. Items with
+    equal times are used in the order of the inputs.
+
+    With `flat=True` it sends dicts with the fields of all these items. A key field is one column. Any other field whose
+    name an earlier input has gets the name of its own input as a suffix, as in `at_damp`.
+
+    An item leaves by `error` if `key` raises, or if its key is new while `hold` keys are kept.
+
+    Raises: GraphError without two different inputs, if `key` does not match them, or if a number is out of range.
+    """
+
+    out: Out[P]
+    late: Out[Any]
+    error: Out[Failure[Any]]
+
+    @overload
+    def __init__(
+        self,
+        name: str,
+        *inputs: str,
+        key: _Key | Mapping[str, _Key] | None = None,
+        in_order: bool = False,
+        expire_after: Duration | None = None,
+        every: Duration = 1.0,
+        hold: int = 1_000_000,
+        flat: Literal[False] = False,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: CombineLatest[Row],
+        name: str,
+        *inputs: str,
+        key: _Key | Mapping[str, _Key] | None = None,
+        in_order: bool = False,
+        expire_after: Duration | None = None,
+        every: Duration = 1.0,
+        hold: int = 1_000_000,
+        flat: Literal[True],
+    ) -> None: ...
+    def __init__(
+        self,
+        name: str,
+        *inputs: str,
+        key: _Key | Mapping[str, _Key] | None = None,
+        in_order: bool = False,
+        expire_after: Duration | None = None,
+        every: Duration = 1.0,
+        hold: int = 1_000_000,
+        flat: bool = False,
+    ) -> None:
+        super().__init__(name)
+        for port in inputs:
+            if not isinstance(port, str) or not port.isidentifier() or port in ("in", "in_", *self.outputs):
+                raise GraphError(f'{self!r} cannot have an input {port!r}; give it a name such as "prices"')
+        if not 1 < len(set(inputs)) == len(inputs):
+            raise GraphError(f'{self!r} needs two or more inputs with different names, such as "prices", "rates"')
+        self._keys: dict[str, Any] = dict(key) if isinstance(key, Mapping) else dict.fromkeys(inputs, key)
+        if set(self._keys) != set(inputs):
+            raise GraphError(f"{self!r}: key must have one function for each of {', '.join(inputs)}")
+        self._keys = {port: picker(self, "key", pick, needed=key is not None) for port, pick in self._keys.items()}
+        self._advance_every(every, hold)
+        self._set_key_expiry(expire_after)
+        if not in_order:
+            self.window_granularity = None
+            warn_of_no_effect(self, "add in_order=True", every=self._every.seconds != 1)
+        self._ports, self._in_order = inputs, in_order
+        arguments = {port: KeyArgument("key", pick or no_key) for port, pick in self._keys.items()}
+        self._set_inputs(arguments, {port: f"_{port}" for port in inputs}, flat=flat)
+        self.inputs = {port: In(self, port) for port in inputs}
+
+    def __getitem__(self, port: str) -> In[Any]:
+        """Return an input port. Raises: GraphError if there is no such port."""
+        if port not in self.inputs:
+            raise GraphError(f"{self!r} has no input {port!r}; it has {', '.join(self.inputs)}")
+        return self.inputs[port]
+
+    def _tail(self) -> Out[P]:
+        return self.out
+
+    def opened(self) -> None:
+        """Start without items."""
+        super().opened()
+        self._latest: dict[Any, dict[str, Any]] = self._keep_by_key({})
+        """The items of each key by input."""
+        self._waiting: list[tuple[float, int, int, Any]] = []
+        self._number = 0
+
+    def on_batch(self, port: str, batch: Batch) -> None:
+        """Use the items, or with `in_order` keep them until the frontier has passed them."""
+        if self._flat_rows:
+            batch = self._flat_rows.with_fields(port, batch)
+        if not self._in_order:
+            for timed in with_times(batch):
+                self._use(port, *timed)
+            return
+        index = self._ports.index(port)
+        for item, time in self._on_time(batch):
+            if self.holds >= self._hold:
+                self.reject(item, HoldFullError(self.name, self._hold, WAITING), time)
+                continue
+            self._number += 1
+            self.holds += 1
+            heappush(self._waiting, (time, index, self._number, item))
+
+    def frontier_out(self, frontier: float) -> float:
+        """Return the frontier; with `in_order` the last multiple of `every` that it has passed."""
+        return super().frontier_out(frontier) if self._in_order else frontier
+
+    def finished(self) -> None:
+        """Use the items that still wait."""
+        self._advance_to(math.inf)
+
+    def made_with(self) -> dict[str, object]:
+        """Return the arguments that give the saved state its meaning."""
+        keys = {f"key of {port}": key for port, key in self._keys.items()}
+        return {"inputs": ", ".join(self._ports), "in_order": self._in_order, **keys}
+
+    def key_for(self, port: str) -> Callable[[Any], Any] | None:
+        """Return the function that gives the key of an item."""
+        return self._keys.get(port)
+
+    @returns_copy
+    def snapshot(self) -> Any:
+        """Return the latest and the waiting items, and how far the frontier has advanced."""
+        waiting = {"waiting": self._waiting, "number": self._number, "reached": self._reached}
+        return {"latest": self._table_with_ages(), **waiting, **saved_fields(self._flat_rows)}
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        def key_of(entry: tuple[float, int, int, Any]) -> Any:
+            return (self._keys[self._ports[entry[1]]] or no_key)(entry[3])
+
+        latest = super()._dealt([state["latest"] for state in states], deal)
+        common = {"reached": min(state["reached"] for state in states), **fields_of_all(states)}
+        return {
+            shard: {"latest": latest[shard], "waiting": waiting, "number": len(waiting), **common}
+            for shard, waiting in deal.heaps([state["waiting"] for state in states], key_of, number_at=2).items()
+        }
+
+    def restore(self, state: Any) -> None:
+        """Continue from a snapshot."""
+        self._latest = self._keep_by_key(self._load_key_ages(rekeyed(state["latest"], comparable, or_)))
+        self._waiting, self._number, self._reached = state["waiting"][:], state["number"], state["reached"]
+        self.holds = len(self._waiting)
+        if self._flat_rows:
+            self._flat_rows.restore(state, self._kept())
+
+    def _kept(self) -> Iterator[tuple[str, Any]]:
+        """Yield each item that the node has, after its port."""
+        for latest in self._latest.values():
+            yield from latest.items()
+        yield from ((self._ports[index], item) for _, index, _, item in self._waiting)
+
+    def _advance_to(self, reached: float) -> None:
+        if self._waiting and self._waiting[0][0] < reached:
+            do_in_turns(self, self._using(reached))
+
+    def _using(self, reached: float) -> Iterator[None]:
+        while self._waiting and self._waiting[0][0] < reached:
+            time, index, _, item = heappop(self._waiting)
+            self.holds -= 1
+            self._use(self._ports[index], item, time)
+            yield
+
+    def _describe_stored(self, stored: Any) -> Held:
+        return Held(Parts({port: Item(port, item) for port, item in stored.items()}))
+
+    def _waits_without_key(self) -> int:
+        return self.holds
+
+    def _use(self, port: str, item: Any, time: float | None) -> None:
+        try:
+            key = self._join_keys.of(port, item)
+            if key not in self._latest and len(self._latest) >= self._hold:
+                raise HoldFullError(self.name, self._hold, "keys")
+        except user_failure() as error:
+            self.reject(item, error, time)
+            return
+        self._key_table.set(key, latest := {**self._latest.get(key, {}), port: item})
+        if self._key_expiry:
+            self._key_expiry.touch(key)
+        if len(latest) == len(self._ports):
+            items, times = self._emitted.setdefault("out", ([], []))
+            combined = tuple(map(latest.get, self._ports))
+            items.append(self._flat_rows.row(*combined) if self._flat_rows else combined)
+            times.append(time)

@@ -1,0 +1,378 @@
+"""Enrich: combines each item with the row that a slowly changing table has for its key."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from heapq import heappop, heappush
+from operator import itemgetter
+from types import CoroutineType
+from typing import Any, Generic
+
+from typing_extensions import TypeVar
+
+from streamweave_lab.durations import Duration, seconds_above_zero
+from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError, UnmatchedError, user_failure
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.checks.user_functions import check_function
+from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.node import Step
+from streamweave_lab.graph.port import I_contra, In, O_co, Out
+from streamweave_lab.operators.clocked.delay import with_times
+from streamweave_lab.operators.combining.holding import HoldingNode, do_in_turns, warn_of_no_effect
+from streamweave_lab.operators.combining.matching.answered import Answered
+from streamweave_lab.operators.combining.matching.flat_rows import fields_of_all, saved_fields
+from streamweave_lab.operators.combining.matching.keys import KeyArgument, rekeyed
+from streamweave_lab.operators.combining.matching.node import JoiningNode
+from streamweave_lab.operators.contents.facts import Held, Item
+from streamweave_lab.operators.function_base import check_value
+from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.values.copies import returns_copy
+from streamweave_lab.operators.values.exact_time import plus
+from streamweave_lab.operators.windows.late_rule import report_partly_late
+
+R_contra = TypeVar("R_contra", contravariant=True, bound=Any, default=Any)
+K = TypeVar("K", bound=Any, default=Any)
+
+Entry = tuple[float, int, Any, Any]
+"""Event time in seconds, a number that keeps items with equal times in their order, key, item or row."""
+
+_PIECE = 100
+"""Items to process at a time, so that the loop can do other work in between."""
+
+_USE_LOOKUP = "for a table without times, use sw.Lookup(name, table, on=…) instead, which reads it first"
+
+
+class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Generic[I_contra, R_contra, O_co]):
+    """Sends `how(item, row)` for every item, where `row` is the last row of its key from the port `table`.
+
+        sw.Enrich("priced", lambda sale, rate: sale.amount * rate.value, key="currency", table_key="currency")
+
+    Draw the items to the node itself, and the rows to its port `table`. Results have the event times of their items.
+
+    With `flat=True` in the place of `how` it sends dicts with the fields of the item and of its row, as an
+    `IntervalJoin` does. An item without a row then has None in the table's columns, unless you give `otherwise`.
+
+    By default the last row goes by event time: it is the latest one that is not after the item, and with `within` not
+    more than that many seconds before it. To find it, an item waits until the frontier of both inputs has passed it. So
+    results are in the order of event time, and the same whichever input is faster. A table that has ended or is idle
+    holds nothing back. Both inputs need event times; for a table without them, use a `Lookup`.
+
+    With `as_of=False` it is simply the row that arrived last. Then items wait for nothing, and the results depend on
+    which input is faster. Keys match as in an `IntervalJoin`, so an item whose key is missing has no row.
+
+    If there is no row for an item, `otherwise(item)` is sent. Without that function the item leaves by `error`, with an
+    UnmatchedError. The last row of every key is kept. `expire_after` forgets a row that was neither replaced nor
+    used for that many seconds of the run's clock.
+
+    By event time, the node advances only when the frontier passes a multiple of `every` seconds, and an item earlier
+    than the last of these is late and leaves by `late`. A late row is still used for the items that wait and for later
+    ones. It counts as partly late if an item that was sent should have had it. If its key has a newer row, it leaves by
+    `late` instead. An item or row leaves by `error` if a function raises on it, or if it arrives while `hold` of them
+    wait.
+
+    Raises: GraphError if `within`, `every` or `hold` is out of range, or `within` is given with `as_of=False`.
+    """
+
+    table: In[R_contra]
+    late: Out[I_contra | R_contra]
+
+    def __init__(
+        self,
+        name: str,
+        how: Callable[[I_contra, R_contra], O_co] | None = None,
+        *,
+        key: Callable[[I_contra], K] | Names,
+        table_key: Callable[[R_contra], K] | Names,
+        otherwise: Callable[[I_contra], O_co] | None = None,
+        as_of: bool = True,
+        within: Duration | None = None,
+        every: Duration = 1.0,
+        hold: int = 1_000_000,
+        expire_after: Duration | None = None,
+        flat: bool = False,
+    ) -> None:
+        super().__init__(name)
+        if flat and how is not None:
+            raise GraphError(f"{self!r}: flat=True makes the rows itself; leave out either that or the function")
+        if how is None and not flat:
+            raise GraphError(f"{self!r}: how= needs a function of an item and its row, not None; or give flat=True")
+        check_function(self, "how", how)
+        check_function(self, "otherwise", otherwise)
+        self._key = picker(self, "key", key, needed=True)
+        self._table_key = picker(self, "table_key", table_key, needed=True)
+        if within is not None:
+            within = seconds_above_zero(self, "within", within)
+            if not as_of:
+                raise GraphError(
+                    f"{self!r}: within= needs event times, and as_of=False ignores them; leave one of the two out"
+                )
+        self._advance_every(every, hold)
+        if not as_of:
+            self.window_granularity = None
+            warn_of_no_effect(
+                self, "let items wait with as_of=True", every=self._every.seconds != 1, hold=hold != HoldingNode._hold
+            )
+        arguments = {"in": KeyArgument("key", self._key), "table": KeyArgument("table_key", self._table_key)}
+        self._set_inputs(arguments, {"in": "", "table": "_right"}, flat=flat)
+        self._how, self._otherwise = how, otherwise
+        self._as_of = as_of
+        self._set_key_expiry(expire_after)
+        self._within = math.inf if within is None else within
+
+    def opened(self) -> None:
+        """Start without rows."""
+        super().opened()
+        self._current: dict[Any, tuple[float, Any]] = self._keep_by_key({})
+        self._items: list[Entry] = []
+        self._rows: list[Entry] = []
+        self._number = 0
+        self._answered = Answered()
+        """By event time: all items that were sent. By arrival: only those that found no row."""
+        self._has_warned_of_table = False
+        self._combine: Any = self._flat_rows.row if self._flat_rows else self._how
+
+    def on_batch(self, port: str, batch: Batch) -> None:
+        """Keep rows and items until the frontier has passed them, or with `as_of=False` use them at once."""
+        if self._flat_rows:
+            batch = self._flat_rows.with_fields(port, batch)
+        if not self._as_of:
+            self._use_rows(batch) if port == "table" else self._send_items(batch)
+        elif port == "table":
+            self._hold_back(port, self._rows, self._use_late_rows(batch))
+        else:
+            self._hold_back(port, self._items, batch)
+
+    # By event time (`as_of=True`)
+
+    def _hold_back(self, port: str, waiting: list[Entry], batch: Batch) -> None:
+        key_of, plain = self._key_arguments[port].read, self._join_keys.plain[port]
+        number = self._number
+        full = number + self._hold - self.holds
+        for item, time in self._on_time(batch):
+            try:
+                key = key_of(item)
+                if type(key) not in plain:
+                    key = self._join_keys.settled(port, key)
+                if number >= full:
+                    raise HoldFullError(self.name, self._hold, "items and rows that wait for the frontier")
+            except user_failure() as error:
+                self.reject(item, error, time)
+                continue
+            heappush(waiting, (time, number, key, item))
+            number += 1
+        self.holds += number - self._number
+        self._number = number
+
+    def _use_late_rows(self, batch: Batch) -> Batch:
+        """Use the late rows whose key has no newer one, reject those without a time, and return the rest."""
+        if batch.times is not None and None not in batch.times and min(batch.times, default=math.inf) >= self._reached:
+            return batch
+        rest: list[tuple[Any, float]] = []
+        missed: list[tuple[Any, float]] = []
+        for row, time in with_times(batch):
+            if time is None:
+                self._reject(row, NoEventTimeError(self.name, _USE_LOOKUP))
+            elif not (time < self._reached and self._use_late_row(row, time, missed)):
+                rest.append((row, time))
+        report_partly_late(self, [row for row, _ in missed], [time for _, time in missed])
+        return Batch([row for row, _ in rest], [time for _, time in rest])
+
+    def _use_late_row(self, row: Any, time: float, missed: list[tuple[Any, float]]) -> bool:
+        """Use a late row or reject it. Return False if its key has a newer one.
+
+        Add it to `missed` if an item that was sent should have had it.
+        """
+        try:
+            key = self._join_keys.of("table", row)
+            if key in self._current and self._current[key][0] > time:
+                return False
+            self._keep_row(key, (time, row))
+            if self._answered.until(key) >= time:
+                missed.append((row, time))
+        except user_failure() as error:
+            self.reject(row, error, time)
+        return True
+
+    def _advance_to(self, reached: float) -> None:
+        if any(waiting and waiting[0][0] < reached for waiting in (self._items, self._rows)):
+            do_in_turns(self, self._sending(reached))
+
+    def _sending(self, reached: float) -> Iterator[None]:
+        """Send the results of the items before `reached`, some at a time."""
+        items, find, answered = self._items, self._row_finder(), self._answered.times
+        while items and items[0][0] < reached:
+            out: list[Any] = []
+            times: list[float] = []
+            held = len(items) + len(self._rows)
+            for _ in range(_PIECE):
+                if not items or items[0][0] >= reached:
+                    break
+                time, _, key, item = heappop(items)
+                self._use_rows_until(time)
+                found = find(key)
+                answered[key] = time
+                try:
+                    recent = found is not None and found[0] >= plus(time, -self._within)
+                    out.append(self._combined(item, found if recent else None))
+                    times.append(time)
+                except user_failure() as error:
+                    self.reject(item, error, time)
+            self.holds -= held - len(items) - len(self._rows)
+            self._answered.trim()
+            self.send("out", out, times)
+            yield
+        held = len(self._rows)
+        self._use_rows_until(math.nextafter(reached, -math.inf))
+        self.holds -= held - len(self._rows)
+
+    def _use_rows_until(self, time: float) -> None:
+        rows = self._rows
+        while rows and rows[0][0] <= time:
+            at, _, key, row = heappop(rows)
+            self._keep_row(key, (at, row))
+
+    def frontier_out(self, frontier: float) -> float:
+        """Return the last multiple of `every` that the frontier has passed; with `as_of=False` the frontier itself."""
+        return super().frontier_out(frontier) if self._as_of else frontier
+
+    def advanced(self, frontier: float) -> None:
+        """Send the results of the items that the frontier has passed."""
+        if self._as_of:
+            super().advanced(frontier)
+
+    def finished(self) -> None:
+        """Send the results of the items that still wait."""
+        self._advance_to(math.inf)
+
+    # By arrival (`as_of=False`)
+
+    def _use_rows(self, batch: Batch) -> None:
+        for row, time in with_times(batch):
+            try:
+                key = self._join_keys.of("table", row)
+                if time is None and key not in self._current and self._answered.until(key) > -math.inf:
+                    self._warn_of_table()
+                self._keep_row(key, (-math.inf, row))
+            except user_failure() as error:
+                self.reject(row, error, time)
+
+    def _warn_of_table(self) -> None:
+        if not self._has_warned_of_table:
+            self._has_warned_of_table = True
+            message = f"{self.name}: some items found no row because they came before it, with as_of=False"
+            self.tell("data.row_after_item", f"{message}; {_USE_LOOKUP}", "warning")
+
+    def _send_items(self, batch: Batch) -> None:
+        find, out, indexes = self._row_finder(), [], []
+        plain, answered = self._join_keys.plain["in"], self._answered.times
+        for index, item in enumerate(batch.items):
+            try:
+                key = self._key(item)
+                if type(key) not in plain:
+                    key = self._join_keys.settled("in", key)
+                if (found := find(key)) is None:
+                    answered[key] = math.inf
+                out.append(self._combined(item, found))
+                indexes.append(index)
+            except user_failure() as error:
+                self.reject(item, error, batch.times[index] if batch.times else None)
+        self._answered.trim()
+        self.send("out", out, [batch.times[index] for index in indexes] if batch.times else None)
+
+    def _describe_stored(self, stored: Any) -> Held:
+        return Held(Item("table", stored[1]))
+
+    def _waits_without_key(self) -> int:
+        return self.holds
+
+    def _keep_row(self, key: Any, timed: tuple[float, Any]) -> None:
+        self._key_table.set(key, timed)
+        if self._key_expiry:
+            self._key_expiry.touch(key)
+
+    def _row_finder(self) -> Callable[[Any], tuple[float, Any] | None]:
+        """Return the function that looks up the row of a key. A row that is found counts as used."""
+        current, expiry = self._current, self._key_expiry
+        if expiry is None and self._key_table.touched is None:
+            return current.get
+
+        def find(key: Any) -> tuple[float, Any] | None:
+            if (found := current.get(key)) is not None:
+                self._key_table.touch((key,))  # `how` may change the row in place
+                if expiry:
+                    expiry.touch(key)
+            return found
+
+        return find
+
+    def _combined(self, item: Any, found: tuple[float, Any] | None) -> Any:
+        if found is not None:
+            result = self._combine(item, found[1])
+        elif self._otherwise is not None:
+            result = self._otherwise(item)
+        else:
+            result = self._unmatched(item)
+        if type(result) is CoroutineType:
+            check_value(self, "otherwise" if found is None else "how", result)
+        return result
+
+    def _unmatched(self, item: Any) -> Any:
+        if self._flat_rows:
+            return self._flat_rows.row(item, None)
+        hint = "" if self._as_of else f"its row may still come; {_USE_LOOKUP}"
+        raise UnmatchedError(self.name, self._key(item), self._join_keys.mismatch or hint)
+
+    def made_with(self) -> dict[str, object]:
+        """Return the arguments that give the saved state its meaning."""
+        return {"key": self._key, "table_key": self._table_key}
+
+    def key_for(self, port: str) -> Callable[[Any], Any]:
+        """Return the function that gives the key of an item."""
+        return self._table_key if port == "table" else self._key
+
+    @returns_copy
+    def snapshot(self) -> Any:
+        """Return the last row of every key, the waiting items and rows, and how far the frontier has advanced."""
+        waiting = {"items": self._items, "rows": self._rows, "number": self._number}
+        return {
+            "reached": self._reached,
+            "current": self._table_with_ages(),
+            **waiting,
+            **saved_fields(self._flat_rows),
+        }
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        current = super()._dealt([state["current"] for state in states], deal)
+        items, rows = (deal.heaps([state[name] for state in states], itemgetter(2)) for name in ("items", "rows"))
+        common = {"reached": min(state["reached"] for state in states), **fields_of_all(states)}
+        return {
+            shard: {
+                **common,
+                "current": current[shard],
+                "items": items[shard],
+                "rows": rows[shard],
+                "number": max(len(items[shard]), len(rows[shard])) + 1,
+            }
+            for shard in deal.shards
+        }
+
+    def restore(self, state: Any) -> None:
+        """Continue from a snapshot."""
+        self._reached, self._number = state["reached"], state["number"]
+        restored = self._join_keys.restored
+        current = rekeyed(state["current"], partial(restored, "table"), partial(max, key=itemgetter(0)))
+        self._current.update(self._load_key_ages(current))
+        self._items = [(time, number, restored("in", key), item) for time, number, key, item in state["items"]]
+        self._rows = [(time, number, restored("table", key), row) for time, number, key, row in state["rows"]]
+        self._answered = Answered(self._reached)
+        self.holds = len(self._items) + len(self._rows)
+        if self._flat_rows:
+            self._flat_rows.restore(state, self._kept())
+
+    def _kept(self) -> Iterator[tuple[str, Any]]:
+        """Yield each item and row that the node has, after its port."""
+        yield from (("in", entry[-1]) for entry in self._items)
+        yield from (("table", entry[-1]) for entry in (*self._current.values(), *self._rows))

@@ -1,0 +1,139 @@
+"""FlatRows: the rows that a join with `flat=True` sends instead of tuples."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.fields.picking import names_of
+from streamweave_lab.graph.items.item_fields import fields_or_none
+from streamweave_lab.graph.node import Node
+from streamweave_lab.showing import show
+
+Row = dict[str, Any]
+
+
+class FlatRows:
+    """Learns the fields of each input from its items, and makes one row of an item of each.
+
+    A row has every column that is known by then. A key field that has the same name as that of the first input is one
+    column. Any other field whose name an earlier input has gets its input's suffix, as often as it takes to be unique.
+    """
+
+    def __init__(self, node: Node, suffixes: Mapping[str, str], keys: Mapping[str, Callable[[Any], Any] | None]):
+        """`suffixes` has the inputs in the order of their columns."""
+        self._node, self._suffixes = node, suffixes
+        names = {port: names_of(keys.get(port)) or () for port in suffixes}
+        first = next(iter(names.values()))
+        self._shared = {port: {a for a, b in zip(first, own, strict=False) if a == b} for port, own in names.items()}
+        self._columns: dict[str, dict[Any, Any]] = {port: {} for port in suffixes}
+        """For each input: the column of each field."""
+        self._empty: Row = {}
+        self._sent: dict[str, dict[Any, Any]] | None = None
+        """`_columns` as the last row had them."""
+        self._has_warned = False
+
+    def with_fields(self, port: str, batch: Batch) -> Batch:
+        """Learn from a batch that has arrived. Reject the items without fields, and return the others."""
+        kept, times = [], batch.times
+        for index, item in enumerate(batch.items):
+            try:
+                self.learn(port, item)
+                kept.append(index)
+            except user_failure() as error:
+                type(self._node).reject(self._node, item, error, times[index] if times else None)
+        if len(kept) == len(batch):
+            return batch
+        return Batch([batch.items[index] for index in kept], times and [times[index] for index in kept])
+
+    def learn(self, port: str, item: Any) -> bool:
+        """Note the fields of an item, and return whether one was new. Raises: TypeError if it has none."""
+        fields = item if type(item) is dict else self._fields(port, item)
+        if fields.keys() <= self._columns[port].keys():
+            return False
+        self._add({port: fields})
+        return True
+
+    def rows(self, matches: Iterable[Sequence[Any]]) -> list[Row]:
+        """Return a row for each match, which has an item of each input."""
+        return [self.row(*match) for match in matches]
+
+    def row(self, *items: Any) -> Row:
+        """Return the row for an item of each input. None stands for an input without an item."""
+        if self._sent is not self._columns:
+            self._warn_of_renamed()
+        row: dict[Any, Any] = self._empty.copy()
+        # Backwards, so that a shared key has the value of the first input.
+        for (port, columns), item in zip(reversed(self._columns.items()), reversed(items), strict=True):
+            if item is not None:
+                for name, value in (item if type(item) is dict else self._fields(port, item)).items():
+                    row[columns.get(name, name)] = value
+        return row
+
+    def alone(self, port: str, items: Iterable[Any]) -> list[Row]:
+        """Return rows for items without a match. The columns of the other inputs have missing values."""
+        return self.rows([item if each == port else None for each in self._columns] for item in items)
+
+    def snapshot(self) -> dict[str, list[Any]]:
+        """Return the fields of each input."""
+        return {port: list(columns) for port, columns in self._columns.items()}
+
+    def restore(self, state: Mapping[str, Any], kept: Iterable[tuple[str, Any]]) -> None:
+        """Continue from the node's snapshot. If that was made without `flat`, learn from the items that it has kept."""
+        if "fields" in state:
+            self._add(state["fields"])
+            return
+        for port, item in kept:
+            self.learn(port, item)
+
+    def _fields(self, port: str, item: Any) -> Row:
+        if (fields := fields_or_none(item)) is None:
+            raise TypeError(
+                f"flat=True needs items with named fields, and the {type(item).__name__} on {self._node.name}.{port} "
+                f"has none; send a dict, such as {{'value': item}}, or a dataclass, or leave flat= out"
+            )
+        return fields
+
+    def _add(self, new: Mapping[str, Iterable[Any]]) -> None:
+        fields = {port: dict.fromkeys([*known, *new.get(port, ())]) for port, known in self._columns.items()}
+        plain_names = {name for names in fields.values() for name in names}
+        self._columns, self._empty = {}, {}
+        for port, names in fields.items():
+            columns = self._columns[port] = {}
+            for name in names:
+                column = name
+                if name in self._empty and name not in self._shared[port]:
+                    while column in self._empty or column in plain_names:
+                        column = f"{column}{self._suffixes[port]}"
+                columns[name] = column
+                self._empty[column] = None
+
+    def _warn_of_renamed(self) -> None:
+        """Warn if a field was sent under a name that has turned out to belong to an earlier input."""
+        sent, self._sent = self._sent or {}, self._columns
+        for port, columns in sent.items():
+            for name, before in columns.items():
+                if (now := self._columns[port][name]) != before and not self._has_warned:
+                    self._has_warned = True
+                    message = (
+                        f"{self._node.name} has sent the field {show(name, 80)} of its input {port} in the column "
+                        f"{show(before, 80)}. Now another input has a field of that name, so later rows have it in "
+                        f"{show(now, 80)}; rename one of the two before the join"
+                    )
+                    self._node.tell("data.column_renamed", message, "warning")
+
+
+def saved_fields(flat: FlatRows | None) -> dict[str, Any]:
+    """Return what the snapshot of a join has of its columns; nothing if it sends tuples."""
+    return {} if flat is None else {"fields": flat.snapshot()}
+
+
+def fields_of_all(states: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """Return the same for the snapshots of several shards together."""
+    fields: dict[str, list[Any]] = {}
+    for state in states:
+        for port, names in state.get("fields", {}).items():
+            fields[port] = list(dict.fromkeys([*fields.get(port, ()), *names]))
+    return {"fields": fields} if fields else {}

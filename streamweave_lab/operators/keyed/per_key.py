@@ -1,0 +1,96 @@
+"""PerKey: an attribute of a KeyedStep that has a value for each key."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+from typing import Any, Generic, Protocol, Self, overload
+
+from typing_extensions import TypeVar
+
+from streamweave_lab.errors import NotRunningError
+from streamweave_lab.graph.own_names import as_defined
+from streamweave_lab.operators.values.value_shapes import SCALARS
+
+V = TypeVar("V", bound=Any, default=Any)
+
+
+class PerKey(Generic[V]):
+    """An attribute of a `KeyedStep` that has a value for each key, and is saved in checkpoints.
+
+        class Clicks(sw.KeyedStep):
+            clicks = sw.PerKey(0)
+
+            def on_item(self, item):
+                self.clicks += 1
+
+    The attribute is that of the key whose item or timer is being processed. A key without a value has `initial`. Each
+    key gets its own copy of it, so a list or a dataclass may be changed in place. `emit` sends a copy too: after
+    `self.emit(self.out, self.clicks)` you may call `self.clicks.clear()`. Above about 1,000 entries, that copy
+    has only the outermost list, dict, set, deque or array.
+    """
+
+    def __init__(self, initial: V) -> None:
+        self._initial = initial
+        # deepcopy returns the same object if nothing in it can change. Then all keys may share it.
+        self._shared = deepcopy(initial) is initial
+
+    def __set_name__(self, owner: type, name: str) -> None:
+        self._name = name
+
+    @overload
+    def __get__(self, node: None, owner: type) -> Self: ...
+    @overload
+    def __get__(self, node: _Keyed, owner: type) -> V: ...
+    def __get__(self, node: _Keyed | None, owner: type) -> Any:
+        if node is None:
+            return self
+        values, key = self._of(node), node.key
+        if key in values:
+            value = values[key]
+        elif self._shared:
+            return self._initial
+        else:
+            value = values.setdefault(key, deepcopy(self._initial))
+        if type(value) not in SCALARS:
+            node._handed_out[self._name] = value
+        return value
+
+    def __set__(self, node: _Keyed, value: V) -> None:
+        self._of(node)[node.key] = value
+        if type(value) not in SCALARS:
+            node._handed_out[self._name] = value
+
+    def __delete__(self, node: _Keyed) -> None:
+        self._of(node).pop(node.key, None)
+
+    def _of(self, node: _Keyed) -> dict[Any, V]:
+        if node._outbox is None:
+            raise NotRunningError(node.name, self._name)
+        try:
+            values: dict[Any, V] = (node._values or {})[self._name]
+        except AttributeError:
+            raise TypeError(
+                f"{self._name} is a PerKey value, so {type(node).__name__} must be a sw.KeyedStep"
+            ) from None
+        return values
+
+
+class _Keyed(Protocol):
+    """The part of a KeyedStep that PerKey uses."""
+
+    name: str
+    _outbox: Any
+    _handed_out: dict[str, Any]
+    _values: dict[str, dict[Any, Any]] | None
+
+    @property
+    def key(self) -> Any:
+        """The key that is being processed."""
+
+
+def per_key_names(cls: type) -> list[str]:
+    """Return the names of the PerKey values of a class, those of its bases first."""
+    named = [
+        name for base in reversed(cls.__mro__) for name, value in as_defined(base).items() if isinstance(value, PerKey)
+    ]
+    return list(dict.fromkeys(named))

@@ -1,0 +1,4 @@
+"""Replay, the source for iterables and tables.
+
+Read `replay.py` first.
+"""

@@ -1,0 +1,406 @@
+"""Folds: results of a window that are updated with each item, so that the items need not be kept.
+
+A fold of a field name or of `sw.col` skips missing values, as pandas does. A fold of a function refuses them.
+
+`sum`, `min` and `max` hide Python's own functions in this file.
+"""
+
+from __future__ import annotations
+
+import builtins
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from decimal import Decimal
+from functools import partial, reduce
+from operator import add
+from typing import Any, Generic, NamedTuple, TypeVar, cast, overload
+
+from streamweave_lab.graph.checks.user_functions import check_function
+from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mistaken_text, names_of, picker
+from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.graph.values.ordering import NotANumberError, check_order, check_orders, is_nan
+from streamweave_lab.operators.windows.folds import arithmetic
+from streamweave_lab.operators.windows.folds.arithmetic import Arithmetic
+from streamweave_lab.showing import show
+
+I = TypeVar("I", contravariant=True, bound=Any)  # noqa: E741 - the item, as in Step[I, O]
+V = TypeVar("V", bound=Any)
+K = TypeVar("K", bound=Any)
+A = TypeVar("A", bound=Any)
+S = TypeVar("S", bound=Any)
+
+
+class WindowResult(NamedTuple, Generic[K, V]):
+    """The result of a fold for one key in one window; `start` and `end` are event times in seconds."""
+
+    key: K
+    start: float
+    end: float
+    value: V
+
+
+class AtOnce(NamedTuple):
+    """A faster way to do many steps of a fold at once. `value(item)` is called once for each item."""
+
+    value: Callable[[Any], Any]
+    take: Callable[[Any, list[Any]], Any]
+    """Returns the accumulator after a step for each of these values, in order. If it raises, nothing has changed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Fold(Generic[I, V]):
+    """Takes items one at a time: `accumulator = step(accumulator, item)`, and at the end `result(accumulator)`.
+
+    The functions `sw.count`, `sw.sum`, `sw.fold` and so on make folds; you can also make your own. Each pane begins
+    with a copy of `initial`. Without `result`, the accumulator itself is the result. `merge(first, second)` returns the
+    accumulator of the items of both, and may change `first`; without it, sessions keep their items. `save` turns an
+    accumulator into plain data, and `load` reverses that.
+    """
+
+    initial: Any
+    step: Callable[[Any, I], Any]
+    result: Callable[[Any], V] | None = None
+    merge: Callable[[Any, Any], Any] | None = None
+    save: Callable[[Any], Any] | None = None
+    load: Callable[[Any], Any] | None = None
+    plain: bool = False
+    """Whether accumulators are plain data that never change in place, so that early results need no copy."""
+    at_once: AtOnce | None = None
+    """How to take many items of a key at once; None to take them one by one."""
+    name: str = ""
+    """The name of a fold of this package, such as "sum". Checkpoints save it, to know what the accumulators mean."""
+    of: Callable[[Any], Any] | Callable[[Any, Any], Any] | None = None
+    """The user's function in such a fold."""
+    parts: Mapping[str, Fold[Any, Any]] | None = None
+    """The folds by name, if this one stands for several. Its accumulator is a tuple of theirs, in this order."""
+    check: Callable[[list[Any]], object] | None = None
+    """Raises if `at_once.take` would for these values. A fold that changes in place is asked first among several."""
+    columns: tuple[str, ...] | None = None
+    """Among several aggregates: what follows the name for each member of the result; () for the fields of an item."""
+
+
+def fold(initial: V, f: Callable[[V, S], V], *, merge: Callable[[V, V], V] | None = None) -> Fold[S, V]:
+    """Fold items with a function of your own: `value = f(value, item)`, beginning with a copy of `initial`.
+
+        sw.fold(1, lambda product, item: product * item)
+
+    Items come in the order in which they arrived. `f` may change the value in place and return it, as with
+    `seen.append(item)` before `return seen`; but if it raises after that, the change stays. If a pane may be sent
+    again, as with `early` or `allowed_lateness`, a copy is sent, so a result does not change after it was sent.
+
+    `merge(first, second)` combines the values of two sessions that become one. Without it, sessions keep their items,
+    and go through them again in the order in which they arrived. If `initial` is a number or a tuple of numbers that
+    changes nothing in a merge, sliding windows use it too: they fold each item once, and merge slices in time order.
+    """
+    check_function("sw.fold()", "f", f, needed=True)
+    check_function("sw.fold()", "merge", merge)
+    return Fold(initial, f, merge=merge, name="fold", of=f)
+
+
+def count(f: Callable[[Any], Any] | str | None = None) -> Fold[Any, int]:
+    """Count the items of a pane. `sw.count("temp")` counts those in which that field is not missing."""
+    if f is not None:
+        return _skipping("count", _picked("count", f), arithmetic.COUNT)
+    at_once = AtOnce(type, lambda n, kinds: n + len(kinds))
+    return Fold(0, lambda n, _item: n + 1, merge=add, plain=True, at_once=at_once, name="count")
+
+
+def sum(f: Callable[[S], float] | str) -> Fold[S, float]:  # noqa: A001 - read as sw.sum
+    """Add up a field, or `f(item)`.
+
+    Missing values of a field are skipped, and the sum of none is 0. An item for which a function gives NaN or None
+    leaves by `error`.
+    """
+    value_of = _picked("sum", f)
+    if expression_of(value_of) is not None:
+        return _skipping("sum", value_of, arithmetic.summing(written("sum", value_of)))
+    return Fold(
+        0,
+        lambda total, item: _plus(total, value_of(item)),
+        merge=add,
+        plain=True,
+        at_once=AtOnce(value_of, _added),
+        name="sum",
+        of=value_of,
+    )
+
+
+@overload
+def mean(f: Callable[[S], float]) -> Fold[S, float]: ...
+@overload
+def mean(f: str) -> Fold[Any, float | None]: ...
+def mean(f: Any) -> Fold[Any, Any]:
+    """Calculate the arithmetic mean of a field, or of `f(item)`.
+
+    Missing values of a field are skipped, and the mean of none is None. An item for which a function gives NaN or None
+    leaves by `error`.
+    """
+    f = _picked("mean", f)
+    if expression_of(f) is not None:
+        return _skipping("mean", f, arithmetic.averaging(written("mean", f)))
+
+    def merge(one: tuple[int, float], other: tuple[int, float]) -> tuple[int, float]:
+        return one[0] + other[0], one[1] + other[1]
+
+    def step(seen: tuple[int, float], item: Any) -> tuple[int, float]:
+        value: Any = f(item)
+        return seen[0] + 1, _plus(seen[1], float(value) if type(value) is Decimal else value)
+
+    def take(seen: tuple[int, float], values: list[Any]) -> tuple[int, float]:
+        try:
+            return seen[0] + len(values), _added(seen[1], values)
+        except TypeError:
+            return seen[0] + len(values), _added(seen[1], [float(v) if type(v) is Decimal else v for v in values])
+
+    return Fold(
+        (0, 0.0),
+        step,
+        lambda seen: seen[1] / seen[0] if seen[0] else None,
+        merge=merge,
+        plain=True,
+        at_once=AtOnce(f, take),
+        name="mean",
+        of=f,
+    )
+
+
+def min(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.min
+    """Find the smallest value of a field, or the smallest `f(item)`.
+
+    Missing values of a field are skipped, and the smallest of none is None. An item leaves by `error` if its value
+    cannot be ordered: None or NaN from a function, or a value that cannot be compared with those before it. So the
+    result does not depend on the order of the items.
+    """
+    value_of = _picked("min", f)
+    if expression_of(value_of) is not None:
+        return _skipping("min", value_of, arithmetic.extreme(_doubting("min", value_of), greatest=False))
+
+    def step(smallest: Any, item: S) -> Any:
+        value: Any = check_order(value_of(item))
+        return value if smallest is _NOTHING or value < smallest else smallest
+
+    def take(known: Any, values: list[Any]) -> Any:
+        check_orders(values)
+        return builtins.min(values if known is _NOTHING else [known, *values])
+
+    def merge(one: Any, other: Any) -> Any:
+        return other if other < one else one
+
+    return Fold(_NOTHING, step, _or_none, merge, plain=True, at_once=AtOnce(value_of, take), name="min", of=value_of)
+
+
+def max(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.max
+    """Find the greatest value of a field, or the greatest `f(item)`. The rules are those of `sw.min`."""
+    value_of = _picked("max", f)
+    if expression_of(value_of) is not None:
+        return _skipping("max", value_of, arithmetic.extreme(_doubting("max", value_of), greatest=True))
+
+    def step(greatest: Any, item: S) -> Any:
+        value: Any = check_order(value_of(item))
+        return value if greatest is _NOTHING or value > greatest else greatest
+
+    def take(known: Any, values: list[Any]) -> Any:
+        check_orders(values)
+        return builtins.max(values if known is _NOTHING else [known, *values])
+
+    def merge(one: Any, other: Any) -> Any:
+        return other if other > one else one
+
+    return Fold(_NOTHING, step, _or_none, merge, plain=True, at_once=AtOnce(value_of, take), name="max", of=value_of)
+
+
+def std(f: Callable[[S], float] | str) -> Fold[S, float | None]:
+    """Calculate the standard deviation of a sample, as pandas does: None for fewer than two values.
+
+    Missing values of a field are skipped. An item for which a function gives NaN or None leaves by `error`.
+    """
+    value_of = _picked("std", f)
+    return _skipping("std", value_of, arithmetic.deviating(written("std", value_of)))
+
+
+def first(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = None) -> Fold[S, V]:
+    """Keep the value of a field, or `f(item)`, that arrived first; with `by`, that of the item with the least `by`.
+
+        sw.first("price", by="at")  # the opening price, in whichever order the trades arrive
+
+    Of items with equal `by`, the earlier one stays; in sliding windows and sessions, that is only sure for items that
+    arrive in time order. Items whose `by` is missing are skipped.
+    Missing values of a field are skipped, and the first of none is None. An item for which a function gives NaN or None
+    leaves by `error`. Without `by`, sessions keep their items, to know the order when two of them become one.
+    """
+    if by is not None:
+        return _in_order("first", f, by)
+    return _skipping("first", _picked("first", f), arithmetic.FIRST)
+
+
+def last(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = None) -> Fold[S, V]:
+    """Keep the value of a field, or `f(item)`, that arrived last; with `by`, that of the item with the greatest `by`.
+
+    Of items with equal `by`, the later one stays. The other rules are those of `sw.first`.
+    """
+    if by is not None:
+        return _in_order("last", f, by)
+    return _skipping("last", _picked("last", f), arithmetic.LAST)
+
+
+def count_distinct(f: Callable[[S], Any] | Names) -> Fold[S, int]:
+    """Count the different values of a field, or of `f(item)`. The count is exact, so each of them is kept.
+
+    Missing values of a field are skipped. An item leaves by `error` if a function gives NaN or None for it, or if its
+    value cannot be hashed.
+    """
+    return _skipping("count_distinct", _picked("count_distinct", f), arithmetic.DISTINCT)
+
+
+@overload
+def max_by(by: Callable[[S], Any] | Names) -> Fold[S, S]: ...
+@overload
+def max_by(by: Callable[[S], Any] | Names, pick: Callable[[S], V] | Names) -> Fold[S, V]: ...
+def max_by(by: Any, pick: Any = None) -> Fold[Any, Any]:
+    """Find the item with the greatest value of a field, or of `by(item)`; of equal ones, the one that arrived first.
+
+        sw.max_by("temp")            # the item
+        sw.max_by("temp", "sensor")  # its field "sensor"
+
+    Among several aggregates, a whole item or a list of fields gives a column for each field, such as `hottest_sensor`.
+    Missing and unordered values are treated as by `sw.max`. Sessions keep their items for this fold.
+    """
+    return _item_with("max_by", by, pick)
+
+
+@overload
+def min_by(by: Callable[[S], Any] | Names) -> Fold[S, S]: ...
+@overload
+def min_by(by: Callable[[S], Any] | Names, pick: Callable[[S], V] | Names) -> Fold[S, V]: ...
+def min_by(by: Any, pick: Any = None) -> Fold[Any, Any]:
+    """Find the item with the least value of a field, or of `by(item)`. The rules are those of `sw.max_by`."""
+    return _item_with("min_by", by, pick)
+
+
+def written(name: str, f: Callable[[Any], Any]) -> str:
+    """Return a fold as a program writes it, for messages."""
+    expression = expression_of(f)
+    if expression is None:
+        return f"sw.{name}()"
+    return f"sw.{name}({show(expression.operands[0], 80) if expression.symbol == 'field' else expression})"
+
+
+def _picked(name: str, f: Any, argument: str = "f") -> Callable[[Any], Any]:
+    return cast("Callable[[Any], Any]", picker(f"sw.{name}()", argument, f, needed=True))
+
+
+def _skipping(
+    name: str, f: Callable[[Any], Any], how: Arithmetic, read: Callable[[Any], Any] | None = None
+) -> Fold[Any, Any]:
+    """Return a fold that calculates with `read(item)` unless that is None. By default it is the value of `f`."""
+    value_of, plus, take_all = read or _reader(name, f), how.add, how.take
+
+    def step(seen: Any, item: Any) -> Any:
+        return seen if (value := value_of(item)) is None else plus(seen, value)
+
+    def take(seen: Any, values: list[Any]) -> Any:
+        present = [value for value in values if value is not None]
+        return take_all(seen, present) if present else seen
+
+    at_once, plain = AtOnce(value_of, take), how.check is None
+    return Fold(
+        how.initial, step, how.result, how.merge, plain=plain, at_once=at_once, name=name, of=f, check=how.check
+    )
+
+
+def _reader(name: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """Return `f` if it was made from a name, and else a function that refuses the missing values of `f`."""
+    if expression_of(f) is not None:
+        return f
+
+    def read(item: Any) -> Any:
+        value = f(item)
+        if value != value if type(value) is float else is_missing(value):
+            raise ValueError(
+                f"sw.{name}() got the missing value {show(value, 80)} from its function; give the name of a field "
+                f"instead to skip such values, or connect the port error"
+            )
+        return value
+
+    return read
+
+
+def _item_with(name: str, by: Any, pick: Any) -> Fold[Any, Any]:
+    f = _picked(name, by, "by")
+    value_of, picked = _reader(name, f), picker(f"sw.{name}()", "pick", pick)
+    how = arithmetic.item_with(_doubting(name, f), picked, greatest=name == "max_by")
+    made = _skipping(name, f, how, lambda item: None if (value := value_of(item)) is None else (value, item))
+    if pick is None:
+        return replace(made, columns=())
+    return replace(made, columns=names_of(picked)) if isinstance(pick, list | tuple) else made
+
+
+def _in_order(name: str, f: Any, by: Any) -> Fold[Any, Any]:
+    """Return `first` or `last` by a field. Its `of` gives both the place in the order and the value."""
+    picks = _picked(name, by, "by"), _picked(name, f)
+    place_of, value_of = (_reader(name, each) for each in picks)
+
+    def read(item: Any) -> tuple[Any, Any] | None:
+        place, value = place_of(item), value_of(item)
+        return None if place is None or value is None else (place, value)
+
+    expressions = [each for each in map(expression_of, picks) if each is not None]
+    both = Expression("tuple", *expressions).function if len(expressions) == 2 else partial(_both, *picks)
+    owner = f"by={picks[0].__name__} of sw.{name}()" if may_be_mistaken_text(picks[0]) else None
+    how = arithmetic.in_order(owner, last=name == "last")
+    return _skipping(f"{name}_by", both, how, read)
+
+
+def _both(one: Callable[[Any], Any], other: Callable[[Any], Any], item: Any) -> tuple[Any, Any]:
+    return one(item), other(item)
+
+
+def _doubting(name: str, f: Callable[[Any], Any]) -> str | None:
+    """Return how to name a fold in a warning that it orders numbers as text; None if its user has chosen that."""
+    return written(name, f) if may_be_mistaken_text(f) else None
+
+
+def _or_none(value: Any) -> Any:
+    return None if value is _NOTHING else value
+
+
+def _plus(total: Any, value: Any) -> Any:
+    if type(value) is not int and is_nan(value):
+        raise NotANumberError
+    return total + value
+
+
+def _added(total: Any, values: list[Any]) -> Any:
+    """Add values one by one. `sum` rounds floats differently since Python 3.12, so results would depend on batches."""
+    result = reduce(add, values, total)
+    if is_nan(result):  # which is right if it comes from infinities
+        for value in values:
+            _plus(0, value)
+    return result
+
+
+class _Nothing:
+    """The value of no items. There is one instance, which copies share."""
+
+    def __deepcopy__(self, _memo: object) -> _Nothing:
+        return self
+
+
+_NOTHING = _Nothing()
+
+FOLDS: tuple[Callable[..., Any], ...] = (
+    fold,
+    count,
+    sum,
+    mean,
+    min,
+    max,
+    std,
+    first,
+    last,
+    count_distinct,
+    max_by,
+    min_by,
+)
+"""The functions that make folds, to recognise one that was given as `how` without calling it."""

@@ -1,0 +1,4 @@
+"""Session windows.
+
+Read `session.py` first.
+"""

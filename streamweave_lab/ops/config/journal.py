@@ -1,0 +1,275 @@
+"""The journal: a file with all configuration versions of a run, one line of JSON for each step of each version.
+
+The checksum of each line also covers the line before, so a changed, cut or missing line is noticed. A damaged journal
+is reported, renamed and never continued. Secrets are masked before they get here.
+"""
+
+from __future__ import annotations
+
+import errno
+import json
+import os
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, fields, replace
+from functools import partial
+from hashlib import sha256
+from io import FileIO
+from itertools import count
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.config.diff import Change
+from streamweave_lab.config.history import OUTCOMES, Version
+from streamweave_lab.config.text import reason_of
+from streamweave_lab.errors import ConfigError, StateError
+from streamweave_lab.installation import VERSION
+from streamweave_lab.showing import show
+from streamweave_lab.state.system_files import lock, move_own_file, sync_folder
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from streamweave_lab.engine.base_run import OwnRun
+    from streamweave_lab.engine.execution_parts import Reloads
+
+
+FORMAT = 1
+_KNOWN = {each.name for each in fields(Version)}
+_JOURNAL = re.compile(rb"^[0-9a-f]{64} \{|\A[0-9a-f]{0,64}\0*\Z", re.MULTILINE)
+"""Matches only a journal: one of its lines, or what a power failure has left of the first one."""
+
+
+class DamagedError(StateError):
+    """A line of a journal was cut off, changed or removed. `mend` repairs what can be repaired."""
+
+    def __init__(self, path: Path, number: int, how: str, *, torn: bool = False) -> None:
+        self.number, self.how, self.torn = number, how, torn
+        then = "drops that line" if torn else "renames it and begins a new one"
+        super().__init__(f"{path}: line {number} is damaged, {how}; the next run with it as --history {then}")
+
+
+@dataclass(frozen=True)
+class _Position:
+    """How far this process has read a journal. `start` and `end` are the place of the last line, in bytes."""
+
+    inode: int
+    start: int = 0
+    end: int = 0
+    lines: int = 0
+    check: str = ""
+    """The checksum at the start of the last line."""
+
+    def is_in(self, file: FileIO) -> bool:
+        """Return whether that line is still there; if not, the file was replaced or rewritten."""
+        stat = os.fstat(file.fileno())
+        file.seek(self.start)
+        return (stat.st_ino, self.check.encode()) == (self.inode, file.read(64)) and stat.st_size >= self.end
+
+
+class Journal:
+    """The file `path` with the configuration versions of `graph`. The first `write` creates it, with its folder.
+
+    If `graph` is None, the journal of any graph can be read, but not written.
+    """
+
+    def __init__(self, path: str | os.PathLike[str], graph: str | None) -> None:
+        self.path, self.graph = Path(path), graph
+        self._position: _Position | None = None
+
+    def __repr__(self) -> str:
+        return f"Journal({str(self.path)!r}, {self.graph!r})"
+
+    def versions(self) -> tuple[Version, ...]:
+        """Return all versions, newest first, each with its last outcome; nothing if there is no file.
+
+        Raises: StateError if a line is damaged, or if the file is not a journal or belongs to another graph.
+        """
+        content = self._content()
+        if damage := self._damage(content):
+            raise damage
+        # Not by id alone: two processes that overlap, as in a rolling upgrade, give the same ids.
+        found = {(version.id, version.at): version for _, version in self._lines(content)}
+        return tuple(found[place] for place in sorted(found, reverse=True))
+
+    def check(self) -> None:
+        """Check that the journal can be continued, if necessary after `mend`. Changes nothing. Raises: as `mend`."""
+        self._damage(self._content())
+
+    def mend(self) -> str:
+        """Repair the journal, so that it can be continued. Return what was wrong and what was done; "" if nothing.
+
+        An incomplete last line is removed. A journal that is damaged elsewhere is renamed, and a new one can begin.
+
+        Raises: StateError if the file is not a journal or belongs to another graph, and then leaves it alone; OSError.
+        """
+        if not self.path.exists():
+            return ""
+        with self._locked() as file:
+            content = file.read()
+            damage = self._damage(content)
+            if damage is None:
+                return ""
+            if damage.torn:
+                file.truncate(content.rfind(b"\n") + 1)
+                os.fsync(file.fileno())
+                return f"{self.path}: line {damage.number}, the last one, was incomplete and has been dropped"
+            aside = _unused_name(self.path)
+            move_own_file(partial(self.path.rename, aside), file.close)
+            sync_folder(self.path.parent)
+            what = f"line {damage.number} is damaged, {damage.how}"
+            return f"{self.path}: {what}; it was renamed to {aside.name}, and a new one begins"
+
+    def write(self, version: Version) -> None:
+        """Add a line, and wait until it is on the disk. Two processes may write to one journal, as in an upgrade.
+
+        The first call reads the whole journal, later calls only what was added since.
+
+        Raises: StateError if the journal is damaged; OSError if it cannot be written.
+        """
+        with self._locked() as file:
+            last = self._read_new_lines(file)
+            body = {"format": FORMAT, "graph": self.graph, **version.public()}
+            text = json.dumps(body, ensure_ascii=False, separators=(",", ":"), default=show)
+            check = _checksum(last.check, text)
+            line = f"{check} {text}\n".encode("utf-8", "backslashreplace")
+            try:
+                if file.write(line) < len(line):
+                    raise OSError(errno.ENOSPC, "there was not enough room")
+                os.fsync(file.fileno())
+            except OSError:
+                file.truncate(last.end)  # a full disk must not leave half a line
+                raise
+            self._position = _Position(last.inode, last.end, last.end + len(line), last.lines + 1, check)
+
+    def _read_new_lines(self, file: FileIO) -> _Position:
+        """Check the lines that this process has not read yet, and return how far it is now. Raises: StateError."""
+        known = self._position
+        if known is None or not known.is_in(file):
+            known = _Position(os.fstat(file.fileno()).st_ino)
+        file.seek(known.end)
+        content = file.read()
+        checks = [check for check, _ in self._lines(content, known.check, known.lines)]
+        if not checks:
+            return known
+        start = known.end + content.rfind(b"\n", 0, -1) + 1
+        return _Position(known.inode, start, known.end + len(content), known.lines + len(checks), checks[-1])
+
+    def _content(self) -> bytes:
+        try:
+            with self.path.open("rb") as file:
+                lock(file.fileno(), shared=True, wait=True)  # waits until no process is writing a line
+                return file.read()
+        except FileNotFoundError:
+            return b""
+        except OSError as error:
+            raise StateError(f"{self.path} cannot be read: {reason_of(error)}") from None
+
+    def _damage(self, content: bytes) -> DamagedError | None:
+        """Return the damage that `mend` can repair, if any. Raises: StateError for anything else that is wrong."""
+        try:
+            for _ in self._lines(content):
+                pass
+        except DamagedError as damage:
+            if not _JOURNAL.search(content):
+                raise StateError(f"{self.path} is not a journal of configurations; name another file") from None
+            return damage
+        return None
+
+    def _lines(self, content: bytes, before: str = "", read: int = 0) -> Iterator[tuple[str, Version]]:
+        """Yield checksum and version of each line. `read` lines came before these, the last with checksum `before`."""
+        *lines, rest = content.split(b"\n")
+        for number, line in enumerate(lines, read + 1):
+            check, _, text = line.decode("utf-8", "replace").partition(" ")
+            if _checksum(before, text) != check:
+                how = "its checksum is wrong: it was changed, or a line before it was removed"
+                raise DamagedError(self.path, number, how)
+            yield check, self._version(json.loads(text), number)
+            before = check
+        if rest:
+            raise DamagedError(self.path, read + len(lines) + 1, "it is incomplete", torn=True)
+
+    def _version(self, body: dict[str, Any], number: int) -> Version:
+        if body.get("format") != FORMAT:
+            raise StateError(
+                f"{self.path}: line {number} was written by a version of streamweave_lab after {VERSION}; "
+                "install that, or move it away"
+            )
+        if self.graph is not None and body["graph"] != self.graph:
+            raise StateError(f"{self.path} is the journal of graph {body['graph']!r}, not {self.graph!r}; name another")
+        known = {name: value for name, value in body.items() if name in _KNOWN}
+        known["changes"] = tuple(Change(**change) for change in known["changes"])
+        known["notes"] = tuple(known["notes"])
+        if known["outcome"] not in OUTCOMES:
+            raise DamagedError(self.path, number, f"{known['outcome']!r} is not an outcome")
+        return Version(**known)
+
+    @contextmanager
+    def _locked(self) -> Iterator[FileIO]:
+        """Open the file, or create it, while no other process writes or renames it."""
+        self.path.parent.mkdir(parents=True, exist_ok=True)
+        while True:
+            new = not self.path.exists()
+            with self.path.open("a+b", buffering=0) as file:  # a failed write must not be tried again later
+                lock(file.fileno(), wait=True)
+                if not self._is_current(file):
+                    continue  # it was renamed while we waited
+                if new:
+                    sync_folder(self.path.parent)
+                file.seek(0)
+                yield file
+                return
+
+    def _is_current(self, file: FileIO) -> bool:
+        try:
+            return os.path.samestat(os.fstat(file.fileno()), self.path.stat())
+        except FileNotFoundError:
+            return False
+
+
+def keep_history(run: OwnRun, path: str | os.PathLike[str], reloads: Reloads, emit: Callable[..., object]) -> None:
+    """See `LocalRun.keep_history`."""
+    if run.config is None:
+        raise ConfigError(f"run {run.name!r}", ("it was started without a configuration; pass config= to start",))
+    history = run.history
+    if len(history) != 1 or history.keeper is not None:
+        raise StateError(f"run {run.name!r} has a history already; call keep_history before any change, and only once")
+    journal = Journal(path, run.name)
+    try:
+        mended = journal.mend()
+    except OSError as error:
+        raise _unwritable(journal, error) from error
+    earlier, first = journal.versions(), history.versions[0]
+    last = next((version for version in earlier if version.was_in_force), None)
+    number = max((version.version or 0 for version in earlier), default=0) + 1
+    if last is not None and last.version is not None and last.fingerprint == first.fingerprint:
+        number = last.version
+    restores = last.restores if last is not None and last.version == number else None
+    started = replace(first, id=earlier[0].id + 1 if earlier else 1, version=number, restores=restores)
+    try:
+        journal.write(started)
+    except OSError as error:
+        raise _unwritable(journal, error) from error
+    history.goes_on(earlier, started)
+    history.keeper, history.place = journal.write, str(journal.path)
+    reloads.version = number
+    if mended:
+        emit("config.journal_mended", mended, level="warning")
+
+
+def _unwritable(journal: Journal, error: OSError) -> StateError:
+    return StateError(f"{journal.path} cannot be written: {reason_of(error)}")
+
+
+def _unused_name(path: Path) -> Path:
+    """Return an unused name next to `path`."""
+    names = (path.with_name(f"{path.name}.damaged-{number}") for number in count(1))
+    return next(name for name in names if not name.exists())
+
+
+def _checksum(before: str, text: str) -> str:
+    return sha256(f"{before} {text}".encode("utf-8", "backslashreplace")).hexdigest()
+
+
+__all__ = ["DamagedError", "Journal", "keep_history"]

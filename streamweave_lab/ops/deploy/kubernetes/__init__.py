@@ -1,0 +1,4 @@
+"""Write the manifests for Kubernetes.
+
+Read `manifests.py` first.
+"""

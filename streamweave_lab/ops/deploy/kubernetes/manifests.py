@@ -1,0 +1,258 @@
+"""Write Kubernetes manifests for a graph that runs in one pod, or on a cluster of workers."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+from typing import Any
+
+from streamweave_lab.ops.deploy import names
+from streamweave_lab.ops.deploy.deployment import Deployment, raise_problems
+from streamweave_lab.ops.deploy.kubernetes import quantities
+from streamweave_lab.ops.deploy.kubernetes.cluster import Cluster, worker_files
+from streamweave_lab.ops.deploy.kubernetes.cluster_files import cluster_files
+from streamweave_lab.ops.deploy.kubernetes.dask_pods import coordinator_pod
+from streamweave_lab.ops.deploy.kubernetes.job import JOB_COMMENT, job
+from streamweave_lab.ops.deploy.kubernetes.pod import STATE_FOLDER, PodOptions, pod_spec
+from streamweave_lab.ops.deploy.yaml_text import to_yaml
+
+Manifest = dict[str, Any]
+
+_CONFIG_MAP_LIMIT = 1024 * 1024
+"""Bytes that a ConfigMap can hold."""
+_ANNOTATIONS_LIMIT = 256 * 1024
+"""Bytes that all annotations of an object can have."""
+_COPY = "kubectl.kubernetes.io/last-applied-configuration"
+"""The annotation into which `kubectl apply` copies an object, unless it is called with --server-side."""
+_SERVER_SIDE = [
+    "The configuration is too large for the annotation (256 KiB) into which a plain `kubectl apply` copies it:",
+    "always use `kubectl apply --server-side`.",
+]
+
+
+@dataclass(frozen=True)
+class Kubernetes(PodOptions):
+    """What the manifests need in addition to the deployment.
+
+    Raises: ConfigError with everything that the API server would refuse, or that would keep the pod from working.
+    """
+
+    volume: str = "1Gi"
+    storage_class: str | None = None
+    pod_monitor: bool = False
+    """Write a PodMonitor for the Prometheus operator, instead of annotations for a Prometheus without it."""
+    cluster: Cluster | None = None
+    """Run the graph on the workers of a Dask cluster, with its state in PostgreSQL instead of on a volume."""
+
+    def __post_init__(self) -> None:
+        deployment, config = self.deployment, self.deployment.config
+        raise_problems(deployment.name, [
+            names.name_problem(deployment.name),
+            names.image_problem(self.image),
+            self.namespace and names.namespace_problem(self.namespace),
+            None if self.cpu is None else quantities.cpu_problem(self.cpu),
+            quantities.size_problem("memory", self.memory, quantities.LEAST_MEMORY),
+            quantities.size_problem("volume", self.volume, quantities.LEAST_VOLUME),
+            self.storage_class and names.storage_class_problem(self.storage_class),
+            names.file_problem(config.name) if config else None,
+            _config_size_problem(deployment),
+            _target_problem(deployment.target),
+            *(self.cluster.problems(deployment) if self.cluster else ()),
+        ])  # fmt: skip
+        deployment.shutdown.grace_period(self.grace)
+
+    @property
+    def apply(self) -> str:
+        """The command that applies the manifests, without the folder at its end."""
+        return f"kubectl apply {'--server-side ' if _needs_server_side(self) else ''}-f"
+
+    def notes(self) -> Iterator[str]:
+        """Yield a sentence with the remedy for everything that may be a mistake."""
+        if note := quantities.cpu_note(self.cpu):
+            yield note
+        if _needs_server_side(self):
+            yield " ".join(_SERVER_SIDE)
+        yield from worker_files(self.deployment) if self.cluster else self.deployment.files_outside(STATE_FOLDER)
+
+
+def manifests(options: Kubernetes) -> dict[str, str]:
+    """Return the manifests as text, by file name. Each file holds one object."""
+    files = {
+        "serviceaccount.yaml": to_yaml(_service_account(options), ["Without a token for the API server."]),
+        "service.yaml": to_yaml(_service(options), [
+            "It includes pods that are not ready, so that you can watch a run that drains or restores its state.",
+        ]),
+        **(_job_files(options) if options.job else _stateful_set_files(options)),
+        **(cluster_files(options, options.cluster) if options.cluster else {}),
+    }  # fmt: skip
+    if options.deployment.config is not None:
+        comment = ["Mounted as a folder: after a change, the kubelet swaps a symlink, and the run reloads it."]
+        if options.cluster:
+            comment = ["Mounted as a folder. After a change, `streamweave-lab reload` sends it to all workers."]
+        comment.append("Each image has a ConfigMap of its own name. Keep the earlier ones for `kubectl rollout undo`.")
+        files["configmap.yaml"] = to_yaml(
+            _config_map(options), comment + (_SERVER_SIDE if _needs_server_side(options) else [])
+        )
+    if options.pod_monitor:
+        files["podmonitor.yaml"] = to_yaml(
+            _pod_monitor(options), ["For the Prometheus operator (monitoring.coreos.com)."]
+        )
+    return files
+
+
+def _stateful_set_files(options: Kubernetes) -> dict[str, str]:
+    return {
+        "poddisruptionbudget.yaml": to_yaml(_disruption_budget(options), [
+            "Kubernetes may move the pod: it saves a checkpoint and resumes elsewhere. With maxUnavailable 0, no",
+            "machine that runs it could be drained.",
+        ]),
+        "statefulset.yaml": to_yaml(_stateful_set(options), [_grace_comment(options)]),
+    }  # fmt: skip
+
+
+def _job_files(options: Kubernetes) -> dict[str, str]:
+    """Return the Job and its volume claim. With a Job, a PodDisruptionBudget could only forbid to move its pod."""
+    text = to_yaml(job(options, options.metadata(), _pod_metadata(options)), [_grace_comment(options), *JOB_COMMENT])
+    claim = {
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": options.metadata(options.claim),
+        "spec": _volume(options),
+    }
+    comment = ["For the checkpoints, which outlive the Job and its pods."]
+    return {"job.yaml": text, "persistentvolumeclaim.yaml": to_yaml(claim, comment)}
+
+
+def _grace_comment(options: Kubernetes) -> str:
+    times = options.deployment.shutdown
+    sums = " + ".join(f"{name} {seconds:g}" for name, seconds in times.parts.items())
+    return f"terminationGracePeriodSeconds must be more than {sums} = {times.total:g}."
+
+
+def _service_account(options: Kubernetes) -> Manifest:
+    return {
+        "apiVersion": "v1",
+        "kind": "ServiceAccount",
+        "metadata": options.metadata(),
+        "automountServiceAccountToken": False,
+    }
+
+
+def _config_map(options: Kubernetes) -> Manifest:
+    config = options.deployment.config
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": options.metadata(options.config_map),
+        "data": {config.name: config.text} if config else {},
+    }
+
+
+def _service(options: Kubernetes) -> Manifest:
+    return {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": options.metadata(),
+        "spec": {
+            "clusterIP": "None",
+            "publishNotReadyAddresses": True,
+            "selector": options.labels(),
+            "ports": [{"name": "http", "port": options.deployment.port, "targetPort": "http"}],
+        },
+    }
+
+
+def _disruption_budget(options: Kubernetes) -> Manifest:
+    return {
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": options.metadata(),
+        "spec": {
+            "maxUnavailable": 1,
+            "unhealthyPodEvictionPolicy": "AlwaysAllow",
+            "selector": {"matchLabels": options.labels()},
+        },
+    }
+
+
+def _stateful_set(options: Kubernetes) -> Manifest:
+    pod = coordinator_pod(options, options.cluster.shards) if options.cluster else pod_spec(options)
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "metadata": options.metadata(),
+        "spec": {
+            "serviceName": options.deployment.name,
+            "replicas": 1,
+            "revisionHistoryLimit": 10,
+            "updateStrategy": {"type": "RollingUpdate"},
+            "selector": {"matchLabels": options.labels()},
+            "template": {"metadata": _pod_metadata(options), "spec": pod},
+            **({} if options.cluster else _volume_template(options)),
+        },
+    }
+
+
+def _volume_template(options: Kubernetes) -> Manifest:
+    return {
+        "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Retain"},
+        "volumeClaimTemplates": [{"metadata": {"name": "checkpoints"}, "spec": _volume(options)}],
+    }
+
+
+def _volume(options: Kubernetes) -> Manifest:
+    storage_class = {"storageClassName": options.storage_class} if options.storage_class else {}
+    size = {"requests": {"storage": options.volume}}
+    return {"accessModes": ["ReadWriteOnce"], "resources": size, **storage_class}
+
+
+def _pod_metadata(options: Kubernetes) -> Manifest:
+    if options.pod_monitor:  # with annotations too, Prometheus could scrape the pod twice
+        return {"labels": options.labels()}
+    scrape = {
+        "prometheus.io/scrape": "true",
+        "prometheus.io/port": str(options.deployment.port),
+        "prometheus.io/path": "/metrics",
+    }
+    return {"labels": options.labels(), "annotations": scrape}
+
+
+def _pod_monitor(options: Kubernetes) -> Manifest:
+    return {
+        "apiVersion": "monitoring.coreos.com/v1",
+        "kind": "PodMonitor",
+        "metadata": options.metadata(),
+        "spec": {
+            "selector": {"matchLabels": options.labels()},
+            "podMetricsEndpoints": [{"port": "http", "path": "/metrics", "interval": "15s"}],
+        },
+    }
+
+
+def _target_problem(target: str) -> str | None:
+    """Refuse a path with `..`, because it would lead out of the image's working directory."""
+    if ".." not in PurePosixPath(target.rpartition(":")[0] or target).parts:
+        return None
+    return f"graph {target!r}: the image may not have this folder; write the full path in the image, or a module"
+
+
+def _config_size_problem(deployment: Deployment) -> str | None:
+    size = len(deployment.config.text.encode()) if deployment.config else 0
+    if size <= _CONFIG_MAP_LIMIT:
+        return None
+    return (
+        f"the configuration file has {size:,} bytes, but a ConfigMap holds {_CONFIG_MAP_LIMIT:,}; "
+        f"move long parts, such as tables, to files in the image or on a volume"
+    )
+
+
+def _needs_server_side(options: Kubernetes) -> bool:
+    """Return whether the ConfigMap is too large for an annotation, as the JSON that Go writes."""
+    text = json.dumps(_config_map(options), ensure_ascii=False, separators=(",", ":"))
+    escaped = sum(5 * text.count(letter) for letter in "<>&")  # such as \u003c
+    return len(text.encode()) + escaped + len(_COPY) + 100 > _ANNOTATIONS_LIMIT
+
+
+__all__ = ["Kubernetes", "manifests"]

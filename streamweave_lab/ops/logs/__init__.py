@@ -1,0 +1,4 @@
+"""Write the events of runs as structured logs.
+
+Read `logs.py` first.
+"""

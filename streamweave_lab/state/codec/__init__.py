@@ -1,0 +1,4 @@
+"""Turn state into bytes and back.
+
+Read `codec.py` first.
+"""

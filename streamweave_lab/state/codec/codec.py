@@ -1,0 +1,122 @@
+"""Turn state into bytes and back, without pickle: values keep their types, and reading runs no code from the data.
+
+Plain values are written as MessagePack, and other types as its extension types. An object is written as its fields and
+the name of its class, and can be read only if that class is imported already. A list that is referred to twice becomes
+two lists.
+"""
+
+from __future__ import annotations
+
+import pickle
+from collections.abc import Iterable
+from io import BytesIO
+from pkgutil import resolve_name
+from types import FunctionType
+from typing import Any
+
+import msgspec
+
+from streamweave_lab.errors import StateError, user_failure
+from streamweave_lab.installation import VERSION, upgrade_advice
+from streamweave_lab.showing import show_error, show_text
+from streamweave_lab.state.class_names import lasting_name, today_name
+from streamweave_lab.state.codec.objects import KINDS_OF_FORMAT_2, NotStorableError, path_to
+from streamweave_lab.state.codec.values import Reader, Writer, encoder
+
+FORMAT = 2
+"""The newest version of the encoding. Data begins with the oldest version that can hold it, so downgrades work."""
+
+
+_PICKLE_MARK = b"\x80"  # the PROTO opcode, which opens every pickle since protocol 2; our data begins with \x93
+
+
+def encode(value: Any, *, any_class: bool = False) -> bytes:
+    """Return plain data as bytes.
+
+    Plain data is None, bool, int, float, complex, str, bytes, list, tuple, dict, set, frozenset, deque, array, dates,
+    times, Decimal, Fraction, UUID, Enum members, dataclasses, named tuples, pydantic models, msgspec Structs,
+    exceptions (without their traceback), and the scalars, arrays and tables of NumPy and pandas, nested in any way.
+    `any_class` also accepts classes that `decode` could not find by their names.
+
+    Raises: StateError for anything else, naming its type, its place in `value` and a remedy.
+    """
+    writer = Writer(any_class=any_class)
+    try:
+        body = encoder.encode(writer.packable(value))
+    except NotStorableError as error:
+        raise StateError(f"{path_to(error.value, value)}: {error.why}") from None
+    except RecursionError:
+        raise StateError("state contains itself, or is nested too deeply to be stored") from None
+    except RuntimeError as error:  # "changed size during iteration": the run continues while a thread encodes
+        raise StateError(f"state: {error}; snapshot() must return copies of everything that changes") from error
+    version = 1 if KINDS_OF_FORMAT_2.isdisjoint(entry[0] for entry in writer.table) else 2
+    return encoder.encode([version, writer.table, msgspec.Raw(body)])
+
+
+def decode(data: bytes, *, classes: Iterable[type] = ()) -> Any:
+    """Return the value that was encoded. `classes` are used instead of those that their modules have by their names.
+
+    Raises: StateError if the data is damaged, pickled or in a newer format, or if a class in it is not imported or has
+    changed.
+    """
+    if data[:1] == _PICKLE_MARK:
+        raise StateError("this state was pickled; only a node with pickled_state = True can read it")
+    try:
+        version, table, body = msgspec.msgpack.decode(data, type=tuple[int, list[Any], msgspec.Raw])
+        if version > FORMAT:
+            raise StateError(
+                f"this state has format {version}, but streamweave_lab {VERSION} reads up to format {FORMAT}; "
+                f"{upgrade_advice()}"
+            )
+        return Reader(table, classes).value(body)
+    except StateError:
+        raise
+    except user_failure() as error:  # damaged data can fail in any constructor
+        raise StateError(f"this state is damaged: {show_error(error)}") from error
+
+
+def encode_pickled(value: Any) -> bytes:
+    """Pickle a value, for a node with `pickled_state = True`. Raises: StateError."""
+    try:
+        data = pickle.dumps(value, protocol=5)
+        return _pickled_by_lasting_names(value) if _OUR_MODULES in data else data
+    except user_failure() as error:  # a user's __reduce__ may raise anything
+        raise StateError(f"state of type {type(value).__name__} cannot be pickled: {show_text(error)}") from error
+
+
+def decode_pickled(data: bytes) -> Any:
+    """Return the value that was pickled. Only for trusted data: a pickle can run any code. Raises: StateError."""
+    if data[:1] != _PICKLE_MARK:
+        raise StateError("this state was not pickled; read it with decode")
+    try:
+        return _Unpickler(BytesIO(data)).load()
+    except user_failure() as error:
+        raise StateError(f"this pickled state cannot be read: {show_error(error)}") from error
+
+
+_OUR_MODULES = f"{__name__.partition('.')[0]}.".encode()
+
+
+def _pickled_by_lasting_names(value: Any) -> bytes:
+    """Pickle `value` again, slower, so that versions with this package's classes in other modules can read it too."""
+    file = BytesIO()
+    _Pickler(file, protocol=5).dump(value)
+    return file.getvalue()
+
+
+class _Pickler(pickle.Pickler):
+    def reducer_override(self, value: Any) -> Any:
+        name = lasting_name(value) if isinstance(value, type | FunctionType) else ""
+        return (resolve_name, (name,)) if name else NotImplemented
+
+
+class _Unpickler(pickle.Unpickler):
+    def find_class(self, module: str, name: str) -> Any:
+        if (module, name) == (resolve_name.__module__, resolve_name.__name__):
+            return _resolve_lasting_name
+        return super().find_class(*today_name(module, name))
+
+
+def _resolve_lasting_name(name: str) -> Any:
+    module, _, name = name.partition(":")
+    return resolve_name(":".join(today_name(module, name)))

@@ -1,0 +1,4 @@
+"""The stores for checkpoints.
+
+Read `folder.py` first.
+"""

@@ -1,0 +1,398 @@
+"""FolderStore: each checkpoint is a folder, on this machine or behind a URL."""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from functools import partial
+from os import PathLike, fspath
+from pathlib import Path
+from threading import RLock
+from typing import Any
+
+from streamweave_lab.errors import StateError, StoreHeldError
+from streamweave_lab.graph.own_names import OwnNames
+from streamweave_lab.state.file_errors import InUseError, error_text
+from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
+from streamweave_lab.state.manifest import (
+    Manifest,
+    checksum,
+    logs_in,
+    read_manifest,
+    to_checkpoint,
+    to_info,
+    write_manifest,
+)
+from streamweave_lab.state.outages import may_wait
+from streamweave_lab.state.pieces import Pieces
+from streamweave_lab.state.record_storage import FolderShelf, RemoteShelf, Shelf
+from streamweave_lab.state.store import (
+    Checkpoint,
+    Info,
+    UncommittedError,
+    UnfinishedError,
+    check_keep,
+    ids_to_prune,
+    newest_intact,
+    old_id_text,
+)
+from streamweave_lab.state.store_lock import first_answer, turn
+from streamweave_lab.state.stores.folder_files import Files, LocalFiles, RemoteFiles
+from streamweave_lab.state.stores.piece_logs.in_folders import LogFolders
+from streamweave_lab.state.stores.piece_logs.stored_form import PieceReader
+from streamweave_lab.state.stores.url_lease import RemoteLease
+
+METADATA, MANIFEST, COMMITTED = "metadata.json", "manifest.json", "COMMITTED"
+"""The files of a checkpoint besides one for each node. COMMITTED is written last, and holds the manifest's checksum."""
+
+_TRIES = 1000
+
+
+class FolderStore(OwnNames):
+    """Keep checkpoints under the folder `base`, a path or the URL of any filesystem that fsspec knows.
+
+    The newest `keep` are kept. With `shard`, the folder of a checkpoint is `<id>/shard_<shard>` instead of `<id>`.
+    `options` are passed to fsspec (keys, endpoints).
+
+    Raises: MissingExtraError if `base` is a URL and fsspec is not installed.
+    """
+
+    _takes_pieces = True
+
+    def __init__(
+        self,
+        base: str | PathLike[str],
+        keep: int = 10,
+        *,
+        shard: int | None = None,
+        options: Mapping[str, Any] | None = None,
+    ) -> None:
+        self.base = fspath(base)
+        self.keep = check_keep(keep)
+        self.shard = shard
+        self._files = _files_at(self.base, options or {})
+        self._graphs: dict[int, str] = {}  # the graph of each checkpoint, which never changes
+        self._uses: dict[int, set[str]] = {}  # the logs of pieces that each uses, if its manifest could be read
+        self._just_held: set[str] = set()  # the graphs for which the owner of a new lease has not written yet
+        self._lock = RLock()
+
+    def __repr__(self) -> str:
+        return f"FolderStore({self.base!r}, keep={self.keep})"
+
+    def write(self, checkpoint: Checkpoint) -> Info:
+        """Write a checkpoint to a folder of its own; see `Store`."""
+        with self._working("written"):
+            if checkpoint.graph in self._just_held:
+                self._delete_orphans(checkpoint.graph)
+            checkpoint = self._create_with_pieces(checkpoint)
+            # Do not read the older ones again, which would take longer than this write: they were intact when written.
+            self._prune(checkpoint.graph, self.keep, self._is_committed)
+        return Info(checkpoint.id, checkpoint.taken_at, checkpoint.bytes, checkpoint.reason, checkpoint.epoch)
+
+    def latest(self, graph: str) -> Checkpoint | None:
+        """Return the newest intact checkpoint; see `Store`."""
+        with self._working("read"):
+            while True:
+                ids, read = self._ids(graph), partial(self._read, reader=self._reader(graph))
+                try:
+                    found = newest_intact(ids, read, what=f"{self.base}, graph {graph!r}")
+                except StateError:
+                    if self._exist(ids):
+                        raise
+                else:
+                    if found is None or not found.passed_over or self._exist(ids):
+                        return found
+
+    def read(self, graph: str, id: int) -> Checkpoint:  # noqa: A002 - as in Store
+        """Return the checkpoint with that id, verified; see `Store`."""
+        with self._working("read"):
+            try:
+                return self._read(self._existing(graph, id), self._reader(graph))
+            except StateError:
+                self._existing(graph, id)  # another process may have pruned it meanwhile: then say so
+                raise
+
+    def list(self, graph: str) -> tuple[Info, ...]:
+        """Verify and return all checkpoints, the newest first."""
+        with self._working("read"):
+            while ids := self._ids(graph):
+                reader = self._reader(graph)
+                infos = [self._info(number, reader) for number in ids]
+                there = set(self._numbers())
+                if found := tuple(info for info in infos if info.id in there):
+                    return found
+            return ()
+
+    def graphs(self) -> tuple[str, ...]:
+        """Return the names of the graphs that have readable checkpoints here."""
+        return tuple(name for name in self._stored_names() if "@" not in name)  # see savepoints.py
+
+    def _stored_names(self) -> tuple[str, ...]:
+        with self._working("read"):
+            return tuple(sorted({graph for number in self._numbers() if (graph := self._graph(number)) is not None}))
+
+    def verify(self, graph: str, id: int) -> tuple[str, ...]:  # noqa: A002 - as in Store
+        """Return what is wrong with a checkpoint; see `Store`."""
+        try:
+            with self._working("read"):
+                problems = self._info(self._existing(graph, id), self._reader(graph)).problems
+                self._existing(graph, id)  # as in `read`
+                return problems
+        except StateError as error:
+            return (str(error),)
+
+    def prune(self, graph: str, keep: int) -> tuple[int, ...]:
+        """Delete the checkpoints older than the newest `keep` intact ones; see `Store`."""
+        with self._working("pruned"):
+            reader = self._reader(graph)
+            return self._prune(graph, check_keep(keep), lambda number: not self._info(number, reader).problems)
+
+    def hold(self, graph: str, alive: Callable[[], bool] = always) -> Lease:
+        """Take the lease on a graph; see `Store`.
+
+        In a folder of this machine the lease is a lock on a file, which ends with its process. At a URL it is a file
+        that its owner renews every 15 seconds. If the owner has died, the lease is free at once on the same machine,
+        and after 60 seconds on another.
+        """
+        self._check_answers()
+        try:  # without the lock, because the previous owner may still be writing
+            lease = self._lease(graph, alive).take()
+        except OSError as error:
+            raise StateError(error_text(self.base, "written", error)) from error
+        self._just_held.add(graph)
+        return lease
+
+    def held(self, graph: str) -> StoreHeldError | None:
+        """Return the StoreHeldError that `hold` would raise now, or None. This changes nothing. Raises: OSError."""
+        return self._lease(graph, always).taken()
+
+    def record_shelf(self) -> Shelf:
+        """Return where runs keep their record: in the folder `.record`, next to the checkpoints."""
+        name = ".record" + ("" if self.shard is None else f".shard_{self.shard}")
+        if isinstance(self._files, LocalFiles):
+            return FolderShelf(self._files.base / name)
+        assert isinstance(self._files, RemoteFiles)  # noqa: S101 - there is no third kind
+        return RemoteShelf(self._files, name, self.base)
+
+    def close(self) -> None:
+        """Do nothing: no file stays open."""
+
+    def _lease(self, graph: str, alive: Callable[[], bool]) -> Lease:
+        name = f".held-{file_name_for(graph)}" + ("" if self.shard is None else f".shard_{self.shard}")
+        if isinstance(self._files, LocalFiles):
+            return LocalLease(self._files.base / name, graph, self.base, self.write, alive)
+        assert isinstance(self._files, RemoteFiles)  # noqa: S101 - there is no third kind
+        return RemoteLease(self._files, name, graph, self.base, self.write, self._withdraw, alive)
+
+    def _withdraw(self, number: int) -> None:
+        with self._working("withdrawn"):
+            self._delete((number,))
+
+    @contextmanager
+    def _working(self, done: str) -> Iterator[None]:
+        """Have the lock, and raise errors of the filesystem as StateError. The methods below are called inside this."""
+        self._check_answers()
+        with turn(self._lock, str(self.base)):
+            try:
+                yield
+            except OSError as error:
+                raise StateError(error_text(self.base, done, error)) from error
+
+    def _check_answers(self) -> None:
+        """Raise InUseError if the caller must not wait and the server behind a URL is silent."""
+        if not may_wait() and isinstance(self._files, RemoteFiles) and not first_answer(self._files.names).done():
+            raise InUseError(f"{self.base} cannot be read: the server does not answer")
+
+    # --- Which checkpoints exist ---
+
+    def _folder(self, number: int) -> str:
+        return f"{number}" if self.shard is None else f"{number}/shard_{self.shard}"
+
+    def _what(self, number: int) -> str:
+        return f"checkpoint {self.base}/{self._folder(number)}"
+
+    def _numbers(self) -> Sequence[int]:
+        names = (int(name) for name in self._files.names() if name.isascii() and name.isdigit())
+        return [n for n in names if self.shard is None or f"shard_{self.shard}" in self._files.names(f"{n}")]
+
+    def _ids(self, graph: str) -> Sequence[int]:
+        """Return the ids of a graph's checkpoints, the newest first, and of those too damaged to say their graph."""
+        return [n for n in sorted(self._numbers(), reverse=True) if self._graph(n) in (graph, None)]
+
+    def _existing(self, graph: str, number: int) -> int:
+        ids = self._ids(graph)
+        if number not in ids:
+            there = ", ".join(map(str, ids)) or "none"
+            raise StateError(f"{self.base} has no checkpoint {number} of graph {graph!r}; there are: {there}")
+        return number
+
+    def _exist(self, numbers: Sequence[int]) -> bool:
+        """Return whether no other process has pruned any of these meanwhile."""
+        return set(numbers) <= set(self._numbers())
+
+    def _graph(self, number: int) -> str | None:
+        if number not in self._graphs:
+            try:
+                manifest = self._manifest(number)
+            except UncommittedError:
+                return self._uncommitted_graph(number)
+            except StateError:  # a damaged manifest may name a wrong graph
+                return None
+            self._graphs[number] = str(manifest["graph"])
+            self._uses[number] = {pieces.log for logs in logs_in(manifest).values() for pieces in logs}
+        return self._graphs[number]
+
+    def _uncommitted_graph(self, number: int) -> str | None:
+        try:
+            graph = json.loads(self._files.read(f"{self._folder(number)}/{MANIFEST}") or b"")["graph"]
+        except (ValueError, TypeError, KeyError):
+            return None
+        return str(graph)
+
+    def _is_committed(self, number: int) -> bool:
+        return self._files.read(f"{self._folder(number)}/{COMMITTED}") is not None
+
+    # --- Reading ---
+
+    def _logs(self, graph: str) -> LogFolders:
+        return LogFolders(self._files, graph, self.shard)
+
+    def _reader(self, graph: str) -> PieceReader:
+        return PieceReader(self._logs(graph).fetch)
+
+    def _read(self, number: int, reader: PieceReader) -> Checkpoint:
+        manifest = self._manifest(number)
+        data, problems = reader.whole(manifest, self._data(number, manifest))
+        return to_checkpoint(manifest, data, problems + self._damage(manifest), what=self._what(number))
+
+    def _info(self, number: int, reader: PieceReader) -> Info:
+        try:
+            manifest = self._manifest(number)
+            return to_info(manifest, reader.problems(manifest, self._data(number, manifest)) + self._damage(manifest))
+        except (StateError, OSError) as error:
+            return Info(number, 0.0, 0, "", problems=(str(error),))
+
+    def _manifest(self, number: int) -> Manifest:
+        folder, what = self._folder(number), self._what(number)
+        committed = self._files.read(f"{folder}/{COMMITTED}")
+        if committed is None and self._files.atomic:
+            raise UncommittedError(f"{what} is damaged: its {COMMITTED} is missing")
+        if committed is None:
+            raise UnfinishedError(f"{what} was never finished: it has no {COMMITTED}")
+        text = self._files.read(f"{folder}/{MANIFEST}") or b""
+        return read_manifest(text, committed.decode("ascii", "replace").strip(), number, what=what)
+
+    def _data(self, number: int, manifest: Manifest) -> dict[str, bytes | None]:
+        folder = self._folder(number)
+        return {name: self._files.read(f"{folder}/{entry['file']}") for name, entry in manifest["nodes"].items()}
+
+    def _damage(self, manifest: Manifest) -> tuple[str, ...]:
+        expected = _metadata(manifest["id"], manifest["positions"])
+        if self._files.read(f"{self._folder(manifest['id'])}/{METADATA}") == expected:
+            return ()
+        return (f"{METADATA} does not match {MANIFEST}",)
+
+    # --- Writing ---
+
+    def _create_with_pieces(self, checkpoint: Checkpoint) -> Checkpoint:
+        graph, logs = checkpoint.graph, _pieces_of(checkpoint)
+        try:
+            self._logs(graph).write(logs, self.base)
+            return self._create(checkpoint)
+        except (OSError, StateError):
+            with suppress(OSError):  # else each attempt on a full disk could leave another log
+                self._delete_logs(graph, {pieces.log for pieces in logs.values()})
+            raise
+
+    def _create(self, checkpoint: Checkpoint) -> Checkpoint:
+        for _ in range(_TRIES):
+            last = max(self._numbers(), default=0)
+            if checkpoint.id and checkpoint.id <= last:
+                raise StateError(old_id_text(self.base, checkpoint.id, last))
+            one = replace(checkpoint, id=checkpoint.id or last + 1)
+            try:
+                self._files.create_folder(self._folder(one.id), _contents(one))
+            except FileExistsError:  # another process has just used this id
+                continue
+            self._graphs.pop(one.id, None)  # somebody may have emptied the folder, so that ids begin again
+            return one
+        raise StateError(f"{self.base}: other processes took the next id {_TRIES} times; try again")
+
+    # --- Deleting ---
+
+    def _prune(self, graph: str, keep: int, is_intact: Callable[[int], bool]) -> tuple[int, ...]:
+        gone = ids_to_prune(self._ids(graph), keep, is_intact, self._uses)
+        self._delete(gone)
+        return gone
+
+    def _delete(self, numbers: Sequence[int]) -> None:
+        """Delete checkpoints, and then the logs that only they have used."""
+        logs: dict[str, set[str]] = {}
+        for number in numbers:
+            self._files.delete_folder(self._folder(number), COMMITTED)
+            if (graph := self._graphs.pop(number, None)) is not None:
+                logs.setdefault(graph, set()).update(self._uses.pop(number))
+        for graph, used in logs.items():
+            self._delete_logs(graph, used)
+
+    def _delete_logs(self, graph: str, logs: set[str]) -> None:
+        """Delete those of these logs that no checkpoint uses."""
+        if logs:
+            self._logs(graph).delete(logs.difference(*(self._uses.get(n, ()) for n in self._ids(graph))))
+
+    def _delete_orphans(self, graph: str) -> None:
+        """Delete the logs that a crash has left. Only the owner of the lease knows that nobody is writing them."""
+        logs = self._logs(graph).names()
+        if logs and any(number not in self._uses for number in self._ids(graph)):
+            return  # a manifest that cannot be read may name them: look again at the next write
+        self._delete_logs(graph, logs)
+        self._just_held.discard(graph)
+
+
+def _files_at(base: str, options: Mapping[str, Any]) -> Files:
+    if base.startswith("file://"):
+        path = base.removeprefix("file://")
+        has_drive = sys.platform == "win32" and path[2:3] == ":"  # as in file:///C:/checkpoints
+        return LocalFiles(Path(path.removeprefix("/") if has_drive else path))
+    return RemoteFiles(base, options) if "://" in base else LocalFiles(Path(base))
+
+
+def _pieces_of(checkpoint: Checkpoint) -> dict[str, Pieces]:
+    return {node: state._before for node, state in checkpoint.nodes.items() if state._before and state._before.count}
+
+
+def _contents(checkpoint: Checkpoint) -> dict[str, bytes]:
+    """Return the files of a checkpoint, in the order in which they are written."""
+    files = _file_names(checkpoint.nodes)
+    manifest = write_manifest(checkpoint, files, {node: [log] for node, log in _pieces_of(checkpoint).items()})
+    return {
+        METADATA: _metadata(checkpoint.id, checkpoint.positions),
+        **{files[name]: state.data for name, state in checkpoint.nodes.items()},
+        MANIFEST: manifest,
+        COMMITTED: checksum(manifest).encode() + b"\n",
+    }
+
+
+def _metadata(number: int, positions: Mapping[str, int]) -> bytes:
+    """Return what other readers of this layout expect: the source's position, or null unless there is one source."""
+    position = next(iter(positions.values())) if len(positions) == 1 else None
+    return json.dumps({"id": number, "position": position}).encode()
+
+
+def _file_names(nodes: Mapping[str, object]) -> dict[str, str]:
+    """Return a file name for each node, all different also on filesystems that ignore case."""
+    files: dict[str, str] = {}
+    taken: set[str] = set()
+    for node in nodes:
+        name = stem = re.sub(r"[^A-Za-z0-9_.-]", "_", node)[:100]
+        count = 1
+        while name.casefold() in taken:
+            count += 1
+            name = f"{stem}~{count}"
+        taken.add(name.casefold())
+        files[node] = f"{name}.bin"
+    return files

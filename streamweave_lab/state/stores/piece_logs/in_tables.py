@@ -1,0 +1,128 @@
+"""Logs of pieces in a database: one table has the pieces, and another says which checkpoints use them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from streamweave_lab.state.pieces import PIECE_BYTES, Pieces, cut_up
+from streamweave_lab.state.store import Checkpoint
+from streamweave_lab.state.stores.piece_logs.stored_form import check_earlier, new_pieces
+
+if TYPE_CHECKING:
+    from streamweave_lab.state.stores.database import Database
+
+LARGE_BYTES = 64_000_000
+"""A state of more bytes is cut into pieces. A database copies a cell several times, and takes none above 1 GB."""
+
+TABLES = {
+    "streamweave_pieces": "(log TEXT NOT NULL, number BIGINT NOT NULL, data BYTEA NOT NULL, PRIMARY KEY (log, number))",
+    "streamweave_piece_uses": """(
+        graph TEXT NOT NULL, checkpoint BIGINT NOT NULL, log TEXT NOT NULL, pieces BIGINT NOT NULL,
+        PRIMARY KEY (graph, checkpoint, log), UNIQUE (log, checkpoint))""",
+}
+"""The columns of each table. Stores of earlier releases get these tables at their first write."""
+
+_IDS_AND_USES = """SELECT id, NULL FROM streamweave_checkpoints WHERE graph = ?
+    UNION ALL SELECT checkpoint, log FROM streamweave_piece_uses WHERE graph = ?"""
+_WITH_ORPHANS = """SELECT DISTINCT graph FROM streamweave_piece_uses
+    WHERE NOT EXISTS (SELECT 1 FROM streamweave_checkpoints WHERE id = checkpoint) ORDER BY graph"""
+_DELETE_UNUSED = """DELETE FROM streamweave_pieces WHERE log = ?
+    AND number >= (SELECT coalesce(max(pieces), 0) FROM streamweave_piece_uses WHERE log = ?)"""
+
+Logs = Mapping[str, Sequence[Pieces]]
+"""The logs of each node that has any."""
+
+
+def with_large_states_cut(checkpoint: Checkpoint) -> tuple[Checkpoint, Logs]:
+    """Return the logs of a checkpoint, and the checkpoint with only the bytes that follow them."""
+    nodes, logs = {}, {}
+    for node, state in checkpoint.nodes.items():
+        own = [state._before] if state._before is not None and state._before.count else []
+        if is_large := len(state.data) > LARGE_BYTES:
+            own.append(cut_up(state.data))
+        nodes[node] = replace(state, data=b"" if is_large else state.data, _before=None) if own else state
+        if own:
+            logs[node] = own
+    return replace(checkpoint, nodes=nodes), logs
+
+
+def write_pieces(db: Database, logs: Logs, where: str) -> None:
+    """Write the new pieces. Raises: LostPiecesError, before anything is written."""
+    for node, own in logs.items():
+        for pieces in own:
+            check_earlier(pieces, partial(_are_there, db), node=node, where=where)
+    for pieces in _all_of(logs):
+        for number, stored in new_pieces(pieces):
+            row = (pieces.log, number, stored)
+            db.execute("INSERT INTO streamweave_pieces VALUES (?, ?, ?) ON CONFLICT DO NOTHING", row)
+
+
+def add_uses(db: Database, graph: str, checkpoint: int, logs: Logs) -> None:
+    """Note that a checkpoint uses these logs."""
+    for pieces in _all_of(logs):
+        row = (graph, checkpoint, pieces.log, pieces.count)
+        db.execute("INSERT INTO streamweave_piece_uses VALUES (?, ?, ?, ?)", row)
+
+
+def lock_uses(db: Database, graph: str, checkpoint: int) -> bool:
+    """Keep others from deleting the pieces of a checkpoint until the transaction ends. Return False if it is late."""
+    lock = "UPDATE streamweave_piece_uses SET pieces = pieces WHERE graph = ? AND checkpoint = ? RETURNING log"
+    return bool(db.execute(lock, (graph, checkpoint)).fetchall())
+
+
+def ids_and_uses(db: Database, graph: str) -> tuple[list[int], dict[int, set[str]]]:
+    """Return the ids of a graph's checkpoints, the newest first, and the logs of each that has or had any."""
+    ids: list[int] = []
+    uses: dict[int, set[str]] = {}
+    for checkpoint, log in db.execute(_IDS_AND_USES, (graph, graph)).fetchall():
+        if log is None:
+            ids.append(checkpoint)
+        else:
+            uses.setdefault(checkpoint, set()).add(log)
+    return sorted(ids, reverse=True), uses
+
+
+def delete_unused(db: Database, graph: str, uses: Mapping[int, set[str]], kept: Iterable[int]) -> None:
+    """Delete the `uses` of a graph other than those of the checkpoints `kept`, and the pieces that nobody uses then."""
+    gone = uses.keys() - kept
+    for checkpoint in sorted(gone):
+        db.execute("DELETE FROM streamweave_piece_uses WHERE graph = ? AND checkpoint = ?", (graph, checkpoint))
+    used = {log for checkpoint in uses.keys() - gone for log in uses[checkpoint]}
+    for log in sorted({log for checkpoint in gone for log in uses[checkpoint]} - used):
+        # A lock. Of two transactions that delete the last two uses, the second must see that the first has done so.
+        db.execute("UPDATE streamweave_pieces SET number = 0 WHERE log = ? AND number = 0", (log,))
+        db.execute(_DELETE_UNUSED, (log, log))
+
+
+def delete_orphans(db: Database) -> None:
+    """Delete the pieces that only deleted checkpoints have used, whatever their graph."""
+    for (graph,) in db.execute(_WITH_ORPHANS).fetchall():
+        ids, uses = ids_and_uses(db, graph)
+        delete_unused(db, graph, uses, ids)
+
+
+def fetch_pieces(db: Database, log: str, count: int) -> Iterator[bytes | None]:
+    """Yield the first pieces of a log, and None for one that is missing. Only a few MB are in memory at a time."""
+    measure = "SELECT number, length(data) FROM streamweave_pieces WHERE log = ? AND number < ?"
+    fetch = "SELECT number, data FROM streamweave_pieces WHERE log = ? AND number BETWEEN ? AND ?"
+    sizes = dict(db.execute(measure, (log, count)).fetchall())
+    first = size = 0
+    for last in range(count):
+        size += sizes.get(last) or 0
+        if size >= PIECE_BYTES or last == count - 1:
+            rows = db.execute(fetch, (log, first, last)).fetchall()
+            found = {number: data if isinstance(data, bytes) else b"" for number, data in rows}
+            yield from map(found.get, range(first, last + 1))
+            first, size = last + 1, 0
+
+
+def _all_of(logs: Logs) -> list[Pieces]:
+    return [pieces for own in logs.values() for pieces in own]
+
+
+def _are_there(db: Database, log: str, numbers: set[int]) -> bool:
+    count = "SELECT count(*) FROM streamweave_pieces WHERE log = ? AND number IN (?, ?)"
+    return bool(db.execute(count, (log, min(numbers), max(numbers))).fetchone()[0] == len(numbers))

@@ -1,0 +1,4 @@
+"""The store in PostgreSQL.
+
+Read `store.py` first.
+"""

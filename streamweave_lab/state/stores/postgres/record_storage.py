@@ -1,0 +1,68 @@
+"""The Shelf of a PostgresStore: a table of its own, on a connection of its own."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from streamweave_lab.state.stores.postgres.session import Session, Statements, create_tables
+
+_TABLE = "streamweave_record"
+_SCHEMA = (
+    f"""CREATE TABLE IF NOT EXISTS {_TABLE} (
+        page TEXT NOT NULL, part BIGINT NOT NULL, data BYTEA NOT NULL, PRIMARY KEY (page, part))""",
+)
+_APPEND = """INSERT INTO streamweave_record
+    SELECT ?, coalesce(max(part), 0) + 1, ? FROM streamweave_record WHERE page = ?"""
+
+
+class PostgresShelf:
+    """Keeps each page as rows of the table `streamweave_record`, which the first writer creates; see `Shelf`."""
+
+    def __init__(self, url: str) -> None:
+        self._session = Session(url, patient=False)
+
+    def __str__(self) -> str:
+        return self._session.where
+
+    def sizes(self) -> dict[str, int]:
+        """Return the size of every page; see `Shelf`."""
+        with self._session.reading() as db:
+            if _is_missing(db):
+                return {}
+            return dict(db.execute("SELECT page, sum(length(data)) FROM streamweave_record GROUP BY page").fetchall())
+
+    def read(self, name: str) -> bytes | None:
+        """Return the rows of a page, joined; see `Shelf`."""
+        with self._session.reading() as db:
+            rows = db.execute("SELECT data FROM streamweave_record WHERE page = ? ORDER BY part", (name,)).fetchall()
+        return b"".join(data for (data,) in rows) if rows else None
+
+    def append(self, name: str, data: bytes) -> None:
+        """Add a row to a page; see `Shelf`."""
+        with self._writing() as db:
+            if _is_missing(db):
+                create_tables(db, _SCHEMA)
+            db.execute(_APPEND, (name, data, name))
+
+    def delete(self, name: str) -> None:
+        """Delete the rows of a page; see `Shelf`."""
+        with self._writing() as db:
+            db.execute("DELETE FROM streamweave_record WHERE page = ?", (name,))
+
+    def free_bytes(self) -> None:
+        """Return None: the server does not tell."""
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._session.close()
+
+    @contextmanager
+    def _writing(self) -> Iterator[Statements]:
+        with self._session.writing() as db:
+            db.execute("SET LOCAL synchronous_commit = off")  # the disk and the standby are for checkpoints
+            yield db
+
+
+def _is_missing(db: Statements) -> bool:
+    return bool(db.execute(f"SELECT to_regclass('{_TABLE}') IS NULL").fetchone()[0])

@@ -1,0 +1,393 @@
+"""A session with a PostgreSQL server: it connects when it is first used, and again when the connection has broken.
+
+Nothing outlasts a transaction, because a pooler may give the server's side of the connection to another client then.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import lru_cache
+from threading import Event, RLock
+from typing import Any
+from urllib.parse import quote
+from weakref import WeakSet, finalize
+
+import psycopg
+from psycopg.conninfo import conninfo_to_dict
+from psycopg.errors import CardinalityViolation, IdleInTransactionSessionTimeout, RaiseException
+from psycopg.pq import TransactionStatus
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.errors import StateError, StoreHeldError
+from streamweave_lab.state.file_errors import is_outage
+from streamweave_lab.state.outages import IMPATIENT_MS, NeverAnsweredError, lock_wait_ms, may_wait
+from streamweave_lab.state.store_lock import turn
+from streamweave_lab.state.stores.database import Cursor, Database
+from streamweave_lab.state.stores.postgres.connection import Connection, SilenceError, connect
+
+Greeting = Callable[["Statements", str], None]
+"""Does what is needed on every new connection, in a transaction. The second argument is the server's name for messages.
+
+It must leave nothing in the server's session: SET LOCAL instead of SET, and only locks that end with the transaction.
+"""
+
+_CONNECTING = {
+    "connect_timeout": 10,
+    "fallback_application_name": "streamweave_lab",
+    # Notice within half a minute that the server or the network has vanished.
+    "keepalives_idle": 10, "keepalives_interval": 5, "keepalives_count": 3, "tcp_user_timeout": 25_000,
+}  # fmt: skip
+"""What the URL may say otherwise."""
+
+KEEPALIVES = {"tcp_keepalives_idle": "10", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "3"}
+"""The server notices within half a minute that this machine has vanished, and then frees its locks."""
+
+_SETTINGS = KEEPALIVES | {
+    "idle_in_transaction_session_timeout": "60s",  # a process that was stopped must not hold up all others
+}
+_SET = "".join(f"SET LOCAL {name} = '{value}'; " for name, value in _SETTINGS.items())
+_DURABLY = "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'"
+"""Keeps stricter kinds of synchronous commits."""
+_PATIENT_MS = 30_000
+"""Milliseconds to wait for a lock."""
+
+_RECONNECT_FOR = 10.0
+"""Seconds to wait for a server that answered before, because it may be restarting."""
+
+_LAST_CRASH = "SELECT stats_reset::text FROM pg_stat_bgwriter"
+"""Changes when the server recovers from a crash, because it then resets its statistics."""
+
+_BROKEN = ("08", "57P")
+"""The SQLSTATEs with which a server or a pooler ends a connection."""
+_NOT_NOW = re.compile("the database system is|too many (clients|connections)|connection slots|no more connections")
+"""How a server that runs puts a new connection off."""
+
+_PLACEHOLDER = re.compile(r"""('[^']*'|"[^"]*")|\?""")
+
+_REMEDIES = {
+    "25006": "that server is a read-only copy: name the primary server",
+    "42501": "give its user the right to create tables, and to read and write them",
+    "53100": "free space on the server's disk",
+    "55P03": "another program has been writing for too long: wait until it ends, or end it",
+}
+"""What to do, by SQLSTATE."""
+
+
+class UnknownOutcomeError(StateError):
+    """The connection broke in a commit, and the server cannot say whether it was made. It counts as an outage."""
+
+
+class Session:
+    """One connection at a time, for one thread at a time. `greetings` are called with each new connection.
+
+    A `patient` session waits 10 s for a server that answered before, and 30 s for a lock. Another does not wait for the
+    server, and 1 s for a lock. Inside `without_waiting` both give up at once. A copy connects by itself.
+
+    Raises: ValueError for a URL that cannot be read. The message does not show it.
+    """
+
+    REFUSALS = psycopg.DataError, psycopg.IntegrityError, RaiseException, CardinalityViolation
+    """The errors for which a row is to blame."""
+
+    def __init__(self, url: str, greetings: Iterable[Greeting] = (), patient: bool = True) -> None:
+        self._url = url
+        self._parameters, self.where = _read_url(url)
+        self.greetings = [*greetings]
+        self.patient = patient
+        self.before_write: Callable[[Statements], None] | None = None
+        """Is called first in each transaction of `writing`. Copies do not have it."""
+        self._lock = RLock()
+        self._open: Connection | None = None
+        self._closing: finalize[..., Any] | None = None
+        self._answered = Event()
+        """Whether the server has ever answered this session or one of its copies in this process."""
+        self._last_crash: object = None
+        _sessions.add(self)
+
+    def __reduce__(self) -> tuple[type[Session], tuple[object, ...]]:
+        return Session, (self._url, self.greetings, self.patient)
+
+    def __copy__(self) -> Session:
+        made = Session(self._url, self.greetings, self.patient)
+        made._answered = self._answered
+        return made
+
+    def __deepcopy__(self, _memo: object) -> Session:
+        return self.__copy__()
+
+    @property
+    def is_connected(self) -> bool:
+        """Whether it has a connection, which may have broken since it was last used."""
+        return self._open is not None
+
+    @contextmanager
+    def reading(self) -> Iterator[Statements]:
+        """Return a context in which everything is read as of one moment. Raises: StateError."""
+        with turn(self._lock, self.where), self._explained("read"):
+            connection, _ = self._begun(self._begin("REPEATABLE READ READ ONLY"))
+            try:
+                yield Statements(connection)
+            finally:
+                _roll_back(connection)
+
+    @contextmanager
+    def writing(self, done: str = "written", first: str = "NULL") -> Iterator[Statements]:
+        """Return a context in which everything is written, or nothing. `first` is an expression to begin with.
+
+        Raises: StateError saying that the database cannot be `done`. It is a NeverAnsweredError if the server was never
+        reached, and an UnknownOutcomeError if everything may have been written.
+        """
+        with turn(self._lock, self.where), self._explained(done):
+            begin = self._begin("READ COMMITTED READ WRITE")
+            connection, row = self._begun(f"{begin}; SELECT txid_current(), ({_DURABLY}), {first}")
+            try:
+                db = Statements(connection)
+                if self.before_write is not None:
+                    self.before_write(db)
+                yield db
+            except BaseException:
+                _roll_back(connection)
+                raise
+            self._commit(connection, row[0])
+
+    @contextmanager
+    def staying(self) -> Iterator[Statements]:
+        """Return a context in a transaction that stays open afterwards, until `close` or an error.
+
+        The next call continues it, or begins another if the connection has broken. A pooler gives the server's side of
+        the connection to nobody else meanwhile, and ends it together with this side. Raises: StateError.
+        """
+        with turn(self._lock, self.where), self._explained("written"):
+            try:
+                connection = self._open
+                if connection is None or not _answers(connection):
+                    self.close()
+                    connection, _ = self._begun(self._begin("READ COMMITTED READ ONLY"))
+                yield Statements(connection)
+                # A statement with parameters keeps its snapshot until the next, which would hold up VACUUM.
+                connection.execute("SELECT 1")
+            except BaseException:
+                self.close()
+                raise
+
+    def close(self) -> None:
+        """Close the connection. The server undoes its transaction and releases its locks."""
+        with self._lock:
+            if self._closing is not None:
+                self._closing()
+            self._open = self._closing = None
+
+    @contextmanager
+    def _explained(self, done: str) -> Iterator[None]:
+        """Raise errors of the database as StateError, saying that it cannot be `done`."""
+        try:
+            try:
+                yield
+            except IdleInTransactionSessionTimeout as error:  # a lost connection too, so trying again helps
+                raise psycopg.OperationalError(str(error)) from error
+        except psycopg.Error as error:
+            remedy = _REMEDIES.get(error.sqlstate or "", "")
+            is_unreached = not self._answered.is_set() and not isinstance(error, SilenceError)
+            if not remedy and is_unreached:
+                remedy = "check that the server runs, and the URL with its user, password and database"
+            kind = NeverAnsweredError if is_unreached and is_outage(error) else StateError
+            raise kind(f"{self.where} cannot be {done}: {_reason(error)}" + (remedy and f"; {remedy}")) from error
+
+    def _begin(self, how: str) -> str:
+        """Return the statements that begin a transaction with the isolation level `how`."""
+        wait = lock_wait_ms(_PATIENT_MS if self.patient else IMPATIENT_MS)
+        return f"BEGIN ISOLATION LEVEL {how}; {_SET}SET LOCAL lock_timeout = {wait}"
+
+    def _begun(self, begin: str) -> tuple[Connection, Any]:
+        """Begin a transaction, on a new connection if there is none or the old one has broken.
+
+        Return the connection, and the row of the last statement.
+        """
+        if (connection := self._open) is not None:
+            if connection.info.transaction_status not in (TransactionStatus.IDLE, TransactionStatus.UNKNOWN):
+                raise StateError(f"{self.where}: another transaction is under way in the same thread")
+            try:
+                return connection, _start(connection, begin)
+            except psycopg.OperationalError as error:
+                if not _has_broken(error):
+                    raise
+        connection = self._connect()
+        return connection, _start(connection, begin)
+
+    def _commit(self, connection: Connection, number: int) -> None:
+        """Commit a transaction. If the connection breaks meanwhile, ask the server how it ended."""
+        try:
+            answer = connection.execute("COMMIT").statusmessage
+        except psycopg.OperationalError as error:
+            if not isinstance(error, SilenceError) and not _has_broken(error):
+                raise
+            outcome = None if isinstance(error, SilenceError) else self._outcome(number)
+            if outcome == "committed":
+                return
+            if outcome == "aborted":
+                raise
+            raise UnknownOutcomeError(f"{self.where} may or may not have been written: {_reason(error)}") from error
+        if answer != "COMMIT":
+            raise StateError(f"{self.where}: nothing was written, because a statement of the transaction had failed")
+
+    def _outcome(self, number: int) -> str | None:
+        """Return what the server says about a transaction on a new connection; None if it cannot know or say."""
+        before = self._last_crash
+        try:
+            connection = self._connect()
+            deadline = SYSTEM_CLOCK.now() + (self._patience or (1.0 if may_wait() else 0.0))
+            while True:
+                asked = connection.execute(f"SELECT txid_status(%s), ({_LAST_CRASH})", (number,))
+                ((outcome, last_crash),) = asked.fetchall()
+                if last_crash != before:  # the number of a lost transaction may belong to another one now
+                    return None
+                if outcome != "in progress" or SYSTEM_CLOCK.now() >= deadline:
+                    return str(outcome)
+                Event().wait(0.1)
+        except StoreHeldError:
+            raise
+        except (psycopg.Error, StateError):
+            return None
+
+    @property
+    def _patience(self) -> float:
+        """Seconds to wait for the server now."""
+        return _RECONNECT_FOR if self.patient and may_wait() and self._answered.is_set() else 0.0
+
+    def _connect(self) -> Connection:
+        self.close()
+        since = SYSTEM_CLOCK.now()
+        while True:
+            try:
+                connection = connect(self._parameters)
+                break
+            except psycopg.OperationalError as error:
+                if _NOT_NOW.search(str(error)):
+                    self._answered.set()
+                if not is_outage(error) or SYSTEM_CLOCK.now() >= since + self._patience:
+                    raise
+                Event().wait(0.2)
+        self._answered.set()
+        self._open, self._closing = connection, finalize(self, connection.close)
+        try:
+            (self._last_crash,) = _start(connection, f"{self._begin('READ COMMITTED')}; {_LAST_CRASH}")
+            for greet in self.greetings:
+                greet(Statements(connection), self.where)
+            connection.execute("COMMIT")
+        except BaseException:
+            self.close()
+            raise
+        return connection
+
+    def _forget(self) -> None:
+        """Leave the connection to the parent process, from which this one was forked."""
+        self._lock = RLock()
+        if self._open is not None and self._closing is not None:
+            self._closing.detach()
+            _of_parent.append(self._open)
+            with suppress(psycopg.Error, OSError):
+                os.close(self._open.fileno())  # else the server would wait for this process to end too
+        self._open = self._closing = None
+
+
+class Statements:
+    """A connection in a transaction, as a `Database`."""
+
+    def __init__(self, connection: psycopg.Connection[Any]) -> None:
+        self.raw = connection
+        """The connection of psycopg, for COPY and savepoints."""
+
+    def execute(self, sql: str, parameters: Sequence[Any] = (), /) -> Cursor:
+        """Execute one statement."""
+        return self.raw.execute(_translated(sql), parameters, binary=True)
+
+    def executemany(self, sql: str, rows: Iterable[Sequence[Any]], /) -> None:
+        """Execute one statement for each of `rows`."""
+        self.raw.cursor().executemany(_translated(sql), rows)
+
+
+def _start(connection: Connection, begin: str) -> Any:
+    """Send the statements that begin a transaction in one round trip. Return the row of the last, if it has one."""
+    try:
+        cursor = connection.execute(begin.encode())
+        while cursor.nextset():
+            pass
+        return cursor.fetchone() if cursor.description else None
+    except BaseException:
+        _roll_back(connection)
+        raise
+
+
+def _answers(connection: Connection) -> bool:
+    """Return whether a connection still works. Raises: SilenceError."""
+    try:
+        connection.execute("SELECT 1")
+    except SilenceError:
+        raise
+    except psycopg.Error:
+        return False
+    return True
+
+
+def _has_broken(error: psycopg.OperationalError) -> bool:
+    """Return whether an error says that the connection has ended, so that a new one may help."""
+    return not isinstance(error, SilenceError) and (error.sqlstate is None or error.sqlstate.startswith(_BROKEN))
+
+
+def _reason(error: psycopg.Error) -> str:
+    return error.diag.message_primary or str(error).partition("\n")[0].removeprefix("connection failed: ")
+
+
+def _roll_back(connection: psycopg.Connection[Any]) -> None:
+    with suppress(psycopg.Error):  # the server rolls back when a connection ends
+        connection.execute("ROLLBACK")
+    if connection.info.transaction_status != TransactionStatus.IDLE:  # it broke in the middle of many statements
+        connection.close()
+
+
+@lru_cache
+def _translated(sql: str) -> bytes:
+    """Return a statement with psycopg's placeholders instead of `?`, except in quotes."""
+    return _PLACEHOLDER.sub(lambda found: found[1] or "%s", sql.replace("%", "%%")).encode()
+
+
+def create_tables(db: Database, schema: Sequence[str]) -> None:
+    """Create tables in the transaction that is under way, while no other process does so."""
+    db.execute("SELECT pg_advisory_xact_lock(hashtext('streamweave_lab'))")
+    for statement in schema:
+        db.execute(statement)
+
+
+def _read_url(url: str) -> tuple[dict[str, Any], str]:
+    """Return what to connect with, and the URL without its password and options."""
+    try:
+        given = conninfo_to_dict(url)
+    except psycopg.ProgrammingError:  # its message may quote the password
+        given = {"host": "@"}
+    user, host, port, database = (str(given.get(key, "")) for key in ("user", "host", "port", "dbname"))
+    if "@" in host + database or (port and not port.replace(",", "").isdecimal()):  # a part of the password is there
+        raise ValueError(
+            "this is not a URL such as postgresql://user@host:5432/database (it is not shown, because it may have a "
+            "password); in a password, write % as %25, / as %2F and @ as %40"
+        )
+    where = (user and f"{quote(user)}@") + quote(host, safe=",") + (port and f":{port}")
+    return _CONNECTING | given | {"client_encoding": "UTF8"}, f"postgresql://{where}/{quote(database)}"
+
+
+# --- Forked processes ---
+
+_sessions: WeakSet[Session] = WeakSet()
+_of_parent: list[object] = []
+"""Connections of the parent process, which psycopg would complain about if they were deleted here."""
+
+
+def _after_fork() -> None:
+    for session in list(_sessions):
+        session._forget()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)

@@ -1,0 +1,185 @@
+"""PostgresStore: all checkpoints in a PostgreSQL database."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from copy import copy
+
+from streamweave_lab.errors import StateError, StoreHeldError
+from streamweave_lab.extras import needing
+from streamweave_lab.state.lease import Lease, always
+from streamweave_lab.state.manifest import newer_format_text
+from streamweave_lab.state.record_storage import Shelf
+from streamweave_lab.state.store import FORMAT_VERSION
+from streamweave_lab.state.stores.database import Database, TransactionalStore
+from streamweave_lab.state.stores.piece_logs import in_tables
+from streamweave_lab.state.stores.postgres.lease import PostgresLease
+
+_NOT_ALONE = "pg_advisory_xact_lock_shared('streamweave_checkpoints'::regclass::oid::int, 0)"
+_ALONE = "pg_advisory_xact_lock('streamweave_checkpoints'::regclass::oid::int, 0)"
+
+
+class PostgresStore(TransactionalStore):
+    """Keep checkpoints in a PostgreSQL database. The newest `keep` of each graph are kept.
+
+    `url` is like "postgresql://user@host/database". The password may be in it, in the environment variable PGPASSWORD,
+    or in the file ~/.pgpass; no message shows it. The tables, whose names begin with `streamweave_`, are created in the
+    first schema of the user's search path.
+
+    Many graphs, processes and machines can use one database at once. A connection that breaks is made again.
+
+    PgBouncer may be in between, in transaction or session mode. There the lease of a run is a lock in a transaction
+    that stays open, so each run keeps one connection of the pool, and needs another to write. Leave PgBouncer's
+    `idle_transaction_timeout` off: it frees the lease until the next checkpoint, and another run could take over.
+
+    Raises: ValueError for an invalid URL, which is not shown; MissingExtraError without the extra `postgres`.
+    """
+
+    def __init__(self, url: str, keep: int = 10) -> None:
+        super().__init__(keep)
+        with needing("PostgresStore", "postgres"):
+            from streamweave_lab.state.stores.postgres.session import Session
+        self._piece_tables = _PieceTables()
+        self._session = Session(url, [_prepare, self._piece_tables.look])
+
+    def __copy__(self) -> PostgresStore:
+        """Return the same store with a connection of its own."""
+        made = object.__new__(type(self))
+        vars(made).update(vars(self), _session=copy(self._session))
+        return made
+
+    def _pooled(self, size: int) -> PostgresStore:
+        from streamweave_lab.state.stores.postgres.pool import SessionPool
+
+        made = copy(self)
+        made._session = SessionPool(self._session, size)
+        return made
+
+    def __repr__(self) -> str:
+        return f"PostgresStore({self._where!r}, keep={self.keep})"
+
+    @property
+    def _where(self) -> str:
+        return self._session.where
+
+    @property
+    def _takes_pieces(self) -> bool:
+        return self._piece_tables.are_allowed
+
+    def hold(self, graph: str, alive: Callable[[], bool] = always) -> Lease:
+        """Take the lease on a graph: a lock that the server releases when this process ends; see `Store`."""
+        return self._lease(graph, alive).take()
+
+    def held(self, graph: str) -> StoreHeldError | None:
+        """Return the StoreHeldError that `hold` would raise now, or None. Raises: StateError."""
+        return self._lease(graph, always).taken()
+
+    def record_shelf(self) -> Shelf:
+        """Return where runs keep their record: in the table `streamweave_record`, by a connection of its own."""
+        from streamweave_lab.state.stores.postgres.record_storage import PostgresShelf
+
+        return PostgresShelf(self._session._url)
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._session.close()
+
+    def _lease(self, graph: str, alive: Callable[[], bool]) -> PostgresLease:
+        own = copy(self)
+        return PostgresLease(own._session, graph, own.write, alive)
+
+    def _reading(self) -> AbstractContextManager[Database]:
+        return self._session.reading()
+
+    @contextmanager
+    def _writing(self, done: str, *, alone: bool = False) -> Iterator[Database]:
+        while True:
+            with self._session.writing(done, _ALONE if alone else _NOT_ALONE) as db:
+                if self._piece_tables.to_create_in is None:
+                    yield db
+                    return
+                self._piece_tables.create(db)
+            with self._session.reading() as db:  # only now, because the copies in other threads go by it
+                self._piece_tables.look(db, self._where)
+
+    def _new_id(self, db: Database, given: int) -> int:
+        if not given:
+            return int(db.execute("SELECT nextval('streamweave_checkpoint_ids')").fetchone()[0])
+        (last,) = db.execute(
+            "SELECT CASE WHEN is_called THEN last_value ELSE 0 END FROM streamweave_checkpoint_ids"
+        ).fetchone()
+        self._check_new(given, last)
+        db.execute("SELECT setval('streamweave_checkpoint_ids', ?)", (given,))
+        return given
+
+    def _ids(self, db: Database, graph: str) -> Sequence[int]:
+        rows = db.execute("SELECT id FROM streamweave_checkpoints WHERE graph = ? ORDER BY id DESC", (graph,))
+        return [number for (number,) in rows.fetchall()]
+
+
+# A sequence does not give an id again after its row was deleted.
+_SCHEMA = (
+    "CREATE TABLE IF NOT EXISTS streamweave_about (key TEXT PRIMARY KEY, value TEXT NOT NULL)",
+    "CREATE SEQUENCE IF NOT EXISTS streamweave_checkpoint_ids",
+    """CREATE TABLE IF NOT EXISTS streamweave_checkpoints (
+        id BIGINT PRIMARY KEY, graph TEXT NOT NULL, manifest BYTEA NOT NULL, sha256 TEXT NOT NULL)""",
+    "CREATE INDEX IF NOT EXISTS streamweave_checkpoints_of_graph ON streamweave_checkpoints (graph, id)",
+    """CREATE TABLE IF NOT EXISTS streamweave_states (
+        checkpoint BIGINT NOT NULL, node TEXT NOT NULL, data BYTEA NOT NULL, PRIMARY KEY (checkpoint, node))""",
+    "CREATE TABLE IF NOT EXISTS streamweave_leases (graph TEXT PRIMARY KEY, owner BYTEA NOT NULL)",
+    *(f"CREATE TABLE IF NOT EXISTS {table} {columns}" for table, columns in in_tables.TABLES.items()),
+)
+
+
+def _prepare(db: Database, where: str) -> None:
+    """Create the tables unless they exist. Raises: StateError if their format is too new."""
+    if db.execute("SELECT to_regclass('streamweave_about') IS NULL").fetchone()[0]:
+        from streamweave_lab.state.stores.postgres.session import create_tables
+
+        about = f"('format_version', '{FORMAT_VERSION}'), ('written_by', '')"
+        fill = f"INSERT INTO streamweave_about VALUES {about} ON CONFLICT DO NOTHING"  # noqa: S608 - a constant
+        create_tables(db, [*_SCHEMA, fill])
+    known = dict(db.execute("SELECT key, value FROM streamweave_about").fetchall())
+    if int(known["format_version"]) > FORMAT_VERSION:
+        raise StateError(newer_format_text(where, int(known["format_version"]), known["written_by"]))
+
+
+_PIECE_TABLES = """SELECT ours.relnamespace::regnamespace::text, has_schema_privilege(ours.relnamespace, 'CREATE'),
+        count(DISTINCT new.oid), coalesce(bool_and(has_table_privilege(new.oid, wanted)), true)
+    FROM pg_class AS ours CROSS JOIN unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS wanted
+    LEFT JOIN pg_class AS new ON new.relnamespace = ours.relnamespace AND new.relname = ANY(?::name[])
+    WHERE ours.oid = to_regclass('streamweave_about') GROUP BY 1, 2"""
+
+
+class _PieceTables:
+    """What a store and its copies know of the tables for pieces, which a database of an earlier release lacks.
+
+    A writer creates them, and never a reader, whose user would own them. A user who may not stores whole states.
+    """
+
+    def __init__(self) -> None:
+        self.are_allowed = True
+        self.to_create_in: str | None = None
+        """The schema of the other tables, if these are missing and this user may create them."""
+
+    def __deepcopy__(self, _memo: object) -> _PieceTables:
+        return self  # the copy of a session greets this one
+
+    def look(self, db: Database, _where: str) -> None:
+        """Find out whether the tables exist, and what this user may do."""
+        schema, may_create, count, may_use = db.execute(_PIECE_TABLES, ([*in_tables.TABLES],)).fetchone()
+        exist = count == len(in_tables.TABLES)
+        self.are_allowed = may_use and (exist or may_create)
+        self.to_create_in = schema if self.are_allowed and not exist else None
+
+    def create(self, db: Database) -> None:
+        """Create the tables, unless another process or thread has been faster."""
+        from streamweave_lab.state.stores.postgres.session import create_tables
+
+        if (schema := self.to_create_in) is not None:
+            tables = in_tables.TABLES.items()
+            create_tables(db, [f"CREATE TABLE IF NOT EXISTS {schema}.{name} {columns}" for name, columns in tables])
+
+
+__all__ = ["PostgresStore"]

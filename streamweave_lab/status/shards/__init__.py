@@ -1,0 +1,4 @@
+"""Combine the Statuses of shards.
+
+Read `combined.py` first.
+"""

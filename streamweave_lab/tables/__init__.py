@@ -1,0 +1,4 @@
+"""Read the rows of a node for tables and charts, without Jupyter or Bokeh.
+
+Read `rows.py` first.
+"""

@@ -1,0 +1,162 @@
+"""Split an item into named values, and order and write these values."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import fields, is_dataclass
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from functools import lru_cache
+from itertools import islice
+from math import isfinite
+from numbers import Integral, Real
+from typing import Any
+
+from pydantic import BaseModel
+
+from streamweave_lab.graph.batch import Failure
+from streamweave_lab.operators.windows.folds.folds import WindowResult
+from streamweave_lab.operators.windows.window_state import Pane
+from streamweave_lab.showing import LONGEST, LONGEST_ERROR, instant, printable_line, show, show_text
+
+MOST_COLUMNS = 40
+
+Values = dict[str, Any]
+
+
+class EventTime(float):
+    """Seconds that are ordered as a number, and written as a time."""
+
+
+# --- The columns of an item ---
+
+
+def values_of(item: Any) -> Values:
+    """Return the values of an item by column. An item without readable fields has the one column `value`."""
+    try:
+        return _splitter(item.__class__)(item) or _whole(item)
+    except Exception:  # such as a field that was never set
+        return _whole(item)
+
+
+def value_of(item: Any, column: str) -> Any:
+    """Return one value of an item, or None. For the most common items this is faster than `values_of`."""
+    if type(item) is dict and column in item:
+        return item[column]
+    if _splitter(item.__class__) is _of_named_tuple and column in item._fields:
+        return getattr(item, column)
+    return values_of(item).get(column)
+
+
+def is_split(item: Any) -> bool:
+    """Return whether a table may show the fields of an item."""
+    return _splitter(item.__class__) is not _whole
+
+
+@lru_cache(maxsize=256)
+def _splitter(kind: Any) -> Callable[[Any], Values]:
+    """Return the function that splits items of a class.
+
+    A class with a `__repr__` of its own is not split, because that method may leave out a password.
+    """
+    written_in = getattr(kind.__repr__, "__module__", None)
+    if kind in (Pane, WindowResult):
+        return _of_window
+    if kind is Failure:
+        return _of_failure
+    if issubclass(kind, Mapping) and written_in in (None, "collections"):
+        return _of_mapping
+    if issubclass(kind, tuple) and written_in == "collections":
+        return _of_named_tuple
+    if kind is tuple:
+        return lambda item: {str(place): value for place, value in enumerate(item[: MOST_COLUMNS + 1])}
+    if kind.__repr__ is BaseModel.__repr__:
+        return lambda item: {str(name): value for name, value in item.__repr_args__()}
+    if is_dataclass(kind) and hasattr(kind.__repr__, "__wrapped__"):  # the one that @dataclass writes is wrapped
+        names = [field.name for field in fields(kind) if field.repr]
+        return lambda item: {name: getattr(item, name) for name in names}
+    return _whole
+
+
+def _whole(item: Any) -> Values:
+    return {"value": item}
+
+
+def _of_named_tuple(item: Any) -> Values:
+    return dict(zip(item._fields, item, strict=True))
+
+
+def _of_mapping(item: Mapping[Any, Any]) -> Values:
+    return {key if type(key) is str else show(key): value for key, value in islice(item.items(), MOST_COLUMNS + 1)}
+
+
+def _of_window(item: Any) -> Values:
+    key = {} if item.key is None else {"key": item.key}
+    result = {"count": len(item.items), "items": item.items} if isinstance(item, Pane) else {"value": item.value}
+    return {**key, "start": EventTime(item.start), "end": EventTime(item.end), **result}
+
+
+def _of_failure(failure: Failure[Any]) -> Values:
+    when = {} if failure.time is None else {"time": EventTime(failure.time)}
+    return {"node": failure.node, **when, "error": failure.error, "item": failure.item}
+
+
+# --- One value ---
+
+
+def is_number(value: Any) -> bool:
+    """Return whether a value is an amount. True, False and event times are not."""
+    return isinstance(value, Real | Decimal) and not isinstance(value, bool | EventTime)
+
+
+def amount(value: Any) -> float | None:
+    """Return a finite number as a float, and None for everything else."""
+    try:
+        return float(value) if is_number(value) and isfinite(value) else None
+    except (OverflowError, ValueError, TypeError):
+        return None
+
+
+def order_of(value: Any) -> tuple[int, Any] | None:
+    """Return a key by which any two values can be compared, numbers before text; None for None and NaN."""
+    if isinstance(value, (int, float)):
+        return (0, value) if value == value else None
+    if isinstance(value, str):
+        return 1, value[:LONGEST].casefold()
+    if isinstance(value, timedelta):
+        return 0, value.total_seconds()
+    if isinstance(value, datetime) and value.tzinfo:
+        return 0, value.timestamp()
+    if value is None or is_number(value):
+        return None if (number := amount(value)) is None else (0, number)
+    return 1, text_of(value, str)
+
+
+def text_of(value: Any, hide: Callable[[str], str]) -> str:
+    """Return a value as one short line. `hide` takes out secrets before the line is cut, so that no half remains."""
+    if isinstance(value, EventTime):
+        text = instant(value)
+    elif type(value) is str:
+        text = value[:LONGEST_ERROR]
+    elif isinstance(value, date | time | timedelta) or is_number(value):
+        text = show_text(value, LONGEST_ERROR)
+    else:
+        text = "" if value is None else show(value, LONGEST_ERROR)
+    text = printable_line(hide(text))
+    return text if len(text) <= LONGEST else f"{text[: LONGEST - 1]}…"
+
+
+def rounded(column: Sequence[Any]) -> list[str | None]:
+    """Return the numbers of a column with the same decimals, and None for other values."""
+    amounts = [amount(value) for value in column]
+    greatest = max((abs(each) for each in amounts if each is not None), default=0.0)
+    comma = "," if greatest >= 10_000 else ""  # a year has none
+    decimals = 2 if greatest >= 1 else 4
+
+    def written(value: Any, number: float) -> str:
+        if isinstance(value, Integral):
+            return format(int(value), comma)
+        fits = number == 0 or 10**-decimals <= abs(number) < 1e15
+        return format(number, f"{comma}.{decimals}f" if fits else ".2g")
+
+    return [None if each is None else written(value, each) for value, each in zip(column, amounts, strict=True)]

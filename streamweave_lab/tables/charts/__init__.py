@@ -1,0 +1,4 @@
+"""Compute what a chart shows.
+
+Read `plan.py` first.
+"""

@@ -1,0 +1,209 @@
+"""All values of a node as JSON, and back. A value that JSON lacks is an object whose one member names its type."""
+
+from __future__ import annotations
+
+import json
+from base64 import b64decode, b64encode
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from functools import partial
+from importlib import import_module
+from math import isfinite
+from typing import Any
+from zoneinfo import ZoneInfo
+
+from msgspec import Struct
+
+from streamweave_lab.config.secrets import MASK
+from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.items.item_fields import fields_or_none
+from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_cell_value
+from streamweave_lab.graph.items.redaction import redact_error, redact_item, show_item
+from streamweave_lab.operators.reduce import Ranking
+from streamweave_lab.operators.values.dataframes import Table, columns_of, shows_shelves
+from streamweave_lab.operators.values.tabular import Origin
+from streamweave_lab.operators.windows.folds.folds import WindowResult
+from streamweave_lab.operators.windows.window_state import Pane
+from streamweave_lab.showing import show
+from streamweave_lab.tables.cells import is_split, values_of
+from streamweave_lab.tables.rows import entries_of
+
+MOST_ROWS = 1_000_000
+MOST_BYTES = 100_000_000
+
+_STEP = 2000
+"""The values that are written in one call, during which no other thread can run."""
+_DEEPEST = 20
+_LONGEST_INT = 8192
+"""Bits. Python refuses to write much longer numbers with decimal digits."""
+_SEQUENCES = (str, bytes, bytearray, list, tuple, set, frozenset)
+_PLAIN_REPRS = frozenset(kind.__repr__ for kind in _SEQUENCES)
+
+_dumps = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
+
+
+class TooLargeError(ValueError):
+    """A node holds more than is sent to another process."""
+
+    def __init__(self, node: Any, size: str) -> None:
+        super().__init__(
+            f"{node!r} has {size}, but an attached run sends at most {MOST_ROWS:,} rows and {MOST_BYTES / 1e6:g} MB; "
+            f"look at it with table() or plot(), or let the graph write the items to a file or a database"
+        )
+
+
+# --- In the run's process ---
+
+
+def encoded(node: Any, origin: Origin) -> list[bytes]:
+    """Return the parts of a JSON document with what may be shown of a node. Raises: TooLargeError."""
+    if (rows := entries_of(node, False, 0)[0]) > MOST_ROWS:
+        raise TooLargeError(node, f"{rows:,} rows")
+    shown = _as_in_tables if shows_shelves(node) else partial(_shown, origin, f"{node.name}.in")
+    table = columns_of(node, "to_pandas()", shown, keys=origin.redact is show_item)
+    parts, size = [], 0
+    for part in _written(table or {name: [] for name in origin.columns}, origin):
+        parts.append(part.encode())
+        if (size := size + len(part)) > MOST_BYTES:
+            raise TooLargeError(node, f"more than {MOST_BYTES / 1e6:g} MB in {rows:,} rows")
+    return parts
+
+
+def _shown(origin: Origin, port: str, item: Any) -> Any:
+    return _as_in_tables(item if origin.redact is show_item else redact_item(origin.redact, port, item))
+
+
+def _as_in_tables(item: Any) -> Any:
+    """Return an item without the fields that its `repr` leaves out, which may be passwords."""
+    kind: Any = type(item)
+    if kind is dict or kind in PLAIN_TYPES or kind in (WindowResult, Pane, Failure):
+        return item
+    if kind is Ranking:
+        return Ranking(item.key, tuple(map(_as_in_tables, item.items)))
+    if is_split(item):
+        return item if isinstance(item, Mapping | tuple) else values_of(item)
+    if fields_or_none(item) is None or kind.__repr__ is Struct.__repr__:
+        return item
+    return show(item, MOST_BYTES)
+
+
+def _written(table: Table, origin: Origin) -> Iterator[str]:
+    yield f'{{"names":{_dumps([_value(name, origin, _DEEPEST) for name in table])},"columns":['
+    for place, column in enumerate(table.values()):
+        yield ",[" if place else "["
+        for begin in range(0, len(column), _STEP):
+            yield ("," if begin else "") + _list(column[begin : begin + _STEP], origin)[1:-1]
+        yield "]"
+    yield "]}"
+
+
+def _list(values: list[Any], origin: Origin) -> str:
+    if set(map(type, values)) <= PLAIN_TYPES:
+        with suppress(ValueError):  # NaN, or a huge number
+            if not origin.secrets.any or origin.secrets.hide(text := " ".join(map(str, values))) == text:
+                return _dumps(values)
+    return _dumps([_value(each, origin, _DEEPEST) for each in values])
+
+
+def _value(value: Any, origin: Origin, depth: int) -> Any:
+    """Return a value as JSON can hold it, with secrets masked. One of a class that is not known here becomes text."""
+    hide = origin.secrets.hide
+    if isinstance(value, BaseException):
+        return hide(redact_error(origin.redact, value))
+    value = _as_in_tables(to_cell_value(value))
+    if value is None or isinstance(value, bool):
+        return value
+    if isinstance(value, _SEQUENCES) and type(value).__repr__ not in _PLAIN_REPRS and not is_split(value):
+        return hide(show(value, MOST_BYTES))  # as in tables: a `repr` of its own may leave out a password
+    if isinstance(value, str):
+        return hide(value)
+    if isinstance(value, int | float | Decimal):
+        return _number(value, hide)
+    if isinstance(value, date | time | timedelta):
+        return _time(value)
+    if isinstance(value, bytes | bytearray):
+        masked = hide(value.decode(errors="surrogateescape")).encode(errors="surrogateescape")
+        return {"bytes": b64encode(masked).decode()}
+    inner = partial(_value, origin=origin, depth=depth - 1)
+    if depth and (named := fields_or_none(value)) is not None:
+        return {"dict": [[inner(name), inner(each)] for name, each in named.items()]}
+    if depth and isinstance(value, list | tuple | set | frozenset):
+        listed = list(map(inner, list(value)))
+        return {"tuple": listed} if isinstance(value, tuple) else listed
+    return hide(show(value, MOST_BYTES))
+
+
+def _number(value: float | Decimal, hide: Callable[[str], str]) -> Any:
+    if isinstance(value, int) and value.bit_length() > _LONGEST_INT:
+        return {"int": hex(value)}
+    if hide(text := str(value)) != text:  # a secret may be a number
+        return MASK
+    if isinstance(value, Decimal):
+        return {"decimal": text}
+    return value if isinstance(value, int) or isfinite(value) else {"float": text}
+
+
+def _time(value: date | time | timedelta) -> Any:
+    if isinstance(value, timedelta):
+        return {"timedelta": [value.days, value.seconds, value.microseconds, nanoseconds_of(value)]}
+    if not isinstance(value, datetime):
+        return {"date" if isinstance(value, date) else "time": value.isoformat()}
+    zone = value.tzinfo.key if isinstance(value.tzinfo, ZoneInfo) else None
+    return {"datetime": [value.isoformat(), zone, nanoseconds_of(value)]}
+
+
+# --- In the process that has attached ---
+
+
+def decoded(document: Any) -> Table:
+    """Return the columns of such a document."""
+    return {
+        _hashable(_read(name)): column if set(map(type, column)) <= PLAIN_TYPES else list(map(_read, column))
+        for name, column in zip(document["names"], document["columns"], strict=True)
+    }
+
+
+def _read(value: Any) -> Any:
+    if type(value) is list:
+        return list(map(_read, value))
+    if type(value) is not dict:
+        return value
+    [(kind, content)] = value.items()
+    return _READERS[kind](content)
+
+
+def _hashable(key: Any) -> Any:
+    """Return a key as it has arrived; as text if it was a record or a frozenset, which arrive as dict and list."""
+    try:
+        hash(key)
+    except TypeError:
+        return repr(key)
+    return key
+
+
+def _datetime(text: str, zone: str | None, nanoseconds: int) -> Any:
+    value = import_module("pandas").Timestamp(text) if nanoseconds else datetime.fromisoformat(text)
+    with suppress(KeyError, ValueError, OverflowError):  # this machine may not know the zone; the offset stays
+        return value.astimezone(ZoneInfo(zone)) if zone else value
+    return value
+
+
+def _timedelta(days: int, seconds: int, microseconds: int, nanoseconds: int) -> Any:
+    value = timedelta(days, seconds, microseconds)
+    return import_module("pandas").Timedelta(nanoseconds) + value if nanoseconds else value
+
+
+_READERS: dict[str, Callable[[Any], Any]] = {
+    "bytes": b64decode,
+    "date": date.fromisoformat,
+    "datetime": lambda parts: _datetime(*parts),
+    "decimal": Decimal,
+    "dict": lambda pairs: {_hashable(_read(key)): _read(each) for key, each in pairs},
+    "float": float,
+    "int": partial(int, base=16),
+    "time": time.fromisoformat,
+    "timedelta": lambda parts: _timedelta(*parts),
+    "tuple": lambda values: tuple(map(_read, values)),
+}
