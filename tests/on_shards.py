@@ -26,17 +26,19 @@ _PATIENCE_SECONDS = 120
 _ROWS_OF = "rows of "
 
 NOT_COMPARED = {
-    # The results differ, as docs/workers.md says.
+    # The results differ, as docs/operate/workers.md says.
     "test_in_a_run_a_table_without_event_times_fails_with_the_reason",  # another of two failures is first
     "test_an_item_does_not_replace_one_that_is_due",  # two timers of the clock are due at the same instant
     "test_a_full_delay_makes_its_sender_wait_and_the_end_waits_too",  # its items are times of the clock
     "test_the_results_of_count_windows_depend_only_on_the_items",  # late items behind a node that holds items back
     "test_a_graph_on_shards_reads_what_it_reads_on_one_loop",  # a Latest behind a node with another key
     "test_names_give_the_results_of_functions_for_dicts_and_objects[CombineLatest by input]",  # without in_order=
-    # Where streams meet, timing decides which items are late, and which row has arrived first. See docs/runs.md.
+    # Where streams meet, timing decides which items are late, and which row has arrived first.
+    # See docs/operate/runs.md.
     "test_a_result_is_right_unless_the_run_warns_and_the_advised_lags_make_it_right",
     "test_by_arrival_one_warning_says_that_items_came_before_their_row",
-    # Shards divide the files, whose rows are further out of order than the lag. See docs/runs.md.
+    # Shards divide the files, whose rows are further out of order than the lag.
+    # See docs/operate/runs.md.
     "test_a_row_is_late_exactly_if_it_is_late_in_its_own_file",
     "test_a_job_has_the_same_results_and_late_and_refused_items_on_columns",
     # Its reader expects to have the split "a".

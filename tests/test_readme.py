@@ -3,6 +3,7 @@
 import ast
 import asyncio
 import doctest
+import json
 import re
 from pathlib import Path
 from typing import Any
@@ -43,8 +44,10 @@ def test_the_example_at_the_front_door_runs() -> None:
     assert doctest.testmod(streamweave_lab) == doctest.TestResults(failed=0, attempted=6)
 
 
-PAGES = sorted(path.relative_to(ROOT).as_posix() for path in (ROOT / "docs").glob("*.md"))
-
+PAGES = sorted(path.relative_to(ROOT).as_posix() for path in (ROOT / "docs").rglob("*.md"))
+SIGNPOSTS = ("docs/deployment.md", "docs/testing.md")
+"""Earlier releases name these addresses, so each has a link to its page."""
+MANUAL = [page for page in PAGES if page not in SIGNPOSTS and not page.startswith("docs/reference/")]
 
 WITH_EXAMPLES = (
     "calculating charts columns connectors csv feeding files formats history joins mermaid operators runs "
@@ -53,7 +56,7 @@ WITH_EXAMPLES = (
 
 
 @pytest.mark.usefixtures("patient_record")
-@pytest.mark.parametrize("page", [f"docs/{name}.md" for name in WITH_EXAMPLES.split()])
+@pytest.mark.parametrize("page", [page for page in MANUAL if Path(page).stem in WITH_EXAMPLES.split()])
 def test_the_examples_of_a_page_run(page: str) -> None:
     assert examples(page)
     names = {"__name__": "__main__"}
@@ -62,16 +65,49 @@ def test_the_examples_of_a_page_run(page: str) -> None:
             asyncio.run(awaiting)
 
 
-@pytest.mark.parametrize("page", ["README.md", "CONTRIBUTING.md", *PAGES])
-def test_every_link_to_a_file_of_the_project_leads_somewhere(page: str) -> None:
-    text = re.sub(r"```.*?```", "", (ROOT / page).read_text(encoding="utf-8"), flags=re.DOTALL)
-    links = re.findall(r"\]\(([^)#]+)[^)]*\)", text) + re.findall(r'src="([^"]+)"', text)
-    assert [link for link in links if "://" not in link and not (ROOT / page).parent.joinpath(link).exists()] == []
+def prose_of(path: Path) -> str:
+    text = path.read_text(encoding="utf-8")
+    if path.suffix == ".ipynb":
+        cells = [cell for cell in json.loads(text)["cells"] if cell["cell_type"] == "markdown"]
+        text = "\n\n".join("".join(cell["source"]) for cell in cells)
+    return re.sub(r"```.*?```", "", text, flags=re.DOTALL)
+
+
+def leads_somewhere(link: str, page: Path) -> bool:
+    name, _, anchor = link.partition("#")
+    target = page.parent / name if name else page
+    if not target.exists():
+        return False
+    if not anchor or target.suffix != ".md":
+        return True
+    headings = re.findall(r"^#+ (.*)$", prose_of(target), re.MULTILINE)
+    return anchor in {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+NOTEBOOKS = sorted(path.relative_to(ROOT).as_posix() for path in ROOT.glob("notebooks/*/*.ipynb"))
+
+
+@pytest.mark.parametrize("page", ["README.md", "CONTRIBUTING.md", "notebooks/glossary.md", *PAGES, *NOTEBOOKS])
+def test_every_link_to_a_file_of_the_project_leads_to_that_file_and_heading(page: str) -> None:
+    text = prose_of(ROOT / page)
+    links = re.findall(r"\]\(([^)]+)\)", text) + re.findall(r'src="([^"]+)"', text)
+    assert [link for link in links if "://" not in link and not leads_somewhere(link, ROOT / page)] == []
+
+
+def test_the_pages_that_earlier_releases_name_are_still_there() -> None:
+    assert {"docs/failures.md", *SIGNPOSTS} <= {*PAGES}
+
+
+def test_every_page_that_the_package_names_is_there() -> None:
+    files = [*(ROOT / "streamweave_lab").rglob("*.py"), *(ROOT / "streamweave_lab").rglob("*.yml")]
+    named = {page for file in files for page in re.findall(r"\bdocs/[\w/-]+\.md", file.read_text(encoding="utf-8"))}
+    assert "docs/failures.md" in named
+    assert named <= {*PAGES}
 
 
 def test_the_readme_names_every_page() -> None:
     text = (ROOT / "README.md").read_text(encoding="utf-8")
-    assert [page for page in PAGES if f"({page})" not in text] == []
+    assert [page for page in MANUAL if f"({page})" not in text] == []
 
 
 def test_each_headline_figure_of_the_readme_is_one_of_the_page_on_performance() -> None:

@@ -377,7 +377,7 @@ class Node(DeclaredPorts):
     # --- Internal. ---
 
     _arguments: tuple[tuple[Any, ...], dict[str, Any]] = ((), {})
-    """What the node was made with. `graph/checks/edge_types.py` learns item types from the functions among its arguments."""
+    """What the node was made with. The check of edge types learns item types from the functions among them."""
 
     _placement: Placement | None = None
     """Where this copy runs, if the graph is divided into shards."""

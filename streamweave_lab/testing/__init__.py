@@ -1,4 +1,4 @@
-"""Test your own nodes, sources, stores and runs; `docs/testing.md` has an example of each.
+"""Test your own nodes, sources, stores and runs; `docs/extend/testing.md` has an example of each.
 
 - `check_source(make_source)` checks what every source must promise.
 - `check_logic(node, items)` checks what every step and sink must promise.

@@ -1,6 +1,6 @@
 """Take the picture of the README: the console and the chart of its example, in JupyterLab.
 
-python -m tests.browser.picture            # writes docs/console.png
+python -m tests.browser.picture            # writes docs/explore/console.png
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 from tests.browser.lab import REPOSITORY, Lab, a_browser
 from tests.test_readme import examples
 
-TARGET = REPOSITORY / "docs" / "console.png"
+TARGET = REPOSITORY / "docs/explore/console.png"
 LIMIT = 150_000
 """Bytes: a README should load at once."""
 

@@ -7,8 +7,8 @@ from playwright.sync_api import expect
 
 from tests.browser.bare import BarePage
 from tests.browser.cells import open_tab
+from tests.browser.console.test_any_status import seen
 from tests.browser.lab import Lab
-from tests.browser.test_any_status import seen
 
 STEADY = """
 import asyncio, time

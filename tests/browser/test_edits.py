@@ -9,8 +9,8 @@ from playwright.sync_api import expect
 
 from tests.browser.axe import findings
 from tests.browser.bare import BarePage
+from tests.browser.console.test_any_status import seen
 from tests.browser.lab import Lab
-from tests.browser.test_any_status import seen
 
 pytestmark = pytest.mark.browser
 

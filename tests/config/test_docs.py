@@ -1,4 +1,4 @@
-"""Every example in docs/configuration.md runs, one after another."""
+"""Every example in docs/operate/configuration.md runs, one after another."""
 
 import re
 from pathlib import Path
@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-PAGE = Path(__file__).parent.parent.parent / "docs" / "configuration.md"
+PAGE = Path(__file__).parents[2] / "docs/operate/configuration.md"
 
 
 def test_the_examples_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -34,8 +34,8 @@ from streamweave_lab.testing.laws import check_edge, check_node
 from streamweave_lab.testing.loop import run_virtual
 from streamweave_lab.testing.random_nodes import Version
 from streamweave_lab.testing.strategies import Sketch, sketches
-from tests.engine.test_random_graphs import counters, nothing_is_left
-from tests.engine.test_truth import Ticking
+from tests.engine.core.test_random_graphs import counters, nothing_is_left
+from tests.engine.readings.test_truth import Ticking
 from tests.messages import wording
 
 

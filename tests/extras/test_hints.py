@@ -73,4 +73,4 @@ def test_quantiles_work_with_the_extra_lab(tmp_path: Path):
 
 
 def test_the_version_is_in_the_page_about_upgrades():
-    assert f"| {sw.__version__} |" in (ROOT / "docs/upgrades.md").read_text("utf-8")
+    assert f"| {sw.__version__} |" in (ROOT / "docs/operate/upgrades.md").read_text("utf-8")

@@ -15,8 +15,8 @@ from streamweave_lab.jupyter.charts import chart
 from streamweave_lab.jupyter.tables import widget
 from streamweave_lab.tables.rows import Query
 from tests.jupyter.charts.page import Page as ChartPage
-from tests.jupyter.test_sink_widget import Page as TablePage
-from tests.jupyter.test_sink_widget import on_a_loop, until
+from tests.jupyter.tables.test_sink_widget import Page as TablePage
+from tests.jupyter.tables.test_sink_widget import on_a_loop, until
 
 WHOLE = {"zoom": None, "asked": 0}
 

@@ -24,7 +24,7 @@ from streamweave_lab.status.health import public_reasons
 from streamweave_lab.status.lag import MOST_LAGS, limited, longest_wait
 from streamweave_lab.status.outside import SplitLag
 from streamweave_lab.testing.loop import run_virtual
-from tests.cli.test_diagnosis_shown import drawn
+from tests.cli.commands.test_diagnosis_shown import drawn
 from tests.ops.metrics.test_prometheus import samples
 from tests.status.test_splits import OPEN, seen, slowly
 

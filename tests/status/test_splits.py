@@ -25,9 +25,9 @@ from streamweave_lab.ops.metrics.prometheus import exposition, registry
 from streamweave_lab.status.explain import Explanation, explain
 from streamweave_lab.status.shards.combined import combine, nodes_of_shard
 from streamweave_lab.testing.loop import run_virtual
-from tests.cli.test_diagnosis_shown import drawn
+from tests.cli.commands.test_diagnosis_shown import drawn
 from tests.http.helpers import TOKEN
-from tests.jupyter.test_drawer import until
+from tests.jupyter.panels.test_drawer import until
 from tests.status.in_splits import Topic, append, folder
 
 OPEN = {"do": "drawer", "id": "1", "view": "v", "turn": 1, "splits": "logs"}

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-_FILES = ("notebooks/*/*.ipynb", "notebooks/*.md", "docs/*.md", "docs/*.png")
+_FILES = ("notebooks/*/*.ipynb", "notebooks/*.md", "docs/**/*.md", "docs/**/*.png")
 
 
 def copy_all(root: Path, folder: Path, parameters: Mapping[str, str] | None = None) -> None:

@@ -17,7 +17,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import connectors, operators
 from tests.cluster.moving.stages import Journey, Stage
-from tests.connectors.test_split_source import Broker, Topic
+from tests.connectors.base.test_split_source import Broker, Topic
 from tests.own_outputs import _rows_of_files, _rows_of_sqlite
 
 _DAILY = (0, 2, 7)

@@ -10,7 +10,7 @@ import pytest
 
 import streamweave_lab as sw
 from tests.jupyter.charts.page import Page, holding
-from tests.jupyter.test_sink_widget import on_a_loop, until
+from tests.jupyter.tables.test_sink_widget import on_a_loop, until
 
 ALL = {"zoom": None, "asked": 0}
 

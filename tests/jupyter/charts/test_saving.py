@@ -9,7 +9,7 @@ from pydantic import SecretStr
 import streamweave_lab as sw
 from tests.jupyter.charts.page import Page, holding
 from tests.jupyter.charts.test_live import Fed
-from tests.jupyter.test_sink_widget import on_a_loop
+from tests.jupyter.tables.test_sink_widget import on_a_loop
 
 
 def test_a_saved_chart_has_its_values_but_no_secret_and_nothing_that_is_redacted(tmp_path: Path) -> None:

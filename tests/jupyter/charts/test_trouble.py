@@ -13,7 +13,7 @@ from streamweave_lab.errors import RunFailedError
 from streamweave_lab.jupyter.charts import chart
 from tests.jupyter.charts.page import Page, holding
 from tests.jupyter.charts.test_live import Fed
-from tests.jupyter.test_sink_widget import on_a_loop, until
+from tests.jupyter.tables.test_sink_widget import on_a_loop, until
 
 
 def tens() -> Any:

@@ -1,4 +1,4 @@
-"""The commands and the pod in docs/deployment.md, applied to the files that `deploy` writes."""
+"""The commands and the pod in docs/operate/deployment.md, applied to the files that `deploy` writes."""
 
 import re
 import subprocess
@@ -17,7 +17,7 @@ with warnings.catch_warnings():
     warnings.simplefilter("ignore")
     import kubernetes_validate
 
-PAGE = (Path(__file__).parents[3] / "docs" / "deployment.md").read_text()
+PAGE = (Path(__file__).parents[3] / "docs/operate/deployment.md").read_text()
 
 
 def blocks(kind):

@@ -11,7 +11,7 @@ from streamweave_lab.ops.metrics.series_limit import FOLDED, PORTS, VARIABLE
 from streamweave_lab.status.metrics import FAMILIES, Family
 from tests.messages import mentions
 
-PAGE = (Path(__file__).parents[3] / "docs" / "metrics.md").read_text()
+PAGE = (Path(__file__).parents[3] / "docs/operate/metrics.md").read_text()
 RULES = (files("streamweave_lab.ops") / "alerts" / "streamweave.rules.yml").read_text()
 SUFFIX = {"counter": "_total", "info": "_info"}
 

@@ -7,7 +7,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.connector_base.splits import holding
 from streamweave_lab.testing.loop import run_virtual
-from tests.connectors.test_split_source import Broker, Topic, started, windowed
+from tests.connectors.base.test_split_source import Broker, Topic, started, windowed
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*holds back event time:RuntimeWarning")
 

@@ -15,7 +15,7 @@ from pydantic import ValidationError
 from streamweave_lab.connectors import WebServer
 from streamweave_lab.connectors.web.client import TooLargeError, WebClient
 from streamweave_lab.errors import AwayError, ServerError
-from tests.http.test_access import certificate  # noqa: F401 - a fixture
+from tests.http.server.test_access import certificate  # noqa: F401 - a fixture
 from tests.systems.servers.web import HANG_UP, Reply, in_turn
 
 KEY = "a-secret-of-a-test"

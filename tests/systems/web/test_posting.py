@@ -14,7 +14,7 @@ from streamweave_lab import connectors as c
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connectors.web.posting import destination
 from streamweave_lab.errors import AwayError, GraphError, RunFailedError, ServerError
-from tests.connectors.test_on_real_workers import until
+from tests.connectors.files.test_on_real_workers import until
 from tests.systems.servers.web import HANG_UP, Reply, in_turn
 from tests.systems.web.test_polling import KEY, SINCE, Table
 

@@ -13,7 +13,7 @@ from streamweave_lab.connectors.web.push import listener
 from streamweave_lab.errors import GraphError, RunFailedError
 from streamweave_lab.examples import LiveFeed
 from streamweave_lab.state import outages
-from tests.http.test_access import certificate  # noqa: F401 - a fixture
+from tests.http.server.test_access import certificate  # noqa: F401 - a fixture
 from tests.systems.servers.web import Reply, in_turn
 from tests.systems.shared.board import until
 from tests.systems.web.pushed import KEY, all_that_shows, graph_of, running, said, slow

@@ -1,0 +1,172 @@
+"""The life of a graph on several pods without Kubernetes: the commands of its manifests run here, with real TLS."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+from collections import Counter
+from contextlib import ExitStack
+from pathlib import Path
+from time import monotonic, sleep
+from urllib.parse import quote
+
+import httpx
+import pytest
+import yaml
+from click.testing import CliRunner
+from ephemeral_port_reserve import reserve
+
+from streamweave_lab.cli.exit_codes import Exit
+from streamweave_lab.cli.main import main
+from tests.postgres import PASSWORD
+
+ROOT = Path(__file__).parents[3]
+PATIENCE = 120.0
+TOKEN = "of-the-test-of-a-cluster-1234567890"
+
+PLANT = """
+import streamweave_lab as sw
+from tests.journeys.upgraded_graph import Readings
+
+totals = sw.Reduce("totals", lambda total, reading: total + reading, initial=0, key=lambda reading: reading % 7)
+plant = sw.Graph("plant", Readings("readings") >> totals >> sw.Count("all"))
+"""
+
+
+class Pods:
+    """Starts containers as processes: with files where the volumes would be, and this machine as the network."""
+
+    def __init__(self, folder: Path, database: str) -> None:
+        self.folder = folder
+        self.secrets = {"url": database.replace(f":{quote(PASSWORD, safe='')}@", "@"), "password": PASSWORD}
+        self.here = {"/etc/streamweave": str(folder), "plant-scheduler:8786": f"127.0.0.1:{reserve()}"}
+        (folder / "tls").mkdir()
+        (folder / "token").mkdir()
+        (folder / "token/token").write_text(TOKEN)
+        key, cert = folder / "tls/tls.key", folder / "tls/tls.crt"
+        made = [
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-days",
+            "2",
+        ]
+        subprocess.run([*made, "-subj", "/CN=plant", "-keyout", key, "-out", cert], check=True, capture_output=True)
+        (folder / "tls/ca.crt").write_text(cert.read_text())
+
+    def spec(self, name: str) -> dict[str, object]:
+        found: dict[str, object] = yaml.safe_load((self.folder / f"k8s/{name}.yaml").read_text())
+        return found["spec"]["template"]["spec"]  # type: ignore[index]
+
+    def start(self, container: dict[str, object], **ports: str) -> subprocess.Popen[bytes]:
+        """Start the container. `ports` replaces values of options, because all pods share the ports of this machine."""
+        given = {each["name"]: each for each in container["env"]}  # type: ignore[attr-defined]
+        environ = {name: value for name, value in os.environ.items() if not name.startswith(("STREAMWEAVE_", "DASK_"))}
+        for name, each in given.items():
+            environ[name] = self.secrets[each["valueFrom"]["secretKeyRef"]["key"]] if "valueFrom" in each else (
+                self.replaced(each["value"]))  # fmt: skip
+        environ["PYTHONPATH"] = str(ROOT)
+        words = [self.replaced(word) for word in container["args"]]  # type: ignore[attr-defined]
+        words = [word.replace("$(DATABASE_URL)", environ.get("DATABASE_URL", "")) for word in words]
+        for option, value in ports.items():
+            words[words.index(f"--{option.replace('_', '-')}") + 1] = value
+        if "scheduler" in words:
+            words += ["--host", "tls://127.0.0.1"]
+        program = {"python": [], "streamweave-lab": ["-m", "streamweave_lab.cli.main"]}
+        call = [sys.executable, *program[container["command"][0]], *words]  # type: ignore[index]
+        with (self.folder / "log").open("a") as log:
+            return subprocess.Popen(call, cwd=self.folder, env=environ, stdout=log, stderr=log)
+
+    def replaced(self, text: str) -> str:
+        for there, here in self.here.items():
+            text = text.replace(there, here)
+        return text
+
+
+def answers(url: str) -> bool:
+    try:
+        return httpx.get(url, timeout=5, trust_env=False).status_code == 200
+    except httpx.HTTPError:
+        return False
+
+
+def states(port: int) -> Counter[str]:
+    """Return how many shards are in each state."""
+    bearer = {"Authorization": f"Bearer {TOKEN}"}
+    asked = httpx.get(f"http://127.0.0.1:{port}/status", headers=bearer, trust_env=False, timeout=60)
+    return Counter(shard["state"] for shard in asked.raise_for_status().json()["shards"])
+
+
+def wait_for(what, process):
+    until = monotonic() + PATIENCE
+    while not what():
+        assert process.poll() is None, Path("log").read_text()
+        assert monotonic() < until, Path("log").read_text()
+        sleep(0.05)
+
+
+@pytest.fixture
+def pods(tmp_path, monkeypatch, postgres):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    (tmp_path / "plant.py").write_text(PLANT)
+    asked = ["plant:plant", "--image", "registry.example/plant:1", "--cluster", "--shards", "4", "--max-workers", "4"]
+    done = CliRunner().invoke(main, ["deploy", "kubernetes", *asked, "--to", "k8s"])
+    assert done.exit_code == 0, done.output
+    return Pods(tmp_path, postgres)
+
+
+@pytest.mark.long
+def test_the_commands_of_the_manifests_run_the_graph_and_end_in_time(pods):
+    scheduler, worker, coordinator = map(pods.spec, ("scheduler-deployment", "worker-deployment", "statefulset"))
+    scheduler_port = pods.here["plant-scheduler:8786"].partition(":")[2]
+    with ExitStack() as undo:
+
+        def start(container, **ports):
+            process = pods.start(container, **ports)
+            undo.callback(process.wait)
+            undo.callback(process.kill)
+            return process
+
+        def start_worker():
+            health = reserve()
+            process = start(worker["containers"][0], dashboard_address=f"127.0.0.1:{health}")
+            wait_for(lambda: answers(f"http://127.0.0.1:{health}/health"), process)
+            return process
+
+        def end(process, pod, code):
+            began = monotonic()
+            process.send_signal(signal.SIGTERM)
+            assert process.wait(PATIENCE) == code, Path("log").read_text()
+            assert monotonic() - began < pod["terminationGracePeriodSeconds"]
+
+        health = reserve()
+        at = {"port": scheduler_port, "dashboard_address": f"127.0.0.1:{health}"}
+        leading = start(scheduler["containers"][0], **at)
+        wait_for(lambda: answers(f"http://127.0.0.1:{health}/health"), leading)
+        assert not answers(f"http://127.0.0.1:{health}/json/counts.json")
+
+        waiting = start(coordinator["initContainers"][0])
+        working = start_worker()
+        assert waiting.wait(PATIENCE) == 0, Path("log").read_text()
+
+        port = reserve()
+        running = start(coordinator["containers"][0], serve=f"127.0.0.1:{port}")
+        wait_for(lambda: answers(f"http://127.0.0.1:{port}/ready"), running)
+        assert states(port) == {"running": 4}
+
+        other = start_worker()
+        end(working, worker, 0)
+        wait_for(lambda: answers(f"http://127.0.0.1:{port}/ready") and states(port) == {"running": 4}, running)
+
+        end(running, coordinator, Exit.DRAINED)
+        end(other, worker, 0)
+        end(leading, scheduler, 0)
+        assert PASSWORD not in Path("log").read_text()
