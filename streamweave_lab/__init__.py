@@ -340,9 +340,15 @@ def log_to(
 
 
 def rehearse(
-    graph: Graph, checkpoint: Checkpoint | str | None = None, *, items: int = 0, config: Config | None = None,
-    allow_changed: bool = False, store: Store | str | os.PathLike[str] | None = None, shards: int | None = None,
-) -> Rehearsal:  # fmt: skip
+    graph: Graph,
+    checkpoint: Checkpoint | str | None = None,
+    *,
+    items: int = 0,
+    config: Config | None = None,
+    allow_changed: bool = False,
+    store: Store | str | os.PathLike[str] | None = None,
+    shards: int | None = None,
+) -> Rehearsal:
     """Check for each node whether `graph` can resume from `checkpoint`. Nothing outside is changed.
 
     With `items`, that many items of each replayable source also pass through copies of the nodes, in virtual time and

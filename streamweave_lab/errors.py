@@ -84,9 +84,17 @@ class RunFailedError(StreamweaveError):
     """
 
     def __init__(
-        self, graph: str, node: str, item: object, error: BaseException, *, has_error_port: bool = True,
-        item_shown: str | None = None, error_shown: str | None = None, why: str = "",
-    ) -> None:  # fmt: skip
+        self,
+        graph: str,
+        node: str,
+        item: object,
+        error: BaseException,
+        *,
+        has_error_port: bool = True,
+        item_shown: str | None = None,
+        error_shown: str | None = None,
+        why: str = "",
+    ) -> None:
         self.graph, self.node, self.item, self.error, self.why = graph, node, item, error, why
         if item_shown is None and item is not None:
             item_shown = show(item, 80)

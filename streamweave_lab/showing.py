@@ -183,8 +183,10 @@ def _called(write: Callable[[Any], str], value: Any, limit: int, depth: int) -> 
     if text is not None:
         yield text
         return
-    fields = ((f"{name}=", *_written(each, limit, depth - 1)) if name else _written(each, limit, depth - 1)
-              for name, each in _parts(value))  # fmt: skip
+    fields = (
+        (f"{name}=", *_written(each, limit, depth - 1)) if name else _written(each, limit, depth - 1)
+        for name, each in _parts(value)
+    )
     yield from _within(f"{type(value).__name__}(", fields, ")", depth)
 
 

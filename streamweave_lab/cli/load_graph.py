@@ -121,8 +121,10 @@ def _found(spec: Spec, module: ModuleType) -> Any:
     value = getattr(module, spec.name)
     if isinstance(value, Graph) or (callable(value) and not isinstance(value, type)):
         return value
-    raise LoadError(f"{spec} is {_kind(value)}, not a Graph or a function that returns one; "
-                    f"{suggest(spec.name, [*graphs, *_functions(module)])}")  # fmt: skip
+    raise LoadError(
+        f"{spec} is {_kind(value)}, not a Graph or a function that returns one; "
+        f"{suggest(spec.name, [*graphs, *_functions(module)])}"
+    )
 
 
 def _functions(module: ModuleType) -> list[str]:

@@ -110,10 +110,13 @@ def json_option(command: F) -> F:
 def verify_option(command: F) -> F:
     """Add --verify."""
     return click.option(
-        "--verify", type=Seconds(min=0), default=None, metavar="SECONDS",
+        "--verify",
+        type=Seconds(min=0),
+        default=None,
+        metavar="SECONDS",
         help="Watch the run for this long after a change of its configuration, and roll back if it does worse. "
         "The value given to `run` is the default for all later changes.",
-    )(command)  # fmt: skip
+    )(command)
 
 
 def why_option(command: F) -> F:
@@ -127,19 +130,25 @@ def process_options(command: F) -> F:
     """Add --url, --token-file and --ca, which name a run in another process."""
     for option in (
         click.option(
-            "--ca", type=click.Path(path_type=Path), metavar="FILE",
+            "--ca",
+            type=click.Path(path_type=Path),
+            metavar="FILE",
             envvar="WEAVE_CA_FILE",  # STREAMWEAVE_CA_FILE would be a setting of the graph
             help="Certificates to trust (PEM); default: WEAVE_CA_FILE.",
         ),
         click.option(
-            "--token-file", type=click.Path(path_type=Path), metavar="FILE",
+            "--token-file",
+            type=click.Path(path_type=Path),
+            metavar="FILE",
             help="File with the run's token; default: STREAMWEAVE_TOKEN_FILE or STREAMWEAVE_TOKEN.",
         ),
         click.option(
-            "--url", envvar="STREAMWEAVE_URL", metavar="URL",
+            "--url",
+            envvar="STREAMWEAVE_URL",
+            metavar="URL",
             help="Where the run is served, such as http://127.0.0.1:8080; default: STREAMWEAVE_URL.",
         ),
-    ):  # fmt: skip
+    ):
         command = option(command)
     return command
 

@@ -30,11 +30,15 @@ def framed_shards(status: Status) -> Table:
 def shard_cells(shard: ShardStatus, status: Status) -> tuple[str, ...]:
     """Return the text of each column. Ages are as of the Status."""
     return (
-        str(shard.shard), shard.state, printable_line(shard.worker), f"{shard.epoch:,}",
+        str(shard.shard),
+        shard.state,
+        printable_line(shard.worker),
+        f"{shard.epoch:,}",
         "" if shard.config_version is None else f"{shard.config_version:,}",
         "" if shard.lag is None else duration(shard.lag),
-        _age(shard.committed_at, status), _age(shard.heard_at, status),
-    )  # fmt: skip
+        _age(shard.committed_at, status),
+        _age(shard.heard_at, status),
+    )
 
 
 def _age(wall: float | None, status: Status) -> str:

@@ -94,9 +94,12 @@ def name_output() -> None:
     stream.flush()
     named: Any = _Output(raw.fileno(), "w", closefd=False)
     sys.stdout = io.TextIOWrapper(
-        named if raw is buffer else io.BufferedWriter(named), encoding=stream.encoding, errors=stream.errors,
-        line_buffering=stream.line_buffering, write_through=stream.write_through,
-    )  # fmt: skip
+        named if raw is buffer else io.BufferedWriter(named),
+        encoding=stream.encoding,
+        errors=stream.errors,
+        line_buffering=stream.line_buffering,
+        write_through=stream.write_through,
+    )
 
 
 def flushed(code: Any) -> Any:

@@ -57,9 +57,13 @@ class DaskWorkers:
         await DaskWorkers.close(self)
         try:
             self._client = await Client(
-                self.address, asynchronous=True, set_as_default=False, timeout=CONNECT_SECONDS, name="streamweave_lab",
+                self.address,
+                asynchronous=True,
+                set_as_default=False,
+                timeout=CONNECT_SECONDS,
+                name="streamweave_lab",
                 security=self._security,
-            )  # fmt: skip
+            )
         except TypeError as error:  # Dask's answer to tls:// without certificates
             raise ConfigError(self.address, (_NO_CERTIFICATES,)) from error
         except (OSError, ValueError) as error:

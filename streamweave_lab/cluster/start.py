@@ -38,10 +38,18 @@ from streamweave_lab.state.stores.sqlite import SqliteStore
 
 
 def start_on_workers(
-    graph: Graph, config: Config | None, *, workers: int | None, cluster: Cluster | None, shards: int | None,
-    store: Any, checkpoint_every: float | None, resume: Wish, allow_changed: bool = False,
+    graph: Graph,
+    config: Config | None,
+    *,
+    workers: int | None,
+    cluster: Cluster | None,
+    shards: int | None,
+    store: Any,
+    checkpoint_every: float | None,
+    resume: Wish,
+    allow_changed: bool = False,
     record: bool | int | str = True,
-) -> ClusterRun:  # fmt: skip
+) -> ClusterRun:
     """See `Graph.start`."""
     with needing("running a graph on several workers", "cluster"):
         from streamweave_lab.cluster.dask import DaskWorkers, OwnWorkers

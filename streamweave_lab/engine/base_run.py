@@ -202,11 +202,18 @@ class OwnRun(Asking, Run):
         return write_report(self, path)
 
     def serve(
-        self, host: str = "127.0.0.1", port: int = 0, *, token: str | None = None,
-        token_file: str | PathLike[str] | None = None, certfile: str | PathLike[str] | None = None,
-        keyfile: str | PathLike[str] | None = None, hosts: tuple[str, ...] = (), limits: Limits | None = None,
+        self,
+        host: str = "127.0.0.1",
+        port: int = 0,
+        *,
+        token: str | None = None,
+        token_file: str | PathLike[str] | None = None,
+        certfile: str | PathLike[str] | None = None,
+        keyfile: str | PathLike[str] | None = None,
+        hosts: tuple[str, ...] = (),
+        limits: Limits | None = None,
         verify: Duration = 0.0,
-    ) -> Server:  # fmt: skip
+    ) -> Server:
         """Serve probes, metrics, and with a token everything else, over HTTP from a separate thread.
 
         With port 0 a free port is used. The token is `token`, or comes from `token_file`, STREAMWEAVE_TOKEN_FILE or
@@ -221,14 +228,26 @@ class OwnRun(Asking, Run):
         from streamweave_lab.http.server.server import serve
 
         return serve(
-            self, host=host, port=port, token=token, token_file=token_file, certfile=certfile, keyfile=keyfile,
-            hosts=hosts, limits=limits, verify=verify,
-        )  # fmt: skip
+            self,
+            host=host,
+            port=port,
+            token=token,
+            token_file=token_file,
+            certfile=certfile,
+            keyfile=keyfile,
+            hosts=hosts,
+            limits=limits,
+            verify=verify,
+        )
 
     def export(
-        self, endpoint: str | None = None, *, every: Duration | None = None, headers: Mapping[str, str] | None = None,
+        self,
+        endpoint: str | None = None,
+        *,
+        every: Duration | None = None,
+        headers: Mapping[str, str] | None = None,
         ports: int | None = None,
-    ) -> Export:  # fmt: skip
+    ) -> Export:
         """Push the numbers of `/metrics` to an OpenTelemetry collector, by OTLP over HTTP, until this run has ended.
 
         `endpoint` is for example "http://collector:4318", and `every` is in seconds. What is not given comes from the

@@ -24,7 +24,7 @@ from streamweave_lab.engine.core.interfaces import (
     LoopClosing,
     Reported,
     RunFailed,
-)  # fmt: skip
+)
 from streamweave_lab.engine.core.opening import open_nodes, take_apart
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.pending_calls import Hang
@@ -54,7 +54,7 @@ from streamweave_lab.errors import (
     StateError,
     StreamweaveError,
     user_failure,
-)  # fmt: skip
+)
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.redaction import show_item
@@ -72,9 +72,16 @@ class Execution:
     """The core of a run, what has happened in it, and how it ends."""
 
     def __init__(
-        self, graph: Graph, config: Config | None, clock: Clock, host: Host, *, where: str,
-        loop: asyncio.AbstractEventLoop | None, batch_size: int | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        graph: Graph,
+        config: Config | None,
+        clock: Clock,
+        host: Host,
+        *,
+        where: str,
+        loop: asyncio.AbstractEventLoop | None,
+        batch_size: int | None = None,
+    ) -> None:
         self.graph, self.name, self.config, self.host, self.loop = graph, graph.name, config, where, loop
         self.lifecycle = Lifecycle(graph.name)
         self._used_before = {node.name: note_first_values(node) for node in graph if graph.cluster_run is None}
@@ -432,9 +439,15 @@ class Execution:
             plain = self.graph.redact is show_item
             shown = show(item, 80) if plain else show_text(self.graph.shown(f"{node}.in", item))
         return RunFailedError(
-            self.name, node, None if item is NO_ITEM else item, error, has_error_port=has_error_port, why=why,
-            item_shown=shown, error_shown=self.error_shown(error),
-        )  # fmt: skip
+            self.name,
+            node,
+            None if item is NO_ITEM else item,
+            error,
+            has_error_port=has_error_port,
+            why=why,
+            item_shown=shown,
+            error_shown=self.error_shown(error),
+        )
 
     def _say_stopped(self) -> None:
         self.emit_end("run.stopped", "stopped", "warning" if self.losses else "info", "stopped")

@@ -236,13 +236,25 @@ class Graph(OwnNames):
             if at_end != "close" or replace is not None:
                 raise ValueError(f"graph {self.name!r}: at_end= and replace= cannot be used on workers")
             return start_on_workers(
-                self, config, workers=workers, cluster=cluster, shards=shards, store=store,
-                checkpoint_every=checkpoint_every, resume=resume, allow_changed=allow_changed, record=record,
-            )  # fmt: skip
+                self,
+                config,
+                workers=workers,
+                cluster=cluster,
+                shards=shards,
+                store=store,
+                checkpoint_every=checkpoint_every,
+                resume=resume,
+                allow_changed=allow_changed,
+                record=record,
+            )
         keeping = {
-            "store": store, "every": checkpoint_every, "resume": resume, "allow_changed": allow_changed,
-            "at_end": at_end, "record": record,
-        }  # fmt: skip
+            "store": store,
+            "every": checkpoint_every,
+            "resume": resume,
+            "allow_changed": allow_changed,
+            "at_end": at_end,
+            "record": record,
+        }
         try:
             return start(self, config, host=host, replace=replace, keeping=keeping)
         except StreamweaveError as error:

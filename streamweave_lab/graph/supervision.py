@@ -52,9 +52,14 @@ class Supervision:
     if TYPE_CHECKING:
 
         def __init__(
-            self, *, policy: Policy = "escalate", max_restarts: int = 3, backoff: Duration = 1.0,
-            quiet: Duration = 60.0, group: str | None = None,
-        ) -> None: ...  # fmt: skip
+            self,
+            *,
+            policy: Policy = "escalate",
+            max_restarts: int = 3,
+            backoff: Duration = 1.0,
+            quiet: Duration = 60.0,
+            group: str | None = None,
+        ) -> None: ...
 
     def __post_init__(self) -> None:
         for name in ("backoff", "quiet"):

@@ -58,10 +58,13 @@ class ReloadBody(Body):
     example = {"why": "the limit was too tight", "verify": 5}
 
     verify: float | None = Field(
-        None, ge=0, le=600, allow_inf_nan=False,
+        None,
+        ge=0,
+        le=600,
+        allow_inf_nan=False,
         description="Seconds to watch the run after the change; if it does worse, the change is rolled back. "
         "0 turns this off. By default as set with `run --verify`.",
-    )  # fmt: skip
+    )
 
     def arguments(self, verify: float = 0.0) -> Arguments:
         """Return the arguments of the verb."""

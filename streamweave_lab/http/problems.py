@@ -27,9 +27,15 @@ class Problem(Exception):  # noqa: N818 - the word of RFC 9457
     """An error answer: an HTTP status, a kind for programs, and a sentence that says what to do."""
 
     def __init__(
-        self, status: int, kind: str, detail: str, *, problems: tuple[str, ...] = (),
-        headers: Mapping[str, str] | None = None, **more: Any,
-    ) -> None:  # fmt: skip
+        self,
+        status: int,
+        kind: str,
+        detail: str,
+        *,
+        problems: tuple[str, ...] = (),
+        headers: Mapping[str, str] | None = None,
+        **more: Any,
+    ) -> None:
         super().__init__(detail)
         self.status, self.kind, self.detail, self.problems = status, kind, detail, problems
         self.headers = dict(headers or {})

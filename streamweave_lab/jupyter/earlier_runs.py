@@ -70,13 +70,21 @@ class KeptRun:
             return heard
         at, said = max(heard.taken_at, end.heard_at or 0.0), f"it {end.sentence}"  # an idle run records no moments
         event = EventStatus(at=at, event=KILLED, level="error", message=said)
-        return heard.model_copy(update={
-            "state": "failed", "ready": False, "reasons": (said,), "causes": ("failed",), "taken_at": at,
-            "ended_at": at, "uptime": heard.uptime + at - heard.taken_at, "events": (event, *heard.events),
-            "progress": heard.progress and heard.progress.model_copy(update={"seconds_left": None}),
-            "nodes": tuple(node.model_copy(update={"state": "ended"}) for node in heard.nodes),
-            "shards": tuple(shard.model_copy(update={"state": "missing"}) for shard in heard.shards),
-        })  # fmt: skip
+        return heard.model_copy(
+            update={
+                "state": "failed",
+                "ready": False,
+                "reasons": (said,),
+                "causes": ("failed",),
+                "taken_at": at,
+                "ended_at": at,
+                "uptime": heard.uptime + at - heard.taken_at,
+                "events": (event, *heard.events),
+                "progress": heard.progress and heard.progress.model_copy(update={"seconds_left": None}),
+                "nodes": tuple(node.model_copy(update={"state": "ended"}) for node in heard.nodes),
+                "shards": tuple(shard.model_copy(update={"state": "missing"}) for shard in heard.shards),
+            }
+        )
 
     def shown_end(self) -> ShownEnd:
         """Return how it ended."""
@@ -92,9 +100,17 @@ class KeptRun:
         is_bad = tone in ("failed", "short", "lost") and (end is None or end.how != "running")
         failed = failure_of(last) if last.state == "failed" else None
         return ShownEnd(
-            word, tone, told, is_bad, None if end is None else end.number, last.started_at, at, last.uptime,
-            self.heard.state in ENDED, None if failed is None else failed.traceback,
-        )  # fmt: skip
+            word,
+            tone,
+            told,
+            is_bad,
+            None if end is None else end.number,
+            last.started_at,
+            at,
+            last.uptime,
+            self.heard.state in ENDED,
+            None if failed is None else failed.traceback,
+        )
 
     def replay(self, present: Status) -> tuple[list[bytes], dict[str, Entry]]:
         """Return what `History.replay` does, up to the last Status, with the nodes and edges of `present`."""
@@ -108,9 +124,11 @@ class KeptRun:
         then, now = ({node.name for node in status.nodes} for status in (last, present))
         refusals = [{"node": node.name, **kind.model_dump()} for node in last.nodes for kind in node.refusals]
         return asdict(self.shown_end()) | {
-            "events": events(last.events)[:EVENTS_KEPT], "refusals": refusals,
-            "added": sorted(now - then), "removed": sorted(then - now),
-        }  # fmt: skip
+            "events": events(last.events)[:EVENTS_KEPT],
+            "refusals": refusals,
+            "added": sorted(now - then),
+            "removed": sorted(then - now),
+        }
 
 
 def within_limits(runs: Sequence[KeptRun]) -> tuple[KeptRun, ...]:

@@ -157,11 +157,13 @@ def ends(status: Status | Counters) -> dict[str, Any]:
         deliveries = {node.name: node.delivery for node in status.nodes if node.delivery}
     return {
         name: {
-            "server": (server := servers.get(name)) and server.address, "reachable": server and server.is_reachable,
-            "guarantee": delivery.guarantee, "why": delivery.why,
+            "server": (server := servers.get(name)) and server.address,
+            "reachable": server and server.is_reachable,
+            "guarantee": delivery.guarantee,
+            "why": delivery.why,
         }
         for name, delivery in (deliveries.items() if servers else ())
-    }  # fmt: skip
+    }
 
 
 def behind(status: Status | Counters) -> dict[str, int]:
@@ -210,9 +212,15 @@ def events(newest_first: Iterable[EventStatus]) -> list[dict[str, Any]]:
             entries[same]["times"] += times
             continue
         entries[same] = {
-            "at": e.at, "event": e.event, "level": e.level, "message": e.message, "error": e.error, "node": e.node,
-            "asked": _asked(e), "times": times,
-        }  # fmt: skip
+            "at": e.at,
+            "event": e.event,
+            "level": e.level,
+            "message": e.message,
+            "error": e.error,
+            "node": e.node,
+            "asked": _asked(e),
+            "times": times,
+        }
     return list(entries.values())
 
 

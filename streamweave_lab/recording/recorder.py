@@ -189,13 +189,20 @@ class Recorder:
     def _pulse_of(self, status: Status) -> RunEnd:
         how, stalled = how_ended(status), status.loop.stalled_seconds
         pulse = replace(
-            self._pulse, how=how or "running", graph=status.graph, started_at=status.started_at, state=status.state,
-            heard_at=status.ended_at or SYSTEM_CLOCK.wall(), signal=self.signal, memory_bytes=vitals.memory_bytes(),
-            summary=ended_text(status) if how else "", blocked_seconds=stalled,
+            self._pulse,
+            how=how or "running",
+            graph=status.graph,
+            started_at=status.started_at,
+            state=status.state,
+            heard_at=status.ended_at or SYSTEM_CLOCK.wall(),
+            signal=self.signal,
+            memory_bytes=vitals.memory_bytes(),
+            summary=ended_text(status) if how else "",
+            blocked_seconds=stalled,
             blocked_by=status.loop.blocked_by if stalled else None,
             blocked_in=status.loop.blocked_in,
             saved_at=status.checkpoint.last_at if status.checkpoint else None,
-        )  # fmt: skip
+        )
         if how == "failed" and (failed := failure_of(status)) is not None:
             return replace(pulse, node=failed.node, error=failed.error or failed.message, item=failed.item)
         return pulse

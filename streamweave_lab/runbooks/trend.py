@@ -58,11 +58,15 @@ class Trend:
         """Apply the engine's rule to the counters of an older release, whose own verdict misses blocking nodes."""
         edges = [
             EdgeUse(
-                name_of(edge), _node_of(edge.source), _node_of(edge.target),
-                self._share(edge.blocked_seconds - old.blocked_seconds), min(old.queued, edge.queued), edge.capacity,
+                name_of(edge),
+                _node_of(edge.source),
+                _node_of(edge.target),
+                self._share(edge.blocked_seconds - old.blocked_seconds),
+                min(old.queued, edge.queued),
+                edge.capacity,
             )
             for old, edge in zip(self.before.edges, self.after.edges, strict=True)
-        ]  # fmt: skip
+        ]
         # Such a release counts a node as working while any one slot is in use. Only a queue shows that none is free.
         behind = {edge.receiver for edge in edges if edge.queued}
         nodes = []

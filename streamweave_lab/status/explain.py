@@ -160,9 +160,13 @@ def _lags(status: Status) -> Iterator[Explanation]:
         elif status.bottleneck_node is not None:
             said += f"; {status.bottleneck_node} sets the pace"
         facts = {
-            "cause": "growing lag" if falls_behind(node) else "lag", "source": node.name, "backlog": node.backlog,
-            "seconds": node.backlog_seconds, "growth": node.backlog_growth, "split": lags[0].name if lags else None,
-        }  # fmt: skip
+            "cause": "growing lag" if falls_behind(node) else "lag",
+            "source": node.name,
+            "backlog": node.backlog,
+            "seconds": node.backlog_seconds,
+            "growth": node.backlog_growth,
+            "split": lags[0].name if lags else None,
+        }
         yield Explanation("lag", said, facts)
 
 
@@ -290,9 +294,13 @@ def _cost(status: Status, node: NodeStatus) -> Iterator[Explanation]:
     assert status.pause is not None  # noqa: S101 - the caller has looked
     name, grown = node.name, status.pause.grown.get(node.name)
     facts: dict[str, Any] = {
-        "source": name, "state": node.state, "position": node.position, "backlog": node.backlog, "grown": grown,
+        "source": name,
+        "state": node.state,
+        "position": node.position,
+        "backlog": node.backlog,
+        "grown": grown,
         "seconds": status.pause.seconds,
-    }  # fmt: skip
+    }
     waits = None if node.backlog is None else f"{node.backlog:,} {'item waits' if node.backlog == 1 else 'items wait'}"
     if grown:
         said = f"{name} falls behind: {waits} outside, {grown:,} more than when the pause began"

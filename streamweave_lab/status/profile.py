@@ -93,9 +93,14 @@ class Profile:
 
 
 def profile_of(
-    node: str, seconds: float, busy: float, async_load: float, measured: Iterable[ProfileLine], if_empty: str,
+    node: str,
+    seconds: float,
+    busy: float,
+    async_load: float,
+    measured: Iterable[ProfileLine],
+    if_empty: str,
     shards: int = 1,
-) -> Profile:  # fmt: skip
+) -> Profile:
     """Return the profile of these lines, of which several may be the same. `if_empty` says why there may be none."""
     same: defaultdict[object, list[ProfileLine]] = defaultdict(list)
     for line in measured:

@@ -74,9 +74,15 @@ class ProgressMeter:
         self._was_waiting = False
 
     def measure(
-        self, inputs: Mapping[str, Input], stages: Iterable[Stage], seconds: float, state: str, setup: object,
-        *, counts_earlier_runs: bool = False,
-    ) -> ProgressStatus:  # fmt: skip
+        self,
+        inputs: Mapping[str, Input],
+        stages: Iterable[Stage],
+        seconds: float,
+        state: str,
+        setup: object,
+        *,
+        counts_earlier_runs: bool = False,
+    ) -> ProgressStatus:
         """Return the progress after `seconds` without pauses. The pace is measured anew when `setup` changes."""
         work = work_done(inputs, stages, seconds)
         if not self._starts and not counts_earlier_runs:

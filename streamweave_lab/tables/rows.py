@@ -16,10 +16,10 @@ from msgspec import convert
 from streamweave_lab.graph.items.redaction import redact_error, redact_item, show_item
 from streamweave_lab.operators.contents.facts import Shown
 from streamweave_lab.operators.contents.slices import slices_of
-from streamweave_lab.operators.contents.state_views import Shelf, count_rows, rows_of
+from streamweave_lab.operators.contents.state_views import StateView, count_rows, rows_of
 from streamweave_lab.operators.reduce import TopK
 from streamweave_lab.operators.sinks import Collect, Count, Latest
-from streamweave_lab.operators.values.dataframes import shows_shelves
+from streamweave_lab.operators.values.dataframes import shows_state_views
 from streamweave_lab.operators.values.tabular import ROWS, Origin
 from streamweave_lab.showing import show
 from streamweave_lab.tables.cells import (
@@ -121,7 +121,7 @@ def read_page(node: Any, origin: Origin, query: Query) -> Page:
     ]
     heads = [Column(name=text_of(name, hide), numbers=_are_numbers(column)) for name, column in columns.items()]
     note = f"Only the first {MOST_COLUMNS} columns are shown." if len(names) > MOST_COLUMNS else ""
-    if not total and shows_shelves(node):
+    if not total and shows_state_views(node):
         note = "The table has what the node holds now. Results that it has sent are in the nodes after it."
     return Page(columns=heads, rows=rows, total=total, note=hide(_misfit(records, query)) or note)
 
@@ -157,12 +157,12 @@ def _count(node: Any) -> int:
         return len(node._items or ())
     if isinstance(node, TopK):
         return sum(len(items) for _, (_, items) in _pairs(vars(node).get("_best", {}), False))
-    return count_rows(node) if shows_shelves(node) else 1
+    return count_rows(node) if shows_state_views(node) else 1
 
 
 def _entries(node: Any, backwards: bool, start: int = 0) -> Iterator[Entry]:
     """Return the rows from `start` on. They are read a few at a time, so that the run's thread never waits long."""
-    if shows_shelves(node):
+    if shows_state_views(node):
         shown = Shown(node.name, node._table_origin.redact)
         return (_keyed_entry(shown, *row) for row in islice(rows_of(node, backwards=backwards), start, None))
     way: Any = reversed if backwards else iter
@@ -184,9 +184,9 @@ def _pairs(held: dict[Any, Any], backwards: bool) -> Iterator[tuple[Any, Any]]:
     return (pair for pairs in slices_of(held, backwards=backwards) for pair in pairs)
 
 
-def _keyed_entry(shown: Shown, shelf: Shelf, key: Any, stored: Any) -> Entry:
+def _keyed_entry(shown: Shown, view: StateView, key: Any, stored: Any) -> Entry:
     """Return a row of a keyed node. Its item has all its columns, already redacted."""
-    held = shelf.describe(stored)
+    held = view.describe(stored)
     row: Values = {"key": shown.key(key)}
     if held.window:
         row["start"], row["end"] = map(EventTime, held.window)
@@ -206,7 +206,7 @@ def reader_of(node: Any, origin: Origin) -> Callable[[Entry], Values]:
     """Return the function that gives the values of a row, as far as the graph's `redact` allows."""
     if isinstance(node, Count):
         return lambda entry: {"count": entry[2]}
-    if shows_shelves(node):
+    if shows_state_views(node):
         return itemgetter(2)
     redact, port = origin.redact, f"{node.name}.in"
 

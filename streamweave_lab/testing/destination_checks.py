@@ -171,9 +171,12 @@ class _Job:
 
 class _Check:
     def __init__(
-        self, make: Callable[[Path], Destination | DestinationSink], items: list[Any],
-        read: Callable[[Path], Iterable[Any]], folder: Path,
-    ) -> None:  # fmt: skip
+        self,
+        make: Callable[[Path], Destination | DestinationSink],
+        items: list[Any],
+        read: Callable[[Path], Iterable[Any]],
+        folder: Path,
+    ) -> None:
         self._make, self._items, self._read, self._folder = make, items, read, folder
         cuts = [len(items) * n // _BATCHES for n in range(_BATCHES + 1)]
         self._commits = [[], *(items[cuts[n] : cuts[n + 1]] for n in range(_BATCHES)), [], None]

@@ -88,8 +88,16 @@ def show(path: str, number: int | None, name: str | None, as_json: bool) -> None
     if as_json:
         put_json({name: getattr(found, name) for name in FACTS} | {"nodes": _nodes(found)})
         return
-    put_facts({"graph": found.graph, "id": found.id, "epoch": found.epoch, "reason": found.reason,
-               "taken": when(found.taken_at), "size": size(found.bytes)})  # fmt: skip
+    put_facts(
+        {
+            "graph": found.graph,
+            "id": found.id,
+            "epoch": found.epoch,
+            "reason": found.reason,
+            "taken": when(found.taken_at),
+            "size": size(found.bytes),
+        }
+    )
     rows = [
         (node, size(len(state.data)), state.version, _or_dash(found.positions.get(node)))
         for node, state in found.nodes.items()
@@ -123,26 +131,42 @@ def verify(path: str, number: int | None, name: str | None, as_json: bool) -> No
 @_store
 @click.argument("spec", metavar="GRAPH")
 @click.option(
-    "--resume", "--id", "number", type=IdOrName(), metavar="ID|NAME",
+    "--resume",
+    "--id",
+    "number",
+    type=IdOrName(),
+    metavar="ID|NAME",
     help="Which checkpoint or savepoint; default: the newest intact checkpoint.",
-)  # fmt: skip
+)
 @click.option(
-    "--items", type=click.IntRange(min=0), default=0, metavar="N",
+    "--items",
+    type=click.IntRange(min=0),
+    default=0,
+    metavar="N",
     help="Also try the next N items of each source in a shadow run, which counts them instead of writing.",
-)  # fmt: skip
+)
 @click.option(
     "--allow-changed", is_flag=True, help="Accept a graph with other nodes than the checkpoint, as `run` does."
 )
 @click.option(
-    "--shards", type=click.IntRange(min=0, max=64), metavar="N",
+    "--shards",
+    type=click.IntRange(min=0, max=64),
+    metavar="N",
     help="Resume on so many shards, or with 0 on one loop; default: as the state was saved.",
-)  # fmt: skip
+)
 @config_options
 @json_option
 def rehearse(
-    path: str, spec: str, number: int | str | None, items: int, allow_changed: bool, shards: int | None,
-    file: Path | None, config_class: str | None, as_json: bool,
-) -> None:  # fmt: skip
+    path: str,
+    spec: str,
+    number: int | str | None,
+    items: int,
+    allow_changed: bool,
+    shards: int | None,
+    file: Path | None,
+    config_class: str | None,
+    as_json: bool,
+) -> None:
     """Check whether GRAPH, such as a new version of it, can resume from a checkpoint.
 
     This restores the state of each node into a copy, saves it again and compares the two. Nothing outside is changed.
@@ -252,10 +276,14 @@ def _no_checkpoint(store: Store, path: str, graph: str) -> StateError:
 
 def _nodes(found: Checkpoint) -> dict[str, Any]:
     return {
-        node: {"bytes": len(state.data), "version": state.version, "encoding": state.encoding,
-               "position": found.positions.get(node)}
+        node: {
+            "bytes": len(state.data),
+            "version": state.version,
+            "encoding": state.encoding,
+            "position": found.positions.get(node),
+        }
         for node, state in found.nodes.items()
-    }  # fmt: skip
+    }
 
 
 def _names(graphs: tuple[str, ...]) -> str:

@@ -49,12 +49,17 @@ def status(path: str, name: str | None, as_json: bool) -> None:
     say(f"The checkpoints of shard N are those of the graph {log.graph}.shard-N in {store!r}.")
     rows = [
         (
-            each["shard"], each["state"], each["worker"], each["epoch"], when(each["committed_at"]),
-            each["checkpoint"] or "-", each["waiting"],
+            each["shard"],
+            each["state"],
+            each["worker"],
+            each["epoch"],
+            when(each["committed_at"]),
+            each["checkpoint"] or "-",
+            each["waiting"],
             ", ".join(f"{source} {position:,}" for source, position in each["positions"].items()),
         )
         for each in found
-    ]  # fmt: skip
+    ]
     heads = ("shard", "last known", "worker", "epoch", "last commit", "checkpoint", "waiting", "sources")
     put_table(heads, rows, right=("shard", "epoch", "checkpoint", "waiting"))
 

@@ -45,9 +45,14 @@ def config() -> None:
 @process_options
 @json_option
 def show(
-    spec: str | None, file: Path | None, config_class: str | None, url: str | None, token_file: Path | None,
-    ca: Path | None, as_json: bool,
-) -> None:  # fmt: skip
+    spec: str | None,
+    file: Path | None,
+    config_class: str | None,
+    url: str | None,
+    token_file: Path | None,
+    ca: Path | None,
+    as_json: bool,
+) -> None:
     """Show each setting with its value and source. Settings marked "live" can change during a run.
 
     With GRAPH: the settings that a run of it would get from --config and the environment. Otherwise: those of the run
@@ -65,8 +70,13 @@ def show(
         values, sources = settings(loaded.public()), loaded.provenance()
         notes = [*only_in_files(type(loaded)), *overridden_in(loaded)]
         live = set(live_fields_of(loaded))
-        document = {"schema_version": loaded.schema_version, "sha256": loaded.fingerprint(), "values": loaded.public(),
-                    "sources": sources, "live": sorted(live)}  # fmt: skip
+        document = {
+            "schema_version": loaded.schema_version,
+            "sha256": loaded.fingerprint(),
+            "values": loaded.public(),
+            "sources": sources,
+            "live": sorted(live),
+        }
     if as_json:
         put_json(document)
         return
@@ -88,9 +98,15 @@ def show(
 @process_options
 @json_option
 def diff(
-    spec: str | None, file: Path | None, config_class: str | None, against: Path | None, url: str | None,
-    token_file: Path | None, ca: Path | None, as_json: bool,
-) -> None:  # fmt: skip
+    spec: str | None,
+    file: Path | None,
+    config_class: str | None,
+    against: Path | None,
+    url: str | None,
+    token_file: Path | None,
+    ca: Path | None,
+    as_json: bool,
+) -> None:
     """Show which settings would change, and which changes need a restart.
 
     With GRAPH: compare --against with --config. Otherwise: what a reload would change in the run at --url.
@@ -145,9 +161,14 @@ def history(journal: Path | None, url: str | None, token_file: Path | None, ca: 
 @verify_option
 @json_option
 def rollback(
-    version: int | None, url: str | None, token_file: Path | None, ca: Path | None, why: str, verify: float | None,
+    version: int | None,
+    url: str | None,
+    token_file: Path | None,
+    ca: Path | None,
+    why: str,
+    verify: float | None,
     as_json: bool,
-) -> None:  # fmt: skip
+) -> None:
     """Return to the settings of an earlier VERSION, or of the previous one. This makes a new version.
 
     Each call without VERSION goes one step further back. Exit codes: 0 applied, 78 refused.

@@ -31,36 +31,89 @@ _TIMES = ShutdownTimes()
 
 def _target_options(command: Command) -> Command:
     """Add the options of all three commands."""
-    return _with(command, [
-        click.argument("target", metavar="GRAPH"),
-        click.option("--to", "folder", type=click.Path(path_type=Path, file_okay=False), required=True,
-                     help="Write into this folder. Files of an earlier call are replaced."),
-        click.option("--config-class", metavar="NAME", help="The Config class, if the graph does not say which."),
-        click.option("--name", help="The name of the deployment; default: the graph's name."),
-        click.option("--port", type=click.IntRange(1, 65535), default=PORT, show_default=True,
-                     help="The port for probes, metrics and controls."),
-    ])  # fmt: skip
+    return _with(
+        command,
+        [
+            click.argument("target", metavar="GRAPH"),
+            click.option(
+                "--to",
+                "folder",
+                type=click.Path(path_type=Path, file_okay=False),
+                required=True,
+                help="Write into this folder. Files of an earlier call are replaced.",
+            ),
+            click.option("--config-class", metavar="NAME", help="The Config class, if the graph does not say which."),
+            click.option("--name", help="The name of the deployment; default: the graph's name."),
+            click.option(
+                "--port",
+                type=click.IntRange(1, 65535),
+                default=PORT,
+                show_default=True,
+                help="The port for probes, metrics and controls.",
+            ),
+        ],
+    )
 
 
 def _service_options(command: Command) -> Command:
     """Add the options of commands that deploy a process."""
-    return _with(command, [
-        click.option("--config", "settings", type=click.Path(path_type=Path, dir_okay=False),
-                     help="The configuration file to deploy. It must not contain secrets."),
-        click.option("--drain-timeout", type=Seconds(), default=_TIMES.drain, show_default=True, metavar="SECONDS",
-                     help="How long a drain may take before the remaining items are dropped."),
-        on_term_option("suspend, or drain if all sources are known to end"),
-        click.option("--secret", "logins", multiple=True, metavar="NAME",
-                     help="Also pass this secret of a server, such as kafka.password. Can be repeated."),
-        click.option("--checkpoint-timeout", type=Seconds(), default=_TIMES.checkpoint, show_default=True,
-                     metavar="SECONDS", help="How long the last checkpoint may take."),
-        click.option("--margin", type=Seconds(), default=_TIMES.margin, show_default=True, metavar="SECONDS",
-                     help="How long the process itself needs to exit."),
-        click.option("--grace", type=WholeSeconds(1), metavar="SECONDS",
-                     help="Time from the signal to the kill; default, and least: the sum of the times above."),
-        click.option("--startup", type=WholeSeconds(1), default=300, show_default=True, metavar="SECONDS",
-                     help="How long it may take to restore the last checkpoint and start."),
-    ])  # fmt: skip
+    return _with(
+        command,
+        [
+            click.option(
+                "--config",
+                "settings",
+                type=click.Path(path_type=Path, dir_okay=False),
+                help="The configuration file to deploy. It must not contain secrets.",
+            ),
+            click.option(
+                "--drain-timeout",
+                type=Seconds(),
+                default=_TIMES.drain,
+                show_default=True,
+                metavar="SECONDS",
+                help="How long a drain may take before the remaining items are dropped.",
+            ),
+            on_term_option("suspend, or drain if all sources are known to end"),
+            click.option(
+                "--secret",
+                "logins",
+                multiple=True,
+                metavar="NAME",
+                help="Also pass this secret of a server, such as kafka.password. Can be repeated.",
+            ),
+            click.option(
+                "--checkpoint-timeout",
+                type=Seconds(),
+                default=_TIMES.checkpoint,
+                show_default=True,
+                metavar="SECONDS",
+                help="How long the last checkpoint may take.",
+            ),
+            click.option(
+                "--margin",
+                type=Seconds(),
+                default=_TIMES.margin,
+                show_default=True,
+                metavar="SECONDS",
+                help="How long the process itself needs to exit.",
+            ),
+            click.option(
+                "--grace",
+                type=WholeSeconds(1),
+                metavar="SECONDS",
+                help="Time from the signal to the kill; default, and least: the sum of the times above.",
+            ),
+            click.option(
+                "--startup",
+                type=WholeSeconds(1),
+                default=300,
+                show_default=True,
+                metavar="SECONDS",
+                help="How long it may take to restore the last checkpoint and start.",
+            ),
+        ],
+    )
 
 
 def _with(command: Command, options: list[Any]) -> Command:
@@ -89,8 +142,14 @@ def deploy() -> None:
 @click.option("--memory", default="512Mi", show_default=True, help="The memory request and limit.")
 @click.option("--volume", default="1Gi", show_default=True, help="The size of the volume for checkpoints.")
 @click.option("--storage-class", help="The storage class of the volume; default: the cluster's default.")
-@click.option("--pre-stop", type=WholeSeconds(0), default=2, show_default=True, metavar="SECONDS",
-              help="Time between the pod's removal from its Service and the signal.")  # fmt: skip
+@click.option(
+    "--pre-stop",
+    type=WholeSeconds(0),
+    default=2,
+    show_default=True,
+    metavar="SECONDS",
+    help="Time between the pod's removal from its Service and the signal.",
+)
 @click.option("--job", is_flag=True, help="Write a Job, for a graph whose sources end. SIGTERM then suspends it.")
 @click.option("--pod-monitor", is_flag=True, help="Also write a PodMonitor for the Prometheus operator.")
 @cluster_options
@@ -135,12 +194,23 @@ def kubernetes(target: str, folder: Path, image: str, pre_stop: int, **asked: An
 )
 @click.option("--working-directory", help="The folder with the module or file of the graph.")
 @click.option("--host", default="127.0.0.1", show_default=True, help="The address to serve on.")
-@click.option("--watchdog", type=WholeSeconds(0), default=60, show_default=True, metavar="SECONDS",
-              help="Restart if the event loop does not answer for this long; 0: never.")  # fmt: skip
-@click.option("--workers", type=click.IntRange(1), metavar="N",
-              help="Run the graph on N worker processes. This implies --sqlite.")  # fmt: skip
-@click.option("--shards", type=click.IntRange(1), metavar="N",
-              help="With --workers: among how many shards to divide the graph; default: 16, or as before.")  # fmt: skip
+@click.option(
+    "--watchdog",
+    type=WholeSeconds(0),
+    default=60,
+    show_default=True,
+    metavar="SECONDS",
+    help="Restart if the event loop does not answer for this long; 0: never.",
+)
+@click.option(
+    "--workers", type=click.IntRange(1), metavar="N", help="Run the graph on N worker processes. This implies --sqlite."
+)
+@click.option(
+    "--shards",
+    type=click.IntRange(1),
+    metavar="N",
+    help="With --workers: among how many shards to divide the graph; default: 16, or as before.",
+)
 @click.option("--sqlite", is_flag=True, help="Keep the state in a SQLite file instead of a folder, as workers do.")
 @click.option("--systemd-version", type=int, help="The version on the target machine; default: this machine's, or 253.")
 def systemd(target: str, folder: Path, executable: Path | None, systemd_version: int | None, **asked: Any) -> None:

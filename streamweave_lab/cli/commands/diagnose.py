@@ -19,26 +19,35 @@ from streamweave_lab.ops.service_store import refuse_if_left
 from streamweave_lab.runbooks import diagnosis
 
 
-@click.command(help=f"""Name the cause of a trouble, its evidence and the next runbook.
+@click.command(
+    help=f"""Name the cause of a trouble, its evidence and the next runbook.
 
 Give the address of the run, its store, or both. The store also tells of a run that is down. It is {PLACES}. This
 changes nothing.
 
 Exit codes: 0 the run is healthy or was ended on purpose; 70 something is wrong, or has made results wrong; 75 the cause
 is unknown.
-""")  # fmt: skip
+"""
+)
 @process_options
 @click.option("--store", metavar="STORE", help="The run's --checkpoint.")
 @click.option("--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store.")
 @click.option(
-    "--log", type=click.File(encoding="utf-8", errors="replace"), metavar="FILE",
+    "--log",
+    type=click.File(encoding="utf-8", errors="replace"),
+    metavar="FILE",
     help="The log of the service, or - to read it from a pipe, as from journalctl or kubectl logs.",
-)  # fmt: skip
+)
 @json_option
 def diagnose(
-    url: str | None, token_file: Path | None, ca: Path | None, store: str | None, name: str | None, log: TextIO | None,
+    url: str | None,
+    token_file: Path | None,
+    ca: Path | None,
+    store: str | None,
+    name: str | None,
+    log: TextIO | None,
     as_json: bool,
-) -> None:  # fmt: skip
+) -> None:
     """Diagnose a run."""  # `--help` shows the text above
     if not (url or store or log):
         raise click.UsageError("say which run: --url http://127.0.0.1:8080, --store STORE, or both")

@@ -64,7 +64,7 @@ if TYPE_CHECKING:
 @json_option
 def status(
     url: str | None, token_file: Path | None, ca: Path | None, watch: bool, interval: float, as_json: bool
-) -> None:  # fmt: skip
+) -> None:
     """Show whether a run is ready, its progress, and what each node has done.
 
     With --watch and --json, each line is one document. Outside a terminal, --watch prints only changes.
@@ -185,9 +185,13 @@ def _row(node: NodeStatus, state: str) -> list[str]:
     seconds = node.busy_seconds + node.idle_seconds + node.blocked_seconds
     busy, blocked = [f"{part / seconds if seconds else 0:.0%}" for part in (node.run_seconds, node.blocked_seconds)]
     return [
-        node.name, node.kind, state, *(f"{count:,}" if count else "" for count in counts),
-        slots_text(node) or busy, blocked,
-    ]  # fmt: skip
+        node.name,
+        node.kind,
+        state,
+        *(f"{count:,}" if count else "" for count in counts),
+        slots_text(node) or busy,
+        blocked,
+    ]
 
 
 # --- Commands that change a run ---
@@ -210,9 +214,7 @@ _timeout = click.option(
 @why_option
 @_timeout
 @json_option
-def drain(
-    url: str | None, token_file: Path | None, ca: Path | None, why: str, timeout: float, as_json: bool
-) -> None:  # fmt: skip
+def drain(url: str | None, token_file: Path | None, ca: Path | None, why: str, timeout: float, as_json: bool) -> None:
     """Finish all items in a run, close its windows and flush its sinks, then end it. It reads nothing new meanwhile.
 
     Exit codes: 0 everything was finished, 3 the drain dropped items: its time was up, or a pipe had more.
@@ -228,9 +230,7 @@ def drain(
 @why_option
 @_timeout
 @json_option
-def suspend(
-    url: str | None, token_file: Path | None, ca: Path | None, why: str, timeout: float, as_json: bool
-) -> None:  # fmt: skip
+def suspend(url: str | None, token_file: Path | None, ca: Path | None, why: str, timeout: float, as_json: bool) -> None:
     """Save a run's state in a checkpoint, with open windows, and end it. `run --checkpoint` continues from there.
 
     Exit codes: 0 the checkpoint is saved, 3 it is saved but the rest of a pipe is lost, 70 it is not saved.
@@ -273,7 +273,7 @@ def resume(url: str | None, token_file: Path | None, ca: Path | None, why: str) 
 @json_option
 def reload(
     url: str | None, token_file: Path | None, ca: Path | None, why: str, verify: float | None, as_json: bool
-) -> None:  # fmt: skip
+) -> None:
     """Reload the configuration of a run. It applies all changes or, if one is not possible, none.
 
     `config diff --url` shows what would change. Exit codes: 0 applied, 78 refused.

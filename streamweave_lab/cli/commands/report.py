@@ -16,17 +16,22 @@ from streamweave_lab.ops.service_store import refuse_if_left
 from streamweave_lab.recording.reading import Record, index_of_run, read_record
 
 
-@click.command(help=f"""Say how the runs in a store ended, and write their report as one HTML file.
+@click.command(
+    help=f"""Say how the runs in a store ended, and write their report as one HTML file.
 
 STORE is {PLACES}. This only reads the record there, so it works after a crash, and also while a run is alive.
-""")  # fmt: skip
+"""
+)
 @click.argument("path", metavar="STORE")
 @click.option("--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store.")
 @click.option("--run", "number", type=int, metavar="N", help="The run's number; default: -1, the newest.")
 @click.option(
-    "--to", "file", type=click.Path(dir_okay=False, path_type=Path), metavar="FILE",
+    "--to",
+    "file",
+    type=click.Path(dir_okay=False, path_type=Path),
+    metavar="FILE",
     help="Where to write the report; default: GRAPH-report.html.",
-)  # fmt: skip
+)
 @click.option("--list", "only_list", is_flag=True, help="Only say how the runs ended, and write no file.")
 @json_option
 def report(path: str, name: str | None, number: int | None, file: Path | None, only_list: bool, as_json: bool) -> None:

@@ -218,9 +218,9 @@ def config_class_of(target: Target, named: str | None, file: Path | None) -> typ
     """
     found = target.config_class(named, file=file)
     if found is None and file is not None:
-        raise ConfigError(str(file), (
-            f"nothing in {target.spec} says which Config class it is for; say --config-class NAME",
-        ))  # fmt: skip
+        raise ConfigError(
+            str(file), (f"nothing in {target.spec} says which Config class it is for; say --config-class NAME",)
+        )
     return found
 
 
@@ -256,14 +256,17 @@ EPILOG = """Exit codes: 0 finished, drained or suspended; 3 the end dropped item
 try again (with --to-end also: ended before its sources); 78 bad configuration."""
 
 
-@click.command(epilog=EPILOG, help=f"""Run a graph until its sources end or a signal ends it.
+@click.command(
+    epilog=EPILOG,
+    help=f"""Run a graph until its sources end or a signal ends it.
 
 {SPEC} Of a notebook, only the statements that make the graph are run.
 
 Everything is checked first. Ctrl-C or SIGTERM drains the run: it finishes the items it has and closes windows. With
 --on-term suspend, SIGTERM saves them in a checkpoint instead, and the next run with the same --checkpoint continues
 from there. A second signal stops the run at once. SIGHUP reloads the configuration.
-""")  # fmt: skip
+""",
+)
 @graph_argument
 @config_options
 @run_options

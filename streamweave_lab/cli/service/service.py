@@ -113,9 +113,14 @@ class Headless:
         with _printing_events(self.graph.name, say, tells_start=bool(self.resume)):
             with acting("cli"), starting():
                 run = self.graph.start(
-                    self.config, store=self.store, checkpoint_every=self.checkpoint_every, resume=self._resume(say),
-                    allow_changed=self.allow_changed, at_end=self.at_end, record=self.record,
-                )  # fmt: skip
+                    self.config,
+                    store=self.store,
+                    checkpoint_every=self.checkpoint_every,
+                    resume=self._resume(say),
+                    allow_changed=self.allow_changed,
+                    at_end=self.at_end,
+                    record=self.record,
+                )
             # This order matters at the end: systemd is notified before the probes stop answering, and signals are
             # handled until last, so that a second Ctrl-C after a quick drain does not cut off the clients.
             with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):
@@ -133,10 +138,17 @@ class Headless:
         with _printing_events(self.graph.name, say, tells_start=True):
             with acting("cli"):
                 run = start_on_workers(
-                    self.graph, self.config, workers=self.workers, cluster=self.cluster, shards=self.shards,
-                    store=self.store, checkpoint_every=self.checkpoint_every, resume=self._resume(say),
-                    allow_changed=self.allow_changed, record=self.record,
-                )  # fmt: skip
+                    self.graph,
+                    self.config,
+                    workers=self.workers,
+                    cluster=self.cluster,
+                    shards=self.shards,
+                    store=self.store,
+                    checkpoint_every=self.checkpoint_every,
+                    resume=self._resume(say),
+                    allow_changed=self.allow_changed,
+                    record=self.record,
+                )
             with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):
                 async with self._extras(run), self._served(run):
                     with notifying(run):

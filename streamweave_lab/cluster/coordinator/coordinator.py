@@ -481,9 +481,14 @@ class Coordinator:
             reasons = [(f"starting: {next(filter(None, problems), 'waiting for the workers')}", "starting")]
         plan, workers = self.plan, self.roster.placed()
         sums = combine(
-            plan.graph, self.roster.statuses(), places=plan.places, advice=self._advice, workers=workers,
-            has_store=self._beginning.is_kept, edited=edited_nodes(self.lifecycle),
-        )  # fmt: skip
+            plan.graph,
+            self.roster.statuses(),
+            places=plan.places,
+            advice=self._advice,
+            workers=workers,
+            has_store=self._beginning.is_kept,
+            edited=edited_nodes(self.lifecycle),
+        )
         keys = {number: shard.answer.keys for number, shard in self.roster.shards.items()}
         status = sums.model_copy(
             update={

@@ -118,9 +118,12 @@ class Receive(Source[Any]):
         """Return how far each sender's blocks have been read, and what it has promised."""
         positions = {number: sender.position for number, sender in self._senders.items()}
         return {
-            "run": self._run, "senders": positions, "frontier": self._frontier, "idle": self._is_idle,
+            "run": self._run,
+            "senders": positions,
+            "frontier": self._frontier,
+            "idle": self._is_idle,
             "stopped": self._is_stopped,
-        }  # fmt: skip
+        }
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue reading after what was read. In a later run of the graph, senders that had ended send again."""

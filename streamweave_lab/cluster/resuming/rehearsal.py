@@ -29,9 +29,15 @@ def existing(store: Store | None, graph: str, resume: Wish) -> WholeState:
 
 
 def rehearse_move(
-    graph: Graph, store: Store | None, resume: Wish, shards: int | None, items: int, config: Config | None, *,
+    graph: Graph,
+    store: Store | None,
+    resume: Wish,
+    shards: int | None,
+    items: int,
+    config: Config | None,
+    *,
     allow_changed: bool,
-) -> Rehearsal:  # fmt: skip
+) -> Rehearsal:
     """See `rehearse`. Raises: StateError if there is no such state; what `Graph.plan` raises."""
     state = existing(store, graph.name, resume)
     number = state.head.shards if shards is None else shards

@@ -109,12 +109,21 @@ class HostedShard:
         drain = run and run.execution.draining and run.execution.draining.report
         settings = self.settings
         return ShardAnswer(
-            self._epoch, status, problem, settings.version,
-            settings.acknowledged, settings.refusal, drain.phases if drain else {},
-            run.execution.last_checkpoint if run else None, bool(scheduler and scheduler.is_prepared), reaches_of(run),
+            self._epoch,
+            status,
+            problem,
+            settings.version,
+            settings.acknowledged,
+            settings.refusal,
+            drain.phases if drain else {},
+            run.execution.last_checkpoint if run else None,
+            bool(scheduler and scheduler.is_prepared),
+            reaches_of(run),
             store_problem=self._store_problem or self._host.reader.problem,
-            is_resting=self._host.pacer.resting.has(self.number), keys=summaries_of(run), misfit=self._misfit,
-        )  # fmt: skip
+            is_resting=self._host.pacer.resting.has(self.number),
+            keys=summaries_of(run),
+            misfit=self._misfit,
+        )
 
     async def live(self) -> None:
         """Run the shard from its last commit, again and again if outages end it."""

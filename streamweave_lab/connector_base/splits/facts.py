@@ -97,9 +97,13 @@ def _by_state(
         due.intersection(split for split, count in taken.items() if count) | set(filter(attrgetter("sent"), due))
     ) - ahead
     return {
-        "reading": begun | flowing, "ahead": ahead, "unopened": due - begun - ahead, "quiet": quiet,
-        "idle": rest - quiet, "ended": ended,
-    }  # fmt: skip
+        "reading": begun | flowing,
+        "ahead": ahead,
+        "unopened": due - begun - ahead,
+        "quiet": quiet,
+        "idle": rest - quiet,
+        "ended": ended,
+    }
 
 
 def _first_due(splits: Splits, due: set[Split]) -> set[Split]:

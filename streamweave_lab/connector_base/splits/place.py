@@ -40,9 +40,11 @@ class Place:
             self.skip = 0
         skipped = min(self.skip, len(items))
         split.put(
-            items[skipped:] if skipped else items, (self.position, skipped, chunk.position_after),
-            has_refused=may_refuse and Refused in set(map(type, items)), written_at=chunk.written_at,
-        )  # fmt: skip
+            items[skipped:] if skipped else items,
+            (self.position, skipped, chunk.position_after),
+            has_refused=may_refuse and Refused in set(map(type, items)),
+            written_at=chunk.written_at,
+        )
         self.taken += len(items)
         if chunk.position is not None:
             self.position, self.skip = chunk.position, self.skip - skipped

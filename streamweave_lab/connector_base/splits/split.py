@@ -106,9 +106,13 @@ class Split:
         return None if self.backlog is None or self.caught_up_at is None else max(0.0, now - self.caught_up_at)
 
     def put(
-        self, items: Sequence[Any], start: Any, *, has_refused: bool = False,
+        self,
+        items: Sequence[Any],
+        start: Any,
+        *,
+        has_refused: bool = False,
         written_at: tuple[float, float] | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Add the next items, as a list or a Columns. `start` is the reader's position before them.
 
         If splits are merged by time, columns whose event times only rows can tell become rows at once.

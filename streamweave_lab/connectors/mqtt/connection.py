@@ -119,9 +119,13 @@ class Connection:
     def _new_client(self, keep_for: int) -> Client:
         version = MQTTProtocolVersion.MQTTv5 if self.is_version_5 else MQTTProtocolVersion.MQTTv311
         client = _Client(
-            CallbackAPIVersion.VERSION2, self.client_id, None if self.is_version_5 else not keep_for,
-            protocol=version, reconnect_on_failure=False, manual_ack=True,
-        )  # fmt: skip
+            CallbackAPIVersion.VERSION2,
+            self.client_id,
+            None if self.is_version_5 else not keep_for,
+            protocol=version,
+            reconnect_on_failure=False,
+            manual_ack=True,
+        )
         client.buffers, client.max_inflight_messages = self._buffers, 0
         client.on_connect = lambda _, __, *answer: self._answer.extend(answer)
         client.on_message = lambda _, __, message: self.early.append(message)

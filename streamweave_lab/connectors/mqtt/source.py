@@ -70,9 +70,20 @@ class MQTT(MessageSource[T, MQTTServer]):
         with needing("MQTT", "mqtt"):
             import paho.mqtt.client  # noqa: F401 - only to say early that it is missing
         super().__init__(
-            name, server, config=config, format=format, types=types, envelope=envelope, max_bytes=max_bytes,
-            on_gap=on_gap, time=time, zone=zone, lag=lag, idle_after=idle_after, ahead=ahead,
-        )  # fmt: skip
+            name,
+            server,
+            config=config,
+            format=format,
+            types=types,
+            envelope=envelope,
+            max_bytes=max_bytes,
+            on_gap=on_gap,
+            time=time,
+            zone=zone,
+            lag=lag,
+            idle_after=idle_after,
+            ahead=ahead,
+        )
         given = [topics] if isinstance(topics, str | bytes) or not isinstance(topics, Iterable) else topics
         try:
             self.topics = tuple(dict.fromkeys(check_topic(topic, is_filter=True) for topic in given))

@@ -113,9 +113,14 @@ class StreamReader(SplitReader):
         if has_ended and (gap := stream.position.missing_at_end()):
             yield _empty_chunk(_Stream(stream.name, start), gap)
         yield Chunk(
-            stream.name, items, stream.position.saved(), has_ended, backlog, written_at=_written_at(ids),
+            stream.name,
+            items,
+            stream.position.saved(),
+            has_ended,
+            backlog,
+            written_at=_written_at(ids),
             position_after=lambda sent: _after(start, ids, contents, sent).saved(),
-        )  # fmt: skip
+        )
 
     def _backlog(self, stream: _Stream, facts: Facts) -> int:
         if stream.position.passed is None and stream.position.id < facts.last:

@@ -76,9 +76,20 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
             import redis  # noqa: F401 - only to say at once that it is missing
         is_for_texts = field is None and (types == "text" or isinstance(types, Mapping))
         super().__init__(
-            name, server, config=config, format=format, types=None if is_for_texts else types, envelope=envelope,
-            max_bytes=max_bytes, on_gap=on_gap, time=time, zone=zone, lag=lag, idle_after=idle_after, ahead=ahead,
-        )  # fmt: skip
+            name,
+            server,
+            config=config,
+            format=format,
+            types=None if is_for_texts else types,
+            envelope=envelope,
+            max_bytes=max_bytes,
+            on_gap=on_gap,
+            time=time,
+            zone=zone,
+            lag=lag,
+            idle_after=idle_after,
+            ahead=ahead,
+        )
         check_field(self, field, format)
         names = list(streams) if isinstance(streams, Iterable) and not isinstance(streams, str) else [streams]
         if not names or not all(isinstance(each, str) and each for each in names):

@@ -45,7 +45,7 @@ class Channel:
         "target",
         "waiting",
         "watermark",
-    )  # fmt: skip
+    )
 
     def __init__(self, source: str, target: str, capacity: int, sender: int, receiver: int, port: str) -> None:
         self.source, self.target, self.port = source, target, port

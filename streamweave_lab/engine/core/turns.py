@@ -36,7 +36,7 @@ from streamweave_lab.engine.core.interfaces import (
     NodeSnapshot,
     Reported,
     RunFailed,
-)  # fmt: skip
+)
 from streamweave_lab.engine.core.opening import create_channel, create_runner
 from streamweave_lab.engine.core.recent_counters import Recent
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner

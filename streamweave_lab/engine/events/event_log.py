@@ -184,11 +184,22 @@ class Events:
             message = f"{self.replaced_by}; {message}"
         message = self._hide(message) if self._secrets.any else message
         happened = EventStatus(
-            at=self._clock.wall(), event=event, level=level, message=message, cause=cause, node=node, port=port,
-            item=shown, error=quotes and self._hide(quotes), suppressed=suppressed or None, traceback=told,
-            by=None if asked is NOBODY else asked.who, why=asked.why or None, request_id=asked.request_id,
+            at=self._clock.wall(),
+            event=event,
+            level=level,
+            message=message,
+            cause=cause,
+            node=node,
+            port=port,
+            item=shown,
+            error=quotes and self._hide(quotes),
+            suppressed=suppressed or None,
+            traceback=told,
+            by=None if asked is NOBODY else asked.who,
+            why=asked.why or None,
+            request_id=asked.request_id,
             dropped=dropped or None,
-        )  # fmt: skip
+        )
         self.adopt(happened)
         return happened
 
@@ -233,9 +244,16 @@ class Events:
         error = self._hide(redact_error(self._redact, failure.error))[:200]
         event, port = ("node.item_skipped", None) if refused.dropped else ("node.item_refused", "error")
         self.add(
-            event, f"{failure.node}: {error}", level="warning", node=failure.node, port=port, item=failure.item,
-            error=failure.error, quotes=error, suppressed=suppressed,
-        )  # fmt: skip
+            event,
+            f"{failure.node}: {error}",
+            level="warning",
+            node=failure.node,
+            port=port,
+            item=failure.item,
+            error=failure.error,
+            quotes=error,
+            suppressed=suppressed,
+        )
 
     def _hide(self, text: str) -> str:
         return self._secrets.hide(text)

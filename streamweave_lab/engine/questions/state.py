@@ -17,7 +17,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.redaction import is_secret_name, redact_error
 from streamweave_lab.operators.contents.facts import Due, Held, Shown
 from streamweave_lab.operators.contents.key_texts import LONGEST_KEY, key_text
-from streamweave_lab.operators.contents.state_views import NamedShelf, Shelved, shelves_of
+from streamweave_lab.operators.contents.state_views import NamedView, WithStateViews, state_views_of
 from streamweave_lab.operators.contents.survey import Census, Found, keys_meant, look_up, search
 from streamweave_lab.operators.values.tabular import Tabular
 from streamweave_lab.showing import how_many, instant, show_briefly
@@ -188,12 +188,12 @@ class _Look:
         runner = run.core.by_name[name]
         self._node, self._secrets, self._shown = runner.node, run.secrets, Shown(name, run.graph.redact)
         self._attributes = own_attributes(runner.node, run.graph[name])
-        self._keyed = runner.node if isinstance(runner.node, Shelved) else None
+        self._keyed = runner.node if isinstance(runner.node, WithStateViews) else None
         own = {
             key: each for key, each in self._attributes.items() if isinstance(each, dict) and not is_secret_name(key)
         }
         self._has_keys = self._keyed is not None or bool(own)
-        self._shelves = [NamedShelf(own)] if self._keyed is None else [*shelves_of(self._keyed)]
+        self._state_views = [NamedView(own)] if self._keyed is None else [*state_views_of(self._keyed)]
         waiting = self._keyed._waits_without_key() if self._keyed and run.started_at is not None else 0
         frontier = runner.frontier if isfinite(runner.frontier) else None
         self._blank = NodeContents(name, "", waiting=waiting, frontier=frontier)
@@ -202,7 +202,7 @@ class _Look:
         attributes = tuple((name, self._attribute_text(name, value)) for name, value in self._attributes.items())
         if not self._has_keys:
             return replace(self._blank, attributes=attributes, summary="" if attributes else self._without_state())
-        census, keys = Census(self._shelves), []
+        census, keys = Census(self._state_views), []
         yield from _for_a_while(census.take())
         until = SYSTEM_CLOCK.now() + MEASURE_SECONDS / 2  # a slow step in the graph runs between all pieces
         for key, size in census.largest(LARGEST):
@@ -211,9 +211,14 @@ class _Look:
             if SYSTEM_CLOCK.now() > until:
                 break
         return replace(
-            self._blank, keys=_in_order(keys), key_count=census.keys, is_count_exact=census.has_counted_all,
-            bytes=census.bytes, measured=census.share, attributes=attributes,
-        )  # fmt: skip
+            self._blank,
+            keys=_in_order(keys),
+            key_count=census.keys,
+            is_count_exact=census.has_counted_all,
+            bytes=census.bytes,
+            measured=census.share,
+            attributes=attributes,
+        )
 
     def of_key(self, text: str) -> Generator[None, None, NodeContents]:
         name, meant = self._blank.node, keys_meant(text)
@@ -230,7 +235,7 @@ class _Look:
             keys += filter(None, [(yield from self._contents(key))])
         if not keys:
             objects: list[Any] = []
-            is_complete = bool((yield from _for_a_while(search(text, self._shelves, objects))))
+            is_complete = bool((yield from _for_a_while(search(text, self._state_views, objects))))
             for key in filter(self._shown.reveals, objects):
                 keys += filter(None, [(yield from self._contents(key))])
         return replace(self._blank, keys=tuple(keys), measured=float(is_complete))
@@ -243,7 +248,9 @@ class _Look:
 
     def _contents(self, key: Any) -> Generator[None, None, KeyContents | None]:
         """Return what may be shown of a key; None if the node has nothing for it."""
-        found: Found = yield from look_up(key, self._shelves, self._keyed._timers_of if self._keyed else lambda _: ())
+        found: Found = yield from look_up(
+            key, self._state_views, self._keyed._timers_of if self._keyed else lambda _: ()
+        )
         if not found.values and not found.timers:
             return None
         values = []

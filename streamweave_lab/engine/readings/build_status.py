@@ -49,7 +49,7 @@ from streamweave_lab.status.document import (
     NodeStatus,
     ReasonCause,
     Status,
-)  # fmt: skip
+)
 from streamweave_lab.status.document import NodeState as Doing
 from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.losses import (
@@ -142,13 +142,23 @@ def _drain_status(drain: Draining | None, now: float) -> DrainStatus | None:
     timeout = drain.timeout if drain.timeout < inf else None
     if (report := drain.report) is None:
         return document(
-            DrainStatus, phase=drain.phase(), complete=False, seconds=now - drain.began, dropped={}, held_by=(),
+            DrainStatus,
+            phase=drain.phase(),
+            complete=False,
+            seconds=now - drain.began,
+            dropped={},
+            held_by=(),
             timeout=timeout,
-        )  # fmt: skip
+        )
     return document(
-        DrainStatus, phase="over", complete=report.complete, seconds=report.seconds, dropped=report.dropped,
-        held_by=report.held_by, timeout=timeout,
-    )  # fmt: skip
+        DrainStatus,
+        phase="over",
+        complete=report.complete,
+        seconds=report.seconds,
+        dropped=report.dropped,
+        held_by=report.held_by,
+        timeout=timeout,
+    )
 
 
 class Reason(NamedTuple):

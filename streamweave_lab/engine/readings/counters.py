@@ -19,7 +19,7 @@ from streamweave_lab.status.document import (
     SplitsStatus,
     Standstill,
     WorkAhead,
-)  # fmt: skip
+)
 from streamweave_lab.status.document import NodeState as Doing
 from streamweave_lab.status.losses import (
     Loss,

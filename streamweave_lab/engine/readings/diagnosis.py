@@ -77,19 +77,25 @@ def diagnose(
     per_second = 1 / recent.seconds if recent.seconds >= _SHORTEST_LOOK and state != "paused" else 0.0
     nodes = [
         NodeUse(
-            each.node.name, each.slot_count or None, 0.0 if each.ended else min(1.0, worked * per_second),
-            0.0 if each.ended else min(1.0, occupied * per_second), bool(per_second) and _is_late_source(each),
+            each.node.name,
+            each.slot_count or None,
+            0.0 if each.ended else min(1.0, worked * per_second),
+            0.0 if each.ended else min(1.0, occupied * per_second),
+            bool(per_second) and _is_late_source(each),
         )
         for each, worked, occupied in zip(core.states, recent.worked, recent.occupied, strict=True)
-    ]  # fmt: skip
+    ]
     edges = [
         EdgeUse(
-            each.name, nodes[each.sender].name, nodes[each.receiver].name,
+            each.name,
+            nodes[each.sender].name,
+            nodes[each.receiver].name,
             min(1.0, waited * per_second) if per_second else float(each.blocked_since is not None),
-            each.queued, each.capacity,
+            each.queued,
+            each.capacity,
         )
         for each, waited in zip(core.channels, recent.waited, strict=True)
-    ]  # fmt: skip
+    ]
     if waiting := waiting_for_a_source(core):
         edges = [
             edge._replace(waited=0.0) if each in waiting else edge

@@ -40,11 +40,15 @@ class NumberReader:
         # Views follow their dicts, so none of this has to be looked up for each frame.
         self._nodes = [
             (
-                state, state.items_in.values(), state.items_out.values(), state.seconds,
-                isinstance(state, SourceRunner), isinstance(state, AsyncRunner) or state.works_apart,
+                state,
+                state.items_in.values(),
+                state.items_out.values(),
+                state.seconds,
+                isinstance(state, SourceRunner),
+                isinstance(state, AsyncRunner) or state.works_apart,
             )
             for state in (run.core.by_name[name] for name in run.core.graph.nodes)
-        ]  # fmt: skip
+        ]
 
     def read(self) -> Numbers:
         """Return the present numbers. From any thread."""

@@ -148,9 +148,11 @@ class Changes:
         asks = actor()
         if config is not None:
             facts = {
-                "schema_version": type(config).schema_version, "fingerprint": config.fingerprint(),
-                "values": config.public(), "sources": config.provenance(),
-            } | facts  # fmt: skip
+                "schema_version": type(config).schema_version,
+                "fingerprint": config.fingerprint(),
+                "values": config.public(),
+                "sources": config.provenance(),
+            } | facts
         known = {"version": None, "who": asks.who, "why": asks.why, "request_id": asks.request_id} | facts
         # mypy gives all values of `known` one type, and so cannot match them with the fields.
         return Version(id=self.history.next_id(), outcome=outcome, at=self._clock.wall(), **known)  # type: ignore[arg-type]
@@ -243,9 +245,13 @@ class Changes:
         planned = planned if wanted.is_way_back else self.with_reach(planned)
         proposal = Proposal(new, run.reloads.version + 1, verify, wanted.is_way_back)
         version = self.described(
-            "proposed", new, version=proposal.version, changes=planned.changes,
-            restores=wanted.restores, notes=(*wanted.notes, *planned.notes),
-        )  # fmt: skip
+            "proposed",
+            new,
+            version=proposal.version,
+            changes=planned.changes,
+            restores=wanted.restores,
+            notes=(*wanted.notes, *planned.notes),
+        )
         await self._keep(version, new)
         run.secrets.learn(new)  # before the first node has the new secrets
         result = await self._target.apply(proposal)
@@ -331,9 +337,14 @@ class Changes:
             return replace(report, refused=(*verdict.worse, *problems), version=run.reloads.version)
         await self._keep(replace(bad, outcome="rolled_back", notes=(*bad.notes, *reasons)))
         return replace(
-            back, applied=False, rolled_back=True, changes=report.changes, refused=reasons,
-            notes=(*report.notes, *secrets), verified=verdict.seconds,
-        )  # fmt: skip
+            back,
+            applied=False,
+            rolled_back=True,
+            changes=report.changes,
+            refused=reasons,
+            notes=(*report.notes, *secrets),
+            verified=verdict.seconds,
+        )
 
     def _not_now(self, wanted: ConfigRequest | None = None) -> Iterable[str]:
         if wanted is not None and self._waits_for_resume(wanted):
@@ -341,9 +352,13 @@ class Changes:
         return why_not_now(self._run.config, self._run.lifecycle.state)
 
     async def _refused(
-        self, reasons: tuple[str, ...], changes: tuple[Change, ...] = (), proposed: Version | None = None, *,
+        self,
+        reasons: tuple[str, ...],
+        changes: tuple[Change, ...] = (),
+        proposed: Version | None = None,
+        *,
         wrong: bool = True,
-    ) -> Reloaded:  # fmt: skip
+    ) -> Reloaded:
         """Report and record a refusal. It counts as a rejected reload only if the configuration is `wrong`."""
         run = self._run
         if wrong:

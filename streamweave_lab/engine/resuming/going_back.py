@@ -48,9 +48,14 @@ class WayBack:
 
 
 def way_back(
-    store: Store, graph: Graph, name: str, savepoint: Checkpoint, *, allow_changed: bool,
+    store: Store,
+    graph: Graph,
+    name: str,
+    savepoint: Checkpoint,
+    *,
+    allow_changed: bool,
     had: Collection[str] | None = None,
-) -> WayBack:  # fmt: skip
+) -> WayBack:
     """Return what it means to resume from a savepoint. This changes nothing.
 
     If shards are involved, `had` names the nodes of the savepoint. Raises: StateError.

@@ -134,9 +134,12 @@ def shadow_of(graph: Graph, kept: Mapping[str, NodeSnapshot], items: int, config
             name: tuple(graph.shown(f"{name}.{port}", item) for port, item in vars(node).get("shown", ()))
             for name, node in ends.items()
         },
-        refused=dict(refused), late={s.node.name: s.late_items for s in core.states if s.late_items},
-        not_run=not_run, failed=next(failures, None), replaced=tuple(sinks),
-    )  # fmt: skip
+        refused=dict(refused),
+        late={s.node.name: s.late_items for s in core.states if s.late_items},
+        not_run=not_run,
+        failed=next(failures, None),
+        replaced=tuple(sinks),
+    )
 
 
 def _run(core: Core, host: VirtualHost, clock: VirtualClock, same: set[str], facts: list[Fact]) -> None:
@@ -233,9 +236,15 @@ class Rehearsal:
 
 
 def rehearse(
-    graph: Graph, checkpoint: Checkpoint | str | None = None, *, items: int = 0, config: Config | None = None,
-    allow_changed: bool = False, store: Store | None = None, shards: int | None = None,
-) -> Rehearsal:  # fmt: skip
+    graph: Graph,
+    checkpoint: Checkpoint | str | None = None,
+    *,
+    items: int = 0,
+    config: Config | None = None,
+    allow_changed: bool = False,
+    store: Store | None = None,
+    shards: int | None = None,
+) -> Rehearsal:
     """Restore the state of every node into a copy, take a snapshot of the copy, and compare.
 
     Nodes that touch the outside are not opened: their state is decoded, and migrated if needed. A source that knows how

@@ -103,10 +103,12 @@ class CheckpointOptions:
         except StateError as error:
             raise StateError(as_savepoint(str(error), name, found)) from error.__cause__
         return replace(
-            resume, told=as_savepoint(resume.told.replace(f" of epoch {found.epoch}", "", 1), name, found),
-            is_final=False, differs=as_savepoint(config_differs(found, config), name, found),
+            resume,
+            told=as_savepoint(resume.told.replace(f" of epoch {found.epoch}", "", 1), name, found),
+            is_final=False,
+            differs=as_savepoint(config_differs(found, config), name, found),
             way_back=way_back(store, graph, name, found, allow_changed=self.allow_changed),
-        )  # fmt: skip
+        )
 
     def _has_later(self, graph: Graph, found: Checkpoint) -> bool:
         if self.store is None or not any(needs_commits(node, has_store=True) for node in graph):

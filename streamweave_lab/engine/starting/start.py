@@ -86,10 +86,16 @@ def _replacing(asked: Asked) -> Replacing:
 
 
 def open_shard(
-    graph: Graph, config: Config | None, writer: CheckpointWriter, resumed: Callable[[], Resume | None], *,
-    gate: asyncio.Event | None, observer: Callable[[EventStatus], None] | None = None, host: Host | None = None,
+    graph: Graph,
+    config: Config | None,
+    writer: CheckpointWriter,
+    resumed: Callable[[], Resume | None],
+    *,
+    gate: asyncio.Event | None,
+    observer: Callable[[EventStatus], None] | None = None,
+    host: Host | None = None,
     batch_size: int | None = None,
-) -> LocalRun:  # fmt: skip
+) -> LocalRun:
     """Start a run on this loop that `sw.runs()` does not list and that replaces no other: a shard.
 
     Until its `gate` opens, it changes nothing outside. If it cannot begin, it is returned as a failed run.
@@ -139,9 +145,11 @@ class Asked:
             run.on_end(run.checkpointer.leave)
         if execution.recording is not None and isinstance(writer := run.checkpoints, StoreWriter):
             execution.recording.keep_in(
-                writer.store, record_bytes(self.keeping.record), lambda: writer.has_place and not writer.lost,
+                writer.store,
+                record_bytes(self.keeping.record),
+                lambda: writer.has_place and not writer.lost,
                 lambda: writer.last_bytes,
-            )  # fmt: skip
+            )
         return run
 
     def resumed(self, run: LocalRun) -> Resume | None:

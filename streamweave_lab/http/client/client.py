@@ -85,9 +85,17 @@ class HttpClient:
 
     async def post(self, path: str, body: dict[str, Any], key: str, wait: float) -> Any:
         """Ask for an operation. It is carried out once, however often it is sent with this `key`. Raises: as `get`."""
-        return await self._request("POST", path, wait, ANSWER_SECONDS, content=to_json(body), headers={
-            "Content-Type": "application/json", "Idempotency-Key": key,
-        })  # fmt: skip
+        return await self._request(
+            "POST",
+            path,
+            wait,
+            ANSWER_SECONDS,
+            content=to_json(body),
+            headers={
+                "Content-Type": "application/json",
+                "Idempotency-Key": key,
+            },
+        )
 
     async def close(self) -> None:
         """Close the connections."""

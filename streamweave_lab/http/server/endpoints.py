@@ -112,10 +112,16 @@ async def startup(api: Api, request: Request) -> Response:
     found = _as_public(health.startup(status), status, api, request)
     resumed = status.checkpoint.resumed_from if status.checkpoint is not None else None
     restored = "nothing to restore" if resumed is None else f"from checkpoint {resumed}"
-    return _probe("started", found, status, request, [
-        ("restored", found.ok, restored if found.ok else "not yet"),
-        ("started", found.ok, f"the run is {status.state}"),
-    ])  # fmt: skip
+    return _probe(
+        "started",
+        found,
+        status,
+        request,
+        [
+            ("restored", found.ok, restored if found.ok else "not yet"),
+            ("started", found.ok, f"the run is {status.state}"),
+        ],
+    )
 
 
 def _as_public(found: health.Health, status: Status, api: Api, request: Request) -> health.Health:
@@ -159,13 +165,16 @@ async def openapi(api: Api, request: Request) -> Response:
 async def index(api: Api, request: Request) -> Response:
     """GET /."""
     title = html.escape(f"Run {api.run.name}")
-    links = "".join(f'<li><a href="{_prefix(request)}{path}">{path}</a>: {what}' for path, what in (
-        ("/live", "would a restart help? 200 or 503"),
-        ("/ready", "is the run ready for work? 200 or 503, with reasons"),
-        ("/startup", "has the run been restored and started? 200 or 503"),
-        ("/metrics", "all metrics, for Prometheus"),
-        ("/openapi.json", "everything else, which needs the token"),
-    ))  # fmt: skip
+    links = "".join(
+        f'<li><a href="{_prefix(request)}{path}">{path}</a>: {what}'
+        for path, what in (
+            ("/live", "would a restart help? 200 or 503"),
+            ("/ready", "is the run ready for work? 200 or 503, with reasons"),
+            ("/startup", "has the run been restored and started? 200 or 503"),
+            ("/metrics", "all metrics, for Prometheus"),
+            ("/openapi.json", "everything else, which needs the token"),
+        )
+    )
     return HTMLResponse(
         f'<!doctype html><html lang="en"><meta charset="utf-8"><title>{title}</title><h1>{title}</h1><ul>{links}</ul>'
     )

@@ -38,9 +38,14 @@ class Endpoints:
     """
 
     def __init__(
-        self, *, token: str | None = None, token_file: str | os.PathLike[str] | None = None,
-        hosts: tuple[str, ...] = (), limits: Limits | None = None, verify: Duration = 0.0,
-    ) -> None:  # fmt: skip
+        self,
+        *,
+        token: str | None = None,
+        token_file: str | os.PathLike[str] | None = None,
+        hosts: tuple[str, ...] = (),
+        limits: Limits | None = None,
+        verify: Duration = 0.0,
+    ) -> None:
         verify = seconds_if_duration("sw.Endpoints", "verify", verify)
         with needing("sw.Endpoints", "ops"):
             from streamweave_lab.http.server.access import ANY, Limits, find_token

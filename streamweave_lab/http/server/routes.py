@@ -137,9 +137,14 @@ def _question(kind: type[Question[Any]]) -> Endpoint:
         for name, schema in schemas.items()
     )
     return _read(
-        f"/{kind.name}", insight_endpoints.question(kind), summary.rstrip("."), description.strip() or summary,
-        kind.answer_type, parameters=parameters, problems=(404, 409, 422),
-    )  # fmt: skip
+        f"/{kind.name}",
+        insight_endpoints.question(kind),
+        summary.rstrip("."),
+        description.strip() or summary,
+        kind.answer_type,
+        parameters=parameters,
+        problems=(404, 409, 422),
+    )
 
 
 def _rows(path: str, answer: Answer, summary: str, description: str) -> Endpoint:
@@ -155,9 +160,18 @@ def _act(verb: Verb, body: type[Body], summary: str, result: Any, *problems: int
         "A refusal of the run is a problem that names the operation in `operation`."
     )
     return Endpoint(
-        "POST", f"/{verb}", endpoints.act(verb, body), summary, description, OperationDocument[result], body=body,
-        verb=verb, parameters=(WAIT, KEY), statuses=statuses, problems=(400, 409, 413, 422, *problems),
-    )  # fmt: skip
+        "POST",
+        f"/{verb}",
+        endpoints.act(verb, body),
+        summary,
+        description,
+        OperationDocument[result],
+        body=body,
+        verb=verb,
+        parameters=(WAIT, KEY),
+        statuses=statuses,
+        problems=(400, 409, 413, 422, *problems),
+    )
 
 
 TABLE: tuple[Endpoint, ...] = (

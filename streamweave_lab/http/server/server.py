@@ -54,10 +54,18 @@ LOOPBACK = frozenset({"localhost", "127.0.0.1", "[::1]"})
 
 
 def serve(
-    run: ServableRun, host: str = "127.0.0.1", port: int = 0, *, token: str | None = None,
-    token_file: File | None = None, certfile: File | None = None, keyfile: File | None = None,
-    hosts: tuple[str, ...] = (), limits: Limits | None = None, verify: Duration = 0.0,
-) -> Server:  # fmt: skip
+    run: ServableRun,
+    host: str = "127.0.0.1",
+    port: int = 0,
+    *,
+    token: str | None = None,
+    token_file: File | None = None,
+    certfile: File | None = None,
+    keyfile: File | None = None,
+    hosts: tuple[str, ...] = (),
+    limits: Limits | None = None,
+    verify: Duration = 0.0,
+) -> Server:
     """Serve the HTTP API of `run`, which GET /openapi.json describes. Port 0 takes a free one.
 
     Probes and metrics are open to everybody; the rest needs the token: `token`, or the content of `token_file`, of the
@@ -100,9 +108,14 @@ def serve(
 
 
 def check(
-    name: str, host: str, port: int, *, token_file: File | None = None, certfile: File | None = None,
+    name: str,
+    host: str,
+    port: int,
+    *,
+    token_file: File | None = None,
+    certfile: File | None = None,
     keyfile: File | None = None,
-) -> None:  # fmt: skip
+) -> None:
     """Check that a run `name` could be served, before there is one. Raises: the errors of `serve`."""
     token_for(name, host, None, token_file)
     certificate_of(certfile, keyfile)
@@ -158,9 +171,16 @@ class _ServerThread:
     """The thread that answers. It holds the run by a RunLink, so that it does not keep an ended run in memory."""
 
     def __init__(
-        self, run: ServableRun, listening: socket.socket, token: Token, exposed: bool, hosts: frozenset[str],
-        certificate: Certificate | None, limits: Limits, verify: float,
-    ) -> None:  # fmt: skip
+        self,
+        run: ServableRun,
+        listening: socket.socket,
+        token: Token,
+        exposed: bool,
+        hosts: frozenset[str],
+        certificate: Certificate | None,
+        limits: Limits,
+        verify: float,
+    ) -> None:
         self.name, self.port = run.name, int(listening.getsockname()[1])
         self.token, self._certificate = token, certificate
         self._listener = BoundedListener(listening, limits.arriving)

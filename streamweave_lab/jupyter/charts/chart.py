@@ -257,9 +257,12 @@ class Chart(SinkWidget):
             view.sent = _Sent(query.asked)
         sent = view.sent
         facts = state | {
-            "rows": drawing.rows, "labels": drawing.labels, "note": drawing.note, "problem": drawing.problem,
+            "rows": drawing.rows,
+            "labels": drawing.labels,
+            "note": drawing.note,
+            "problem": drawing.problem,
             "detail": drawer is not None,
-        }  # fmt: skip
+        }
         removed, added = sent.marks.change_to(drawing.marks)
         version, figure = self._figure.described()
         if facts != sent.facts or version != sent.figure or len(removed) or len(added):

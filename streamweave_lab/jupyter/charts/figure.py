@@ -238,6 +238,16 @@ def _ticks(plan: Plan) -> tuple[Any, Any]:
         microseconds="%F %H:%M", milliseconds="%F %H:%M", days="%Y", months="", years="", **above
     )
     return DatetimeTicker(desired_num_ticks=8), DatetimeTickFormatter(
-        microseconds="%S.%f", milliseconds="%S.%3N", seconds="%T", minsec="%T", minutes="%H:%M", hourmin="%H:%M",
-        hours="%H:%M", days="%b %d", months="%b %Y", context=day, context_which="start", boundary_scaling=False,
-    )  # fmt: skip
+        microseconds="%S.%f",
+        milliseconds="%S.%3N",
+        seconds="%T",
+        minsec="%T",
+        minutes="%H:%M",
+        hourmin="%H:%M",
+        hours="%H:%M",
+        days="%b %d",
+        months="%b %Y",
+        context=day,
+        context_which="start",
+        boundary_scaling=False,
+    )

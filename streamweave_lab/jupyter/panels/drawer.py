@@ -58,9 +58,12 @@ class DrawerService:
     verbs = frozenset({"drawer", "drawer-settings"})
 
     def __init__(
-        self, run: Run, loop: AbstractEventLoop | None, send: Callable[[dict[str, Any]], None],
+        self,
+        run: Run,
+        loop: AbstractEventLoop | None,
+        send: Callable[[dict[str, Any]], None],
         clock: Clock = SYSTEM_CLOCK,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._run: Run | None = run
         self._loop, self._send, self._clock = loop, send, clock
         self._insight = insight_into(run)

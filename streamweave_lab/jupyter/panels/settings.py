@@ -144,10 +144,16 @@ def _before(versions: tuple[Version, ...], number: int) -> int | None:
 
 def _entry(version: Version) -> dict[str, Any]:
     return {
-        "id": version.id, "version": version.version, "outcome": version.outcome, "at": version.at, "who": version.who,
-        "why": version.why, "restores": version.restores, "notes": list(version.notes),
+        "id": version.id,
+        "version": version.version,
+        "outcome": version.outcome,
+        "at": version.at,
+        "who": version.who,
+        "why": version.why,
+        "restores": version.restores,
+        "notes": list(version.notes),
         "changes": [_difference(change) for change in version.changes],
-    }  # fmt: skip
+    }
 
 
 def _difference(change: Change) -> list[str]:

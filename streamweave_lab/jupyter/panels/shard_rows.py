@@ -23,10 +23,15 @@ def shard_rows(status: Status, chosen: Collection[str] | None) -> dict[str, Row]
 
 def _row(shard: ShardStatus, chosen: Collection[str] | None) -> Row:
     row: Row = {
-        "state": shard.state, "worker": shard.worker, "epoch": shard.epoch, "config": shard.config_version,
-        "frontier": _finite(shard.frontier), "lag": _rounded(shard.lag, 1), "saved": _rounded(shard.committed_at),
+        "state": shard.state,
+        "worker": shard.worker,
+        "epoch": shard.epoch,
+        "config": shard.config_version,
+        "frontier": _finite(shard.frontier),
+        "lag": _rounded(shard.lag, 1),
+        "saved": _rounded(shard.committed_at),
         "heard": _rounded(shard.heard_at),
-    }  # fmt: skip
+    }
     nodes = [node for node in shard.nodes if chosen is None or node.name in chosen]
     return row | {f"node {node.name}": _numbers(node) for node in nodes}
 

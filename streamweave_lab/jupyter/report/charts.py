@@ -89,9 +89,14 @@ def _lines(times: list[float], lines: Mapping[str, list[float]], changes: list[f
     drawn = _figure(height=250, x_axis_type="datetime")
     for i, (name, values) in enumerate(lines.items()):
         drawn.line(
-            [1000 * at for at in times], values, name=name, legend_label=name, color=_COLOURS[i], line_width=2,
+            [1000 * at for at in times],
+            values,
+            name=name,
+            legend_label=name,
+            color=_COLOURS[i],
+            line_width=2,
             line_dash=_DASHES[i % len(_DASHES)],
-        )  # fmt: skip
+        )
     tips = [("name", "$name"), ("time", "@x{%T}"), ("value", "@y{0,0.[0]}")]
     drawn.add_tools(HoverTool(tooltips=tips, formatters={"@x": "datetime"}, renderers=[*drawn.renderers]))
     drawn.vspan(x=[1000 * at for at in changes if at >= times[0]], line_color="#59636e")

@@ -61,11 +61,21 @@ def earlier_runs(runs: Sequence[KeptRun], left_out: int) -> Iterator[Html]:
     """Yield how the runs before ended, and the failures of those that ended badly."""
     ends = [(run, run.shown_end()) for run in reversed(runs)]
     more = f"; {how_many(left_out, 'more run')} did not fit" if left_out else ""
-    yield table(f"The runs before this one, newest first{more}", ("Run", "Started", "End", "Ran", "How", "The run …"), (
-        (str(end.number or ""), _moment(end.started_at), _moment(end.at), duration(end.uptime),
-         tag("span", end.word, class_="bad" if end.is_bad else ""), end.told)
-        for _, end in ends
-    ))  # fmt: skip
+    yield table(
+        f"The runs before this one, newest first{more}",
+        ("Run", "Started", "End", "Ran", "How", "The run …"),
+        (
+            (
+                str(end.number or ""),
+                _moment(end.started_at),
+                _moment(end.at),
+                duration(end.uptime),
+                tag("span", end.word, class_="bad" if end.is_bad else ""),
+                end.told,
+            )
+            for _, end in ends
+        ),
+    )
     for run, end in ends:
         if end.is_bad:
             title = tag("summary", f"The failures and events of the run that ended at {_time(end.at)}")
@@ -140,15 +150,34 @@ def account(status: Status) -> Iterator[Html]:
         "Working, s",
         "Blocked, s",
     )
-    yield table("Nodes", head, (
-        (n.name, n.kind, n.state, _ports(n.items_in), _ports(n.items_out), n.errors, n.late, n.dropped, n.held,
-         n.run_seconds, n.blocked_seconds)
-        for n in status.nodes
-    ))  # fmt: skip
-    yield table("Edges", ("Edge", "Sent", "Received", "Queued", "Dropped", "Peak", "Capacity", "Blocked, s"), (
-        (f"{e.source} → {e.target}", e.sent, e.received, e.queued, e.dropped, e.peak, e.capacity, e.blocked_seconds)
-        for e in status.edges
-    ))  # fmt: skip
+    yield table(
+        "Nodes",
+        head,
+        (
+            (
+                n.name,
+                n.kind,
+                n.state,
+                _ports(n.items_in),
+                _ports(n.items_out),
+                n.errors,
+                n.late,
+                n.dropped,
+                n.held,
+                n.run_seconds,
+                n.blocked_seconds,
+            )
+            for n in status.nodes
+        ),
+    )
+    yield table(
+        "Edges",
+        ("Edge", "Sent", "Received", "Queued", "Dropped", "Peak", "Capacity", "Blocked, s"),
+        (
+            (f"{e.source} → {e.target}", e.sent, e.received, e.queued, e.dropped, e.peak, e.capacity, e.blocked_seconds)
+            for e in status.edges
+        ),
+    )
     if uneven := [f"{e.source} → {e.target}" for e in status.edges if e.sent != e.received + e.queued + e.dropped]:
         moving = "" if ending(status) else " Items may have moved while the numbers were read."
         yield tag("p", f"Sent is not received + queued + dropped on {', '.join(uneven)}.{moving}")
@@ -157,10 +186,22 @@ def account(status: Status) -> Iterator[Html]:
     if dropped := dropped_at_end(status):
         yield table("Dropped at the end", ("Edge or node", "Items"), dropped.items())
     if status.shards:
-        yield table("Shards", ("Shard", "State", "Worker", "Epoch", "Settings version", "Last commit", "Problem"), (
-            (str(s.shard), s.state, s.worker, s.epoch, s.config_version or "", _moment(s.committed_at), s.problem or "")
-            for s in status.shards
-        ))  # fmt: skip
+        yield table(
+            "Shards",
+            ("Shard", "State", "Worker", "Epoch", "Settings version", "Last commit", "Problem"),
+            (
+                (
+                    str(s.shard),
+                    s.state,
+                    s.worker,
+                    s.epoch,
+                    s.config_version or "",
+                    _moment(s.committed_at),
+                    s.problem or "",
+                )
+                for s in status.shards
+            ),
+        )
 
 
 def _ports(items: dict[str, int]) -> str | int:
@@ -197,11 +238,20 @@ def _version(version: Version) -> tuple[str, ...]:
 
 def events(status: Status) -> Iterator[Html]:
     """Yield the events that the run has kept."""
-    yield table("Newest first; a run keeps its last 200", ("Time", "Level", "Event", "Message", "Who and why"), (
-        (_moment(e.at), tag("span", e.level, class_="bad" if e.level == "error" else ""), e.event, _message(e),
-         ": ".join(filter(None, (e.by, e.why))))
-        for e in status.events
-    ))  # fmt: skip
+    yield table(
+        "Newest first; a run keeps its last 200",
+        ("Time", "Level", "Event", "Message", "Who and why"),
+        (
+            (
+                _moment(e.at),
+                tag("span", e.level, class_="bad" if e.level == "error" else ""),
+                e.event,
+                _message(e),
+                ": ".join(filter(None, (e.by, e.why))),
+            )
+            for e in status.events
+        ),
+    )
 
 
 def _message(event: EventStatus) -> str:

@@ -16,7 +16,7 @@ from streamweave_lab.graph.port import T
 from streamweave_lab.operators.clocked.delay import WaitingStep, with_times
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.contents.facts import Due, Held, Items
-from streamweave_lab.operators.contents.state_views import Shelf, Shelved
+from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.function_base import check_key
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable
@@ -24,7 +24,7 @@ from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
 
 
-class Batches(WaitingStep[T, list[T]], HasTables, Divisible, Shelved):
+class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
     """Sends the items of each key as a list, once there are `items` of them or the first has waited `seconds`.
 
         sw.Batches("pairs", items=2, seconds=5)  # 1, 2, 3 → [1, 2], [3]
@@ -147,8 +147,8 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, Shelved):
             yield
         self._set_alarm()
 
-    def _shelves(self) -> Iterable[Shelf]:
-        return (Shelf(self._open, lambda own: Held(Items("in", own[1]), None, len(own[1]))),)
+    def _state_views(self) -> Iterable[StateView]:
+        return (StateView(self._open, lambda own: Held(Items("in", own[1]), None, len(own[1]))),)
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
         is_timed = key in self._open and self._seconds < math.inf

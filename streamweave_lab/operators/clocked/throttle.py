@@ -17,7 +17,7 @@ from streamweave_lab.graph.port import Out, T
 from streamweave_lab.operators.clocked.timers import TICK, WallTime
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.contents.facts import Due, Fact, Held, Item, Parts
-from streamweave_lab.operators.contents.state_views import Shelf, Shelved
+from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.standstill import Standstill, WaitsForItems
@@ -27,7 +27,7 @@ from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.showing import instant
 
 
-class _ClockStep(Step[T, T], HasTables, Divisible, Shelved):
+class _ClockStep(Step[T, T], HasTables, Divisible, WithStateViews):
     """A step that goes by the run's clock. It saves times of day, because another process may continue from them."""
 
     def _set_rate(self, seconds: Duration, key: Callable[[T], Hashable] | Names | None) -> None:
@@ -101,8 +101,8 @@ class Throttle(_ClockStep[T]):
         for name, chosen in indexes.items():
             self.send(name, [batch.items[i] for i in chosen], [times[i] for i in chosen] if times else None)
 
-    def _shelves(self) -> Iterable[Shelf]:
-        return (Shelf(self._sent, lambda sent: Held(Parts(sent=Fact(sent[1]), since=Fact(instant(sent[0]))))),)
+    def _state_views(self) -> Iterable[StateView]:
+        return (StateView(self._sent, lambda sent: Held(Parts(sent=Fact(sent[1]), since=Fact(instant(sent[0]))))),)
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
         return [Due("the period ends", self._sent[key][0] + self._seconds)] if key in self._sent else ()
@@ -207,8 +207,8 @@ class Debounce(_ClockStep[T], WaitsForItems):
             self._wakeup_set = True
             self._time.wake_at(self._next_due())
 
-    def _shelves(self) -> Iterable[Shelf]:
-        return (Shelf(self._held, lambda held: Held(Item("in", held[0]))),)
+    def _state_views(self) -> Iterable[StateView]:
+        return (StateView(self._held, lambda held: Held(Item("in", held[0]))),)
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
         return [Due("the item is sent", self._held[key][2])] if key in self._held else ()

@@ -11,7 +11,7 @@ from typing import Any, Literal
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.contents.facts import Due
-from streamweave_lab.operators.contents.state_views import TimerShelf
+from streamweave_lab.operators.contents.state_views import TimerView
 from streamweave_lab.operators.keyed.standstill import Standstill
 from streamweave_lab.operators.keyed.table import KeyedTable
 
@@ -96,9 +96,9 @@ class Timers:
                 later = math.nextafter(later, math.inf)
             self.set(later, key)
 
-    def shelf(self, what: str, by: Literal["event time", "clock"]) -> TimerShelf:
+    def view(self, what: str, by: Literal["event time", "clock"]) -> TimerView:
         """Return the timers by key, to look at."""
-        return TimerShelf(self._of, lambda own: (Due(what, instant, by) for instant in own))
+        return TimerView(self._of, lambda own: (Due(what, instant, by) for instant in own))
 
     def entries(self) -> list[tuple[float, Any]]:
         """Return all timers in the order in which they were set. `Timers(entries)` is an equal copy."""

@@ -22,8 +22,8 @@ from streamweave_lab.operators.combining.holding import HoldingNode, do_in_turns
 from streamweave_lab.operators.combining.matching.flat_rows import Row, fields_of_all, saved_fields
 from streamweave_lab.operators.combining.matching.keys import KeyArgument
 from streamweave_lab.operators.combining.matching.node import JoiningNode
-from streamweave_lab.operators.contents.joins import BothSidesShelf, SideShelf
-from streamweave_lab.operators.contents.state_views import Shelf, Shelved
+from streamweave_lab.operators.contents.joins import BothSidesView, SideView
+from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.join_buffer import JoinBuffer
 from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
@@ -40,7 +40,7 @@ P = TypeVar("P", default=tuple[L, R])
 """What a join sends: pairs, or with `flat=True` rows."""
 
 
-class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, Shelved, Generic[L, R, P]):
+class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, WithStateViews, Generic[L, R, P]):
     """The ports and keys that both joins have."""
 
     left: In[L]
@@ -221,8 +221,8 @@ class IntervalJoin(_Join[L, R, P]):
         self.holds -= before - len(self._buffers[port])
         self._send_unmatched(port, unmatched, times)
 
-    def _shelves(self) -> Iterable[Shelf]:
-        return [SideShelf(side, buffer) for side, buffer in self._buffers.items()]
+    def _state_views(self) -> Iterable[StateView]:
+        return [SideView(side, buffer) for side, buffer in self._buffers.items()]
 
     def _state_tables(self) -> Sequence[Table]:
         return [table for buffer in self._buffers.values() for table in buffer.tables]
@@ -399,9 +399,9 @@ class WindowJoin(_Join[L, R, P]):
         # Earlier versions saved only the length. `restore` checks where the windows begin.
         return {**super().made_with(), "size": Tumbling(seconds=self._every.seconds)}
 
-    def _shelves(self) -> Iterable[Shelf]:
+    def _state_views(self) -> Iterable[StateView]:
         windows = self._windows.copy().items()
-        return (BothSidesShelf(items.values, self._every.bounds(start)) for start, items in windows)
+        return (BothSidesView(items.values, self._every.bounds(start)) for start, items in windows)
 
     def _state_tables(self) -> Sequence[Table]:
         return [*self._windows.values()]

@@ -1,4 +1,4 @@
-"""The shelves of joins, which keep their items in the order of arrival."""
+"""The views of joins, which keep their items in the order of arrival."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from typing import Any
 
 from streamweave_lab.operators.contents.facts import MOST_ITEMS, Fact, Held, Item, Items, Parts
 from streamweave_lab.operators.contents.slices import SLICE, Pairs, sample_of, slices_of
-from streamweave_lab.operators.contents.state_views import Shelf
+from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.keyed.join_buffer import JoinBuffer
 from streamweave_lab.showing import instant
 
 _COMPARED_AT_ONCE = 1024
 
 
-class SideShelf(Shelf):
+class SideView(StateView):
     """The items that an IntervalJoin keeps of one side. Its table has a row for each."""
 
     def __init__(self, side: str, buffer: JoinBuffer) -> None:
@@ -25,25 +25,25 @@ class SideShelf(Shelf):
         return Held(Parts(side=Fact(self._side), time=Fact(instant(row[0])), item=Item(self._side, row[2])))
 
     def slices(self, *, backwards: bool = False) -> Iterator[Pairs]:
-        """See `Shelf`."""
+        """See `StateView`."""
         return ([(row[1], row) for _, row in pairs] for pairs in slices_of(self.by_key, backwards=backwards))
 
     def sample(self) -> Iterator[Pairs]:
-        """See `Shelf`."""
+        """See `StateView`."""
         return ([(row[1], row) for _, row in pairs] for pairs in sample_of(self.by_key))
 
     def least_keys(self) -> int:
-        """See `Shelf`."""
+        """See `StateView`."""
         return self._buffer.key_count()
 
     def look_up(self, key: Any) -> Iterator[Held]:
-        """See `Shelf`."""
+        """See `StateView`."""
         count, first = self._buffer.first_of(key, MOST_ITEMS)
         if count:
             yield Held(Parts({self._side: Items(self._side, first)}), None, count)
 
 
-class BothSidesShelf(Shelf):
+class BothSidesView(StateView):
     """The items in one window of a WindowJoin: whether each is of the left side, its key, and the item."""
 
     def __init__(self, items: list[tuple[bool, Any, Any]], bounds: tuple[float, float]) -> None:
@@ -55,25 +55,25 @@ class BothSidesShelf(Shelf):
         return Held(Parts(side=Fact(side), item=Item(side, entry[2])), self._bounds)
 
     def is_empty(self) -> bool:
-        """See `Shelf`."""
+        """See `StateView`."""
         return not self._items
 
     def count(self) -> int:
-        """See `Shelf`."""
+        """See `StateView`."""
         return len(self._items)
 
     def slices(self, *, backwards: bool = False) -> Iterator[Pairs]:
-        """See `Shelf`."""
+        """See `StateView`."""
         way = -1 if backwards else 1
         for start in range(0, len(self._items), SLICE)[::way]:
             yield [(entry[1], entry) for entry in self._items[start : start + SLICE][::way]]
 
     def sample(self) -> Iterator[Pairs]:
-        """See `Shelf`."""
+        """See `StateView`."""
         return self.slices()
 
     def look_up(self, key: Any) -> Iterator[Held | None]:
-        """See `Shelf`."""
+        """See `StateView`."""
         count, left, right = 0, list[Any](), list[Any]()
         for start in range(0, len(self._items), _COMPARED_AT_ONCE):
             for is_left, other, item in self._items[start : start + _COMPARED_AT_ONCE]:

@@ -1,4 +1,4 @@
-"""Shelves: the one way in which nodes say what they hold by key, for look-ups, sizes and tables."""
+"""State views: the one way in which nodes say what they hold by key, for look-ups, sizes and tables."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ else:
     from streamweave_lab.operators.values.tabular import Tabular as _Tabular
 
 
-class Shelf:
+class StateView:
     """A dictionary by key in a node's state, such as that of one open window. It only reads, from any thread.
 
     `describe` turns what is stored for a key into a `Held`.
@@ -39,8 +39,8 @@ class Shelf:
         """Yield the key and what is stored for each row, a few at a time."""
         return slices_of(self.by_key, backwards=backwards)
 
-    def parts(self) -> Iterable[Shelf]:
-        """Return shelves with the same contents, whose `count` is quick and which have a `sample`."""
+    def parts(self) -> Iterable[StateView]:
+        """Return views with the same contents, whose `count` is quick and which have a `sample`."""
         return (self,)
 
     def sample(self) -> Iterator[Pairs]:
@@ -57,19 +57,19 @@ class Shelf:
             yield self.describe(stored)
 
 
-class SeveralShelf(Shelf):
+class SeveralView(StateView):
     """A dictionary in which each key has several entries, such as sessions."""
 
-    def parts(self) -> Iterable[Shelf]:
-        """See `Shelf`."""
-        return (Shelf(self.by_key),)
+    def parts(self) -> Iterable[StateView]:
+        """See `StateView`."""
+        return (StateView(self.by_key),)
 
     def count(self) -> int:
-        """See `Shelf`."""
+        """See `StateView`."""
         return sum(len(several) for pairs in slices_of(self.by_key) for _, several in pairs)
 
     def slices(self, *, backwards: bool = False) -> Iterator[Pairs]:
-        """See `Shelf`."""
+        """See `StateView`."""
         rest = (
             (key, each)
             for pairs in slices_of(self.by_key, backwards=backwards)
@@ -79,11 +79,11 @@ class SeveralShelf(Shelf):
         return iter(lambda: [*islice(rest, SLICE)], [])
 
     def look_up(self, key: Any) -> Iterator[Held]:
-        """See `Shelf`."""
+        """See `StateView`."""
         return map(self.describe, [*islice(self.by_key.get(key, ()), SLICE)])
 
 
-class NamedShelf(Shelf):
+class NamedView(StateView):
     """Several dictionaries by name, such as those of `PerKey` values. A key's value has those names that it is in."""
 
     def __init__(self, named: dict[str, dict[Any, Any]]) -> None:
@@ -91,27 +91,27 @@ class NamedShelf(Shelf):
         self._named = {name: of_name for name, of_name in named.items() if of_name}
 
     def is_empty(self) -> bool:
-        """See `Shelf`."""
+        """See `StateView`."""
         return not self._named
 
-    def parts(self) -> Iterable[Shelf]:
-        """See `Shelf`."""
-        return map(Shelf, self._named.values())
+    def parts(self) -> Iterable[StateView]:
+        """See `StateView`."""
+        return map(StateView, self._named.values())
 
     def count(self) -> int:
-        """See `Shelf`."""
+        """See `StateView`."""
         first, *others = [*self._named.values()] or [{}]
         return len(first) + sum(len(keys) for place in range(len(others)) for keys in self._new_keys(place + 1, False))
 
     def slices(self, *, backwards: bool = False) -> Iterator[Pairs]:
-        """See `Shelf`."""
+        """See `StateView`."""
         places = range(len(self._named))
         for place in reversed(places) if backwards else places:
             for keys in self._new_keys(place, backwards):
                 yield [(key, self._values_of(key)) for key in keys]
 
     def look_up(self, key: Any) -> Iterator[Held]:
-        """See `Shelf`."""
+        """See `StateView`."""
         if values := self._values_of(key):
             yield Held(values)
 
@@ -128,7 +128,7 @@ class NamedShelf(Shelf):
         return {name: value for name, of in self._named.items() if (value := of.get(key, ABSENT)) is not ABSENT}
 
 
-class TimerShelf(Shelf):
+class TimerView(StateView):
     """A dictionary by key from which `timers` reads the timers of a key."""
 
     has_rows = False
@@ -138,47 +138,47 @@ class TimerShelf(Shelf):
         self._timers = timers
 
     def look_up(self, key: Any) -> Iterator[Due]:
-        """See `Shelf`."""
+        """See `StateView`."""
         if (stored := dict.get(self.by_key, key, ABSENT)) is not ABSENT:
             yield from [*islice(self._timers(stored), SLICE)]  # the node goes on between two of them
 
 
-class Shelved(_Tabular):
+class WithStateViews(_Tabular):
     """A node that holds state by key. A notebook shows it as a table."""
 
-    def _shelves(self) -> Iterable[Shelf]:
+    def _state_views(self) -> Iterable[StateView]:
         """Return all that the node holds by key. This must change nothing, and be quick."""
         raise NotImplementedError
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
-        """Return the timers of a key that the node holds, other than those on shelves."""
+        """Return the timers of a key that the node holds, other than those on views."""
         return ()
 
     def _waits_without_key(self) -> int:
-        """Return how many items wait for the frontier, and are on no shelf yet."""
+        """Return how many items wait for the frontier, and are on no view yet."""
         return 0
 
 
-def shelves_of(node: Any) -> Iterator[Shelf]:
-    """Yield the shelves of a node that are not empty; of a node that was gathered from shards, those of all."""
+def state_views_of(node: Any) -> Iterator[StateView]:
+    """Yield the views of a node that are not empty; of a node that was gathered from shards, those of all."""
     origin = node._table_origin
     for part in (origin and origin.parts) or (node,):
         try:
-            shelves = part._shelves()
+            views = part._state_views()
         except AttributeError:  # it has not been opened yet
             continue
-        yield from (shelf for shelf in shelves if not shelf.is_empty())
+        yield from (view for view in views if not view.is_empty())
 
 
-def rows_of(node: Any, *, backwards: bool = False) -> Iterator[tuple[Shelf, Any, Any]]:
-    """Yield the shelf, the key and what is stored for each row of a node's table."""
-    shelves = [shelf for shelf in shelves_of(node) if shelf.has_rows]
-    for shelf in reversed(shelves) if backwards else shelves:
-        for pairs in shelf.slices(backwards=backwards):
+def rows_of(node: Any, *, backwards: bool = False) -> Iterator[tuple[StateView, Any, Any]]:
+    """Yield the view, the key and what is stored for each row of a node's table."""
+    views = [view for view in state_views_of(node) if view.has_rows]
+    for view in reversed(views) if backwards else views:
+        for pairs in view.slices(backwards=backwards):
             for key, stored in pairs:
-                yield shelf, key, stored
+                yield view, key, stored
 
 
 def count_rows(node: Any) -> int:
     """Return how many rows the table of a node has."""
-    return sum(shelf.count() for shelf in shelves_of(node) if shelf.has_rows)
+    return sum(view.count() for view in state_views_of(node) if view.has_rows)

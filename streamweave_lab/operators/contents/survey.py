@@ -1,4 +1,4 @@
-"""Count, measure and find the keys on a node's shelves. The generators here yield after each short piece of work."""
+"""Count, measure and find the keys on a node's views. The generators here yield after each short piece of work."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 from streamweave_lab.operators.contents.facts import Due, Held
 from streamweave_lab.operators.contents.key_texts import can_be_typed, key_text, meanings_of
 from streamweave_lab.operators.contents.sizes import sizes_of
-from streamweave_lab.operators.contents.state_views import Shelf
+from streamweave_lab.operators.contents.state_views import StateView
 
 MOST_SHOWN = 20
 """How many windows, and how many timers, of a key are read."""
@@ -22,9 +22,9 @@ _KEPT = 200
 
 @dataclass
 class Census:
-    """How many keys some shelves have, and how large these are. It can be read before `take` has ended."""
+    """How many keys some views have, and how large these are. It can be read before `take` has ended."""
 
-    shelves: Sequence[Shelf]
+    views: Sequence[StateView]
     _sizes: dict[Any, int] = field(default_factory=dict)
     _entries: int = 0
     _measured: int = 0
@@ -34,15 +34,15 @@ class Census:
     _is_one_dictionary: bool = False
 
     def __post_init__(self) -> None:
-        self.shelves = [part for shelf in self.shelves for part in shelf.parts()]
-        self._entries = sum(shelf.count() for shelf in self.shelves)
-        self._least_keys = max((shelf.least_keys() for shelf in self.shelves), default=0)
-        self._is_one_dictionary = len(self.shelves) == 1 and self._least_keys == self._entries
+        self.views = [part for view in self.views for part in view.parts()]
+        self._entries = sum(view.count() for view in self.views)
+        self._least_keys = max((view.least_keys() for view in self.views), default=0)
+        self._is_one_dictionary = len(self.views) == 1 and self._least_keys == self._entries
 
     def take(self) -> Iterator[None]:
         """Measure the entries."""
-        for shelf in self.shelves:
-            for pairs in shelf.sample():
+        for view in self.views:
+            for pairs in view.sample():
                 sizes, keys = self._sizes, [key for key, _ in pairs]
                 for key, own, size in zip(keys, sizes_of(keys), sizes_of([each for _, each in pairs]), strict=True):
                     sizes[key] = sizes.get(key, 0) + own + size
@@ -90,12 +90,12 @@ class Found:
 
 
 def look_up(
-    key: Any, shelves: Sequence[Shelf], timers_of: Callable[[Any], Iterable[Due]]
+    key: Any, views: Sequence[StateView], timers_of: Callable[[Any], Iterable[Due]]
 ) -> Generator[None, None, Found]:
     """Return the first values and timers of a key."""
     found = Found(key)
-    for shelf in shelves:
-        for each in shelf.look_up(key):
+    for view in views:
+        for each in view.look_up(key):
             if each is not None:
                 known: list[Any] = found.timers if isinstance(each, Due) else found.values
                 if len(known) == MOST_SHOWN:
@@ -109,15 +109,15 @@ def look_up(
     return found
 
 
-def search(text: str, shelves: Sequence[Shelf], found: list[Any]) -> Generator[None, None, bool]:
+def search(text: str, views: Sequence[StateView], found: list[Any]) -> Generator[None, None, bool]:
     """Add the key to `found` that is written as `text`, where keys are objects that nobody can type.
 
     Return whether the search was complete.
     """
     is_complete, text = True, text.strip()
-    for shelf in (part for each in shelves for part in each.parts()):
-        left = shelf.count()
-        for pairs in shelf.sample():
+    for view in (part for each in views for part in each.parts()):
+        left = view.count()
+        for pairs in view.sample():
             left -= len(pairs)
             others = [key for key, _ in pairs if not can_be_typed(key)]
             found += [key for key in others if key_text(key) == text][:1]

@@ -14,7 +14,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.clocked.timers import Alarm
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.facts import Due, Held
-from streamweave_lab.operators.contents.state_views import Shelf, Shelved
+from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.standstill import Standstill, WaitsForItems
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
@@ -25,7 +25,7 @@ _TELL_EVERY = 60.0
 V = TypeVar("V")
 
 
-class ExpiringNode(Node, HasTables, Divisible, Shelved, WaitsForItems):
+class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
     """A node with a table of keys, which can forget idle keys. Without `expire_after` its items take no extra work."""
 
     expired_keys: int = 0
@@ -69,8 +69,8 @@ class ExpiringNode(Node, HasTables, Divisible, Shelved, WaitsForItems):
     def _state_tables(self) -> Sequence[Table]:
         return (self._key_table, self._key_expiry.ages) if self._key_expiry else (self._key_table,)
 
-    def _shelves(self) -> Iterable[Shelf]:
-        return (Shelf(self._key_table.values, self._describe_stored),)
+    def _state_views(self) -> Iterable[StateView]:
+        return (StateView(self._key_table.values, self._describe_stored),)
 
     def _describe_stored(self, stored: Any) -> Held:
         """Say what a value of the node's table means."""

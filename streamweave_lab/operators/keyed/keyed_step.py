@@ -25,7 +25,7 @@ from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, Out
 from streamweave_lab.operators.clocked.timers import TICK, Timers, WallTime
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns
-from streamweave_lab.operators.contents.state_views import NamedShelf, Shelf
+from streamweave_lab.operators.contents.state_views import NamedView, StateView
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode, dealt_ages
@@ -219,8 +219,13 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     """The keys that the logic has had and that the tables do not know of yet; None until the first snapshot."""
     _hooks_that_touch = ("restore",)  # other hooks reach the values only by PerKey and `kept`
     _internal_attributes = HoldingNode._internal_attributes | {
-        "_handed_out", "_keys_used", "_last_subject", "_per_key_tables", "_values", "_waiting",
-    }  # fmt: skip
+        "_handed_out",
+        "_keys_used",
+        "_last_subject",
+        "_per_key_tables",
+        "_values",
+        "_waiting",
+    }
 
     def opened(self) -> None:
         """Start without keys and timers."""
@@ -362,9 +367,9 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         ages = (self._key_expiry.ages,) if self._key_expiry else ()
         return (*self._per_key_tables.values(), self._timers.table, self._timeouts.table, *ages)
 
-    def _shelves(self) -> Iterable[Shelf]:
-        timers = self._timers.shelf("on_timer", "event time"), self._timeouts.shelf("on_timeout", "clock")
-        return NamedShelf(self._values or {}), *timers
+    def _state_views(self) -> Iterable[StateView]:
+        timers = self._timers.view("on_timer", "event time"), self._timeouts.view("on_timeout", "clock")
+        return NamedView(self._values or {}), *timers
 
     def _waits_without_key(self) -> int:
         return self.holds if self.in_order else 0

@@ -243,8 +243,16 @@ class HasTables:
     """The table of a node that has only one. Other nodes override `_state_tables`."""
 
     _hooks_that_touch: tuple[str, ...] = (
-        "opened", "restore", "configure", "on_item", "on_batch", "advanced", "woken", "ended", "finished",
-    )  # fmt: skip
+        "opened",
+        "restore",
+        "configure",
+        "on_item",
+        "on_batch",
+        "advanced",
+        "woken",
+        "ended",
+        "finished",
+    )
     """A user's subclass with one of these could change a table unnoticed, so its checkpoints are whole."""
 
     def _state_tables(self) -> Sequence[Table]:

@@ -21,7 +21,7 @@ from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, to_cell_value
 from streamweave_lab.graph.items.redaction import Redact, show_item
 from streamweave_lab.operators.contents.facts import Shown
-from streamweave_lab.operators.contents.state_views import Shelved, rows_of
+from streamweave_lab.operators.contents.state_views import WithStateViews, rows_of
 from streamweave_lab.operators.reduce import Ranking, TopK, no_key
 from streamweave_lab.operators.sinks import Collect, Latest
 from streamweave_lab.operators.values.copies import copy_state
@@ -57,9 +57,9 @@ def arrow_table_of(node: Any) -> Any:
     return pa.table([_arrow_array(pa, values) for values in table.values()], names=list(map(str, table)))
 
 
-def shows_shelves(node: Any) -> bool:
+def shows_state_views(node: Any) -> bool:
     """Return whether the table of a node has its keys with their values. Latest and TopK show their items instead."""
-    return isinstance(node, Shelved) and not isinstance(node, Latest | TopK)
+    return isinstance(node, WithStateViews) and not isinstance(node, Latest | TopK)
 
 
 # --- Items as columns ---
@@ -94,7 +94,7 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
             raise NotRunningError(node.name, asked)
         has_key, held = keys and _needs_key(node._key), best.copy()
         return _columns([Ranking(key if has_key else None, each_shown(kept[::-1])) for key, (_, kept) in held.items()])
-    if shows_shelves(node):
+    if shows_state_views(node):
         if (origin := node._table_origin) is None:
             raise NotRunningError(node.name, asked)
         if shown is None:  # the frame must not share a list or dict that the node goes on changing
@@ -105,8 +105,8 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
 
 def _keyed_columns(node: Any, redact: Redact, tidied: Callable[[list[Any]], list[Any]]) -> Table:
     shown, keys, bounds, values = Shown(node.name, redact, most_items=None), [], [], []
-    for shelf, key, stored in rows_of(node):
-        held = shelf.describe(stored)
+    for view, key, stored in rows_of(node):
+        held = view.describe(stored)
         keys.append(shown.key(key))
         bounds.append(held.window)
         values.append(shown.value(held.value))

@@ -186,7 +186,7 @@ def from_run(
     """Return `node`, which now knows the run that its table must follow."""
     if isinstance(node, Tabular) and (copied or node._table_origin is None or node._table_origin.run() is not run):
         columns, resent = _expected_columns(node, run.graph), _follows_resending(node, run.graph)
-        parts = parts if len(parts) > 1 and hasattr(node, "_shelves") else ()
+        parts = parts if len(parts) > 1 and hasattr(node, "_state_views") else ()
         node._table_origin = Origin(
             ref(run), run.graph.redact, secrets, copied, trouble(), columns, resent, parts=parts
         )

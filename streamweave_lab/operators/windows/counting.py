@@ -12,7 +12,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.contents.facts import Held
-from streamweave_lab.operators.contents.state_views import Shelf
+from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows import dealing
@@ -144,9 +144,9 @@ class CountingState(WindowState):
         """Return the table of the panes."""
         return [self._table]
 
-    def shelves(self) -> list[Shelf]:
-        """Return the shelf of the panes."""
-        return [Shelf(self._panes, self._describe_pane)]
+    def state_views(self) -> list[StateView]:
+        """Return the view of the panes."""
+        return [StateView(self._panes, self._describe_pane)]
 
     def _describe_pane(self, pane: _OpenPane) -> Held:
         _, start, end, seen, _ = self._due_pane(None, *pane[3:])

@@ -10,7 +10,7 @@ from typing import Any
 
 from streamweave_lab.graph.batch import BehindTime
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.contents.state_views import Shelf
+from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.function_base import check_key
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
@@ -95,9 +95,9 @@ class EventTimeState(WindowState):
         """Return a table for each window."""
         return [window.as_table(self.fold.save) for window in self.windows.all()]
 
-    def shelves(self) -> Iterable[Shelf]:
-        """Return a shelf for each window."""
-        return (Shelf(each.panes, partial(self.describe, (each.start, each.end))) for each in self.windows.all())
+    def state_views(self) -> Iterable[StateView]:
+        """Return a view for each window."""
+        return (StateView(each.panes, partial(self.describe, (each.start, each.end))) for each in self.windows.all())
 
     def snapshot(self) -> Any:
         """Return the frontier and the open windows."""

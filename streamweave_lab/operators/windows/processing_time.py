@@ -11,7 +11,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.clocked.timers import TICK, WallTime
-from streamweave_lab.operators.contents.state_views import Shelf
+from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows import dealing
@@ -112,9 +112,9 @@ class ProcessingTimeState(WindowState):
         """Return the table of the open window."""
         return [self._table]
 
-    def shelves(self) -> list[Shelf]:
-        """Return the shelf of the open window."""
-        return [Shelf(self._panes, partial(self.describe, (self._start, self._end)))]
+    def state_views(self) -> list[StateView]:
+        """Return the view of the open window."""
+        return [StateView(self._panes, partial(self.describe, (self._start, self._end)))]
 
     def snapshot(self) -> Any:
         """Return the open window."""

@@ -17,7 +17,7 @@ from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import Edge, I_contra, O_co, Out
-from streamweave_lab.operators.contents.state_views import Shelf, Shelved
+from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, Table
 from streamweave_lab.operators.reduce import no_key
@@ -65,7 +65,7 @@ _STATES: dict[type, type[WindowState]] = {
 }
 
 
-class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divisible, Shelved):
+class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divisible, WithStateViews):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -363,8 +363,8 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
         """Do nothing: the engine itself calls the fold's `save` piece by piece. A subclass may prepare more."""
         return iter(())
 
-    def _shelves(self) -> Iterable[Shelf]:
-        return self._state.shelves()
+    def _state_views(self) -> Iterable[StateView]:
+        return self._state.state_views()
 
     def _state_tables(self) -> Sequence[Table]:
         memory = self._state.memory

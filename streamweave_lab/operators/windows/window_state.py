@@ -16,7 +16,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.facts import Held, Items
 from streamweave_lab.operators.contents.so_far import so_far
-from streamweave_lab.operators.contents.state_views import Shelf
+from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.function_base import check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.table import KeyedTable
@@ -164,7 +164,7 @@ class WindowState:
         """Return the tables that a snapshot has."""
         raise NotImplementedError
 
-    def shelves(self) -> Iterable[Shelf]:
+    def state_views(self) -> Iterable[StateView]:
         """Return the open panes, to look at. From any thread."""
         raise NotImplementedError
 

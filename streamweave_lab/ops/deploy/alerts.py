@@ -80,11 +80,14 @@ def scrape_files(
 
     Raises: ConfigError if a target, the interval or the URL of the runbooks is wrong.
     """
-    raise_problems(deployment.name, [
-        *map(_target_problem, targets),
-        None if interval > 0 else f"interval {interval}: must be 1 second or more",
-        None if runbooks is None else _url_problem(runbooks),
-    ])  # fmt: skip
+    raise_problems(
+        deployment.name,
+        [
+            *map(_target_problem, targets),
+            None if interval > 0 else f"interval {interval}: must be 1 second or more",
+            None if runbooks is None else _url_problem(runbooks),
+        ],
+    )
     config = to_yaml(_config(deployment, targets, interval), _COMMENT)
     return {_RULES: rules(runbooks, deployment.name), "prometheus.yml": config}
 

@@ -81,9 +81,15 @@ class Deployment:
         return {} if self.has_log_section else {VARIABLE: "info"}
 
     def arguments(
-        self, *, host: str, state: str | None, config: str | None = None, watch: bool = False, to_end: bool = False,
+        self,
+        *,
+        host: str,
+        state: str | None,
+        config: str | None = None,
+        watch: bool = False,
+        to_end: bool = False,
         store: str = FOLDER_STORE,
-    ) -> list[str]:  # fmt: skip
+    ) -> list[str]:
         """Return the arguments of `streamweave-lab`.
 
         `state` is the folder that outlives the process, and `store` a name in it; None if the run keeps its state
@@ -134,11 +140,14 @@ def deployment_of(
     served = {name.rpartition(".")[0] for name in secrets}
     if on_term is None:
         on_term = "drain" if is_known_to_end(graph) else "suspend"
-    raise_problems(graph.name, [
-        *(_no_secret(name, known) for name in logins if name not in secrets),
-        *(_ambiguous_file(secret) for secret in secrets if f"{secret}_file" in known),
-        *(_not_ascii(secret) for secret in secrets if not secret.isascii()),
-    ])  # fmt: skip
+    raise_problems(
+        graph.name,
+        [
+            *(_no_secret(name, known) for name in logins if name not in secrets),
+            *(_ambiguous_file(secret) for secret in secrets if f"{secret}_file" in known),
+            *(_not_ascii(secret) for secret in secrets if not secret.isascii()),
+        ],
+    )
     return Deployment(
         graph.name,
         graph.name if name is None else name,

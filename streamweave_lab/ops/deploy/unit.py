@@ -91,20 +91,26 @@ class Systemd:
 
     def __post_init__(self) -> None:
         deployment, config, folder = self.deployment, self.deployment.config, self.working_directory
-        raise_problems(deployment.name, [
-            unit_problem(deployment.name),
-            path_problem("executable", self.executable),
-            None if folder is None else path_problem("working directory", folder),
-            path_problem("configuration file", f"{_CONFIG_FOLDER}/{config.name}") if config else None,
-            _relative_problem(deployment.target, folder),
-            _temporary_problem("executable", self.executable),
-            _temporary_problem("working directory", folder or "/"),
-            _temporary_problem("graph", deployment.target),
-            None if self.version >= _CREDENTIALS
-            else f"systemd {self.version}: must be {_CREDENTIALS} or newer, for credentials",
-            None if self.watchdog >= 0 else f"watchdog {self.watchdog}: must be 0 seconds or more",
-            "--shards: needs --workers; add it, or leave this option out" if self.shards and not self.workers else None,
-        ])  # fmt: skip
+        raise_problems(
+            deployment.name,
+            [
+                unit_problem(deployment.name),
+                path_problem("executable", self.executable),
+                None if folder is None else path_problem("working directory", folder),
+                path_problem("configuration file", f"{_CONFIG_FOLDER}/{config.name}") if config else None,
+                _relative_problem(deployment.target, folder),
+                _temporary_problem("executable", self.executable),
+                _temporary_problem("working directory", folder or "/"),
+                _temporary_problem("graph", deployment.target),
+                None
+                if self.version >= _CREDENTIALS
+                else f"systemd {self.version}: must be {_CREDENTIALS} or newer, for credentials",
+                None if self.watchdog >= 0 else f"watchdog {self.watchdog}: must be 0 seconds or more",
+                "--shards: needs --workers; add it, or leave this option out"
+                if self.shards and not self.workers
+                else None,
+            ],
+        )
         deployment.shutdown.grace_period(self.grace)
 
     @property

@@ -82,9 +82,15 @@ class Log:
     """
 
     def __init__(
-        self, sink: Sink, level: str = "info", *, profile: str = "default", items: bool = False, room: int = ROOM,
+        self,
+        sink: Sink,
+        level: str = "info",
+        *,
+        profile: str = "default",
+        items: bool = False,
+        room: int = ROOM,
         follows: bool = False,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Begin to write. With `follows`, the level is that of the run's configuration, also after a reload."""
         if profile not in PROFILES:
             raise ValueError(f"{profile!r} is not a log profile; use one of {', '.join(PROFILES)}")
@@ -209,9 +215,12 @@ def from_environment(
 
 
 def service_log(
-    config: Config | None, default: Stream | None, environ: Mapping[str, str] = os.environ, *,
+    config: Config | None,
+    default: Stream | None,
+    environ: Mapping[str, str] = os.environ,
+    *,
     source: str = f"environment {VARIABLE}",
-) -> Log | None:  # fmt: skip
+) -> Log | None:
     """Return the Log of a service: from STREAMWEAVE_LOG, else from the log section of its configuration, else None.
 
     A reload may change the level in that section. Raises: ConfigError as `from_environment`.

@@ -29,9 +29,15 @@ class Writer(Generic[T]):
     """
 
     def __init__(
-        self, name: str, write: Callable[[T], object], missing: Callable[[int], T],
-        idle: Callable[[], object], ended: Callable[[], object], *, room: int = ROOM,
-    ) -> None:  # fmt: skip
+        self,
+        name: str,
+        write: Callable[[T], object],
+        missing: Callable[[int], T],
+        idle: Callable[[], object],
+        ended: Callable[[], object],
+        *,
+        room: int = ROOM,
+    ) -> None:
         self._name, self._write, self._missing, self._idle, self._ended = name, write, missing, idle, ended
         self._queue: Queue[T | threading.Event | None] = Queue(room)
         """Records; an Event, to be set when it is reached; None, to end."""

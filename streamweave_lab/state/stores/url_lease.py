@@ -48,9 +48,15 @@ class RemoteLease(Lease):
     """
 
     def __init__(
-        self, files: SmallFiles, name: str, graph: str, what: str, write: Write, withdraw: Callable[[int], None],
+        self,
+        files: SmallFiles,
+        name: str,
+        graph: str,
+        what: str,
+        write: Write,
+        withdraw: Callable[[int], None],
         alive: Callable[[], bool],
-    ) -> None:  # fmt: skip
+    ) -> None:
         super().__init__(f"{what} {name}", graph, what, write, alive)
         self._files, self._name, self._withdraw = files, name, withdraw
         self._over = Event()

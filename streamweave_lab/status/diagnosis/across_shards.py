@@ -51,11 +51,15 @@ def diagnosis_of(
     ]
     edge_uses = [
         EdgeUse(
-            f"{edge.source} -> {edge.target}", split_port(edge.source)[0], split_port(edge.target)[0],
-            edge.waited or 0.0, edge.queued, edge.capacity,
+            f"{edge.source} -> {edge.target}",
+            split_port(edge.source)[0],
+            split_port(edge.target)[0],
+            edge.waited or 0.0,
+            edge.queued,
+            edge.capacity,
         )
         for edge in edges
-    ]  # fmt: skip
+    ]
     away = {each.name for each in nodes if each.is_away}
     hanging = {each.name for each in nodes if (trouble := trouble_of(each)) and trouble[0] == "hanging item"}
     found = find_bottleneck(node_uses, edge_uses, loads.busiest_loop, away, hanging)

@@ -55,9 +55,12 @@ class Bottleneck(NamedTuple):
 
 
 def find_bottleneck(
-    nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load: float, away: Container[str] = (),
+    nodes: Sequence[NodeUse],
+    edges: Sequence[EdgeUse],
+    loop_load: float,
+    away: Container[str] = (),
     hanging: Container[str] = (),
-) -> Bottleneck | None:  # fmt: skip
+) -> Bottleneck | None:
     """Return the bottleneck; None if all nodes keep up with their input.
 
     `nodes` are in topological order. `loop_load` is the share of the busiest event loop that they use together.

@@ -186,9 +186,13 @@ def _no_holder(status: Status) -> Found:
 
 def _source(status: Status, node: NodeStatus) -> Found:
     facts = {
-        "source": node.name, "state": node.state, "newest": node.newest, "position": node.position,
-        "backlog": node.backlog, "quiet_seconds": node.quiet_seconds,
-    }  # fmt: skip
+        "source": node.name,
+        "state": node.state,
+        "newest": node.newest,
+        "position": node.position,
+        "backlog": node.backlog,
+        "quiet_seconds": node.quiet_seconds,
+    }
     found = status.standstill if status.standstill and status.standstill.source == node.name else None
     if node.is_away and (trouble := trouble_of(node)) is not None:
         return trouble[0], f"{node.name} {trouble[1]}", facts | trouble[2]

@@ -60,10 +60,19 @@ def _advice(node: str, figures: LateFigures) -> Lateness:
     rest = _rest(figures, choices[len(usual) :], is_advised=best is not now)
     doubt = _doubt(figures, best.delay, now.lag)
     return Lateness(
-        node=node, sentence="; ".join(filter(None, (found, trade, most, rest, doubt))), lag=best.lag, share=best.share,
-        delay=best.delay, lags=lags | raised, items=figures.items, late=figures.missed, now=now, choices=choices,
-        samples=figures.samples, partly_late=figures.partly_late,
-    )  # fmt: skip
+        node=node,
+        sentence="; ".join(filter(None, (found, trade, most, rest, doubt))),
+        lag=best.lag,
+        share=best.share,
+        delay=best.delay,
+        lags=lags | raised,
+        items=figures.items,
+        late=figures.missed,
+        now=now,
+        choices=choices,
+        samples=figures.samples,
+        partly_late=figures.partly_late,
+    )
 
 
 def _share(lost: int, items: int) -> float:

@@ -23,7 +23,7 @@ from streamweave_lab.status.document import (
     ReasonCause,
     RunState,
     Status,
-)  # fmt: skip
+)
 from streamweave_lab.status.ending import how_ended
 from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.lateness.figures import merged_figures

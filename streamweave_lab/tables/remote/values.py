@@ -22,7 +22,7 @@ from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_cell_value
 from streamweave_lab.graph.items.redaction import redact_error, redact_item, show_item
 from streamweave_lab.operators.reduce import Ranking
-from streamweave_lab.operators.values.dataframes import Table, columns_of, shows_shelves
+from streamweave_lab.operators.values.dataframes import Table, columns_of, shows_state_views
 from streamweave_lab.operators.values.tabular import Origin
 from streamweave_lab.operators.windows.folds.folds import WindowResult
 from streamweave_lab.operators.windows.window_state import Pane
@@ -61,7 +61,7 @@ def encoded(node: Any, origin: Origin) -> list[bytes]:
     """Return the parts of a JSON document with what may be shown of a node. Raises: TooLargeError."""
     if (rows := entries_of(node, False, 0)[0]) > MOST_ROWS:
         raise TooLargeError(node, f"{rows:,} rows")
-    shown = _as_in_tables if shows_shelves(node) else partial(_shown, origin, f"{node.name}.in")
+    shown = _as_in_tables if shows_state_views(node) else partial(_shown, origin, f"{node.name}.in")
     table = columns_of(node, "to_pandas()", shown, keys=origin.redact is show_item)
     parts, size = [], 0
     for part in _written(table or {name: [] for name in origin.columns}, origin):

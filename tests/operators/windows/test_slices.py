@@ -151,7 +151,7 @@ def test_a_look_shows_the_windows_that_the_end_would_send() -> None:
     sent = len(drive.batch(rows, [float(row["at"]) for row in rows]).advance(-15).out["out"])
     seen = {}
     for backwards in (False, True):
-        held = [(key, shelf.describe(stored)) for shelf, key, stored in rows_of(drive.node, backwards=backwards)]
+        held = [(key, view.describe(stored)) for view, key, stored in rows_of(drive.node, backwards=backwards)]
         seen[backwards] = [(key, *each.window, each.value) for key, each in held]
     count = count_rows(drive.node)
     assert seen[False] == seen[True][::-1] == drive.finish().out["out"][sent:]

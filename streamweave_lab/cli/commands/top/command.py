@@ -44,11 +44,23 @@ EPILOG = "Exit codes: 0 quit, 75 the run does not answer, 78 it refuses the toke
 
 @click.command(epilog=EPILOG)
 @process_options
-@click.option("--every", type=Seconds(min=0.1), default=1.0, show_default=True, metavar="SECONDS",
-              help="How often to read the run's status.")  # fmt: skip
+@click.option(
+    "--every",
+    type=Seconds(min=0.1),
+    default=1.0,
+    show_default=True,
+    metavar="SECONDS",
+    help="How often to read the run's status.",
+)
 @click.option("--once", is_flag=True, help="Print one frame, with rates over --every seconds, and exit. For scripts.")
-@click.option("--drain-timeout", type=Seconds(min=0), default=30.0, show_default=True, metavar="SECONDS",
-              help="How long a drain started here may take.")  # fmt: skip
+@click.option(
+    "--drain-timeout",
+    type=Seconds(min=0),
+    default=30.0,
+    show_default=True,
+    metavar="SECONDS",
+    help="How long a drain started here may take.",
+)
 def top(
     url: str | None, token_file: Path | None, ca: Path | None, every: float, once: bool, drain_timeout: float
 ) -> None:

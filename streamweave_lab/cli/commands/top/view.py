@@ -240,22 +240,30 @@ def nodes_table(rated: RatedStatus, width: int, lines: int) -> Table:
     """Draw a line for each node, in the order of the graph."""
     bar = 24 if width >= WIDE_SCREEN else 10
     table = _table(
-        ("NODE", {"ratio": 2, "no_wrap": True, "overflow": "ellipsis"}), ("STATE", {"width": 7}),
-        ("IN/S", {"width": 7, "justify": "right"}), ("OUT/S", {"width": 7, "justify": "right"}),
+        ("NODE", {"ratio": 2, "no_wrap": True, "overflow": "ellipsis"}),
+        ("STATE", {"width": 7}),
+        ("IN/S", {"width": 7, "justify": "right"}),
+        ("OUT/S", {"width": 7, "justify": "right"}),
         ("BUSY █ BLOCKED ▒" if width >= WIDE_SCREEN else "█ ▒", {"width": bar}),
-        ("BUSY", {"width": 4, "justify": "right"}), ("BLKD", {"width": 4, "justify": "right"}),
+        ("BUSY", {"width": 4, "justify": "right"}),
+        ("BLKD", {"width": 4, "justify": "right"}),
         ("", {"ratio": 2, "no_wrap": True, "overflow": "ellipsis"}),
-    )  # fmt: skip
+    )
     marked = marks(rated.status)
     shown, more = most_urgent(rated.status.nodes, lines - 1, lambda node: _node_urgency(rated, node, marked))
     for node in shown:
         rates, mark = rated.node(node.name), marked.get(node.name, "")
         table.add_row(
             Text(printable_line(node.name), f"{FOUND_STYLE} reverse" if mark else "bold"),
-            Text(node.state, STATE_STYLES[node.state]), rate(rates.items_in), rate(rates.items_out),
-            time_bar(rates.busy, rates.blocked, bar), percent(rates.busy), percent(rates.blocked),
-            _remarks(node, mark), style=FOUND_STYLE if mark else None,
-        )  # fmt: skip
+            Text(node.state, STATE_STYLES[node.state]),
+            rate(rates.items_in),
+            rate(rates.items_out),
+            time_bar(rates.busy, rates.blocked, bar),
+            percent(rates.busy),
+            percent(rates.blocked),
+            _remarks(node, mark),
+            style=FOUND_STYLE if mark else None,
+        )
     return _with_rest(table, more, "node")
 
 
@@ -263,19 +271,25 @@ def edges_table(rated: RatedStatus, width: int, lines: int) -> Table:
     """Draw a line for each edge: how many items wait in it, and how long it was blocked."""
     bar = 24 if width >= WIDE_SCREEN else 10
     table = _table(
-        ("EDGE", {"ratio": 3, "no_wrap": True, "overflow": "ellipsis"}), ("", {"width": bar}),
-        ("QUEUED", {"justify": "right", "width": 7}), ("CAPACITY", {"justify": "right", "width": 8}),
-        ("BLKD", {"justify": "right", "width": 4}), ("", {"ratio": 1, "no_wrap": True, "overflow": "ellipsis"}),
-    )  # fmt: skip
+        ("EDGE", {"ratio": 3, "no_wrap": True, "overflow": "ellipsis"}),
+        ("", {"width": bar}),
+        ("QUEUED", {"justify": "right", "width": 7}),
+        ("CAPACITY", {"justify": "right", "width": 8}),
+        ("BLKD", {"justify": "right", "width": 4}),
+        ("", {"ratio": 1, "no_wrap": True, "overflow": "ellipsis"}),
+    )
     shown, more = most_urgent(rated.status.edges, lines - 1, lambda edge: _edge_urgency(rated, edge))
     for edge in shown:
         fill, waited = _fill(edge), rated.edges.get(edge_name(edge), 0.0)
         table.add_row(
-            Text(printable_line(f"{edge.source} → {edge.target}")), fill_bar(fill, bar, _fill_style(fill)),
-            f"{edge.queued:,}", f"{edge.capacity:,}", percent(waited),
+            Text(printable_line(f"{edge.source} → {edge.target}")),
+            fill_bar(fill, bar, _fill_style(fill)),
+            f"{edge.queued:,}",
+            f"{edge.capacity:,}",
+            percent(waited),
             Text(f"{edge.dropped:,} dropped" if edge.dropped else "", "red"),
             style=FOUND_STYLE if edge_name(edge) == rated.status.bottleneck_edge else None,
-        )  # fmt: skip
+        )
     return _with_rest(table, more, "edge")
 
 
@@ -283,9 +297,11 @@ def lags_table(status: Status, lines: int) -> Table:
     """Draw a line for each split that knows its lag, the furthest behind first."""
     whole: dict[str, Any] = {"no_wrap": True, "overflow": "ellipsis"}
     table = _table(
-        ("SPLIT", whole | {"ratio": 2}), ("OF", whole | {"ratio": 1}),
-        ("WAITING", {"justify": "right", "width": 13}), ("BEHIND", {"justify": "right", "width": 11}),
-    )  # fmt: skip
+        ("SPLIT", whole | {"ratio": 2}),
+        ("OF", whole | {"ratio": 1}),
+        ("WAITING", {"justify": "right", "width": 13}),
+        ("BEHIND", {"justify": "right", "width": 11}),
+    )
     every = [(lag, node.name) for node in status.nodes if node.splits for lag in node.splits.lags]
     every.sort(key=lambda each: lag_order(each[0]))
     shown = every if len(every) < lines else every[: lines - 2]
@@ -317,9 +333,11 @@ def _shard_urgency(status: Status, shard: ShardStatus) -> tuple[bool, bool, floa
 def events_table(events: Sequence[EventStatus], lines: int, *, whole: bool = False) -> Table:
     """Draw the newest events first, each cut to one line unless `whole`."""
     table = _table(
-        ("EVENTS", {"width": 8}), ("", {"width": 1}), ("", {"no_wrap": True}),
+        ("EVENTS", {"width": 8}),
+        ("", {"width": 1}),
+        ("", {"no_wrap": True}),
         ("", {"ratio": 1, "no_wrap": not whole, "overflow": "fold" if whole else "ellipsis"}),
-    )  # fmt: skip
+    )
     for event in events[: max(0, lines - 1)]:
         mark, style = LEVEL_MARKS[event.level]
         message = Text(printable_line(event.message))
@@ -360,9 +378,11 @@ def _remarks(node: NodeStatus, mark: str) -> Text:
         (node.slots, slots_text(node), ""),
         (node.errors, how_many(node.errors, "error"), "red"),
         (node.restarts, how_many(node.restarts, "restart"), "yellow"),
-        (node.late, f"{node.late:,} late", "yellow"), (node.dropped, f"{node.dropped:,} dropped", "red"),
-        (node.held, f"{node.held:,} held", ""), (node.backlog, f"{node.backlog or 0:,} waiting outside", ""),
-    )  # fmt: skip
+        (node.late, f"{node.late:,} late", "yellow"),
+        (node.dropped, f"{node.dropped:,} dropped", "red"),
+        (node.held, f"{node.held:,} held", ""),
+        (node.backlog, f"{node.backlog or 0:,} waiting outside", ""),
+    )
     for count, what, style in counts:
         if count:
             said.append(" · " if said else "").append(what, style)

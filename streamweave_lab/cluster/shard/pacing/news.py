@@ -57,9 +57,17 @@ class News:
 def _progress_of(state: NodeRunner) -> tuple[object, ...]:
     alarms = 0 if isinstance(state.node, Send) else state.alarms  # a Send only looks whether there is room
     return (
-        *state.items_in.values(), *state.items_out.values(), state.errors, state.dropped, state.restarts, alarms,
-        state.frontier, state.promised, state.idle, state.finished,
-    )  # fmt: skip
+        *state.items_in.values(),
+        *state.items_out.values(),
+        state.errors,
+        state.dropped,
+        state.restarts,
+        alarms,
+        state.frontier,
+        state.promised,
+        state.idle,
+        state.finished,
+    )
 
 
 def _waits_for_commit(node: Node, quiet_seconds: float) -> bool:

@@ -35,9 +35,14 @@ class KafkaReader(SplitReader):
         self._source, self._clients = source, Clients(source.server)
         self._cluster = Cluster(self._clients)
         self._consumer = self._clients.make(
-            Consumer, _USUAL, group_id="streamweave", enable_auto_commit=False, enable_partition_eof=True,
-            auto_offset_reset="error", isolation_level="read_committed",
-        )  # fmt: skip
+            Consumer,
+            _USUAL,
+            group_id="streamweave",
+            enable_auto_commit=False,
+            enable_partition_eof=True,
+            auto_offset_reset="error",
+            isolation_level="read_committed",
+        )
         self._topics: dict[str, Topic] = {}
         self._partitions: dict[Key, Partition] = {}
         self._new: list[Partition] = []

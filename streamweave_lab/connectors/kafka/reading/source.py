@@ -73,9 +73,20 @@ class Kafka(MessageSource[T, KafkaServer]):
         with needing("Kafka", "kafka"):
             import confluent_kafka  # noqa: F401 - fail where the graph is drawn
         super().__init__(
-            name, server, config=config, format=format, types=types, envelope=envelope, max_bytes=max_bytes,
-            on_gap=on_gap, time=time, zone=zone, lag=lag, idle_after=idle_after, ahead=ahead,
-        )  # fmt: skip
+            name,
+            server,
+            config=config,
+            format=format,
+            types=types,
+            envelope=envelope,
+            max_bytes=max_bytes,
+            on_gap=on_gap,
+            time=time,
+            zone=zone,
+            lag=lag,
+            idle_after=idle_after,
+            ahead=ahead,
+        )
         if group is not None and not (isinstance(group, str) and group):
             raise GraphError(f"{self!r}: group must be the name of a consumer group, not {show(group)}")
         self.topics, self.start = self._checked_topics(topics), self._checked_start(start)

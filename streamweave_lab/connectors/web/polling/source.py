@@ -87,9 +87,19 @@ class HTTP(MessageSource[T, WebServer]):
         with needing("HTTP", "web"):
             import_module("httpx")
         super().__init__(
-            name, server, config=config, format=format, types=types, envelope=envelope, max_bytes=max_bytes,
-            time=time, zone=zone, lag=lag, idle_after=idle_after, ahead=ahead,
-        )  # fmt: skip
+            name,
+            server,
+            config=config,
+            format=format,
+            types=types,
+            envelope=envelope,
+            max_bytes=max_bytes,
+            time=time,
+            zone=zone,
+            lag=lag,
+            idle_after=idle_after,
+            ahead=ahead,
+        )
         self.every, self.follow = seconds_above_zero(self, "every", every), follow
         self.items, self.key = picker(self, "items", items), picker(self, "key", key)
         self.cursor = picker(self, "cursor", cursor)

@@ -235,9 +235,13 @@ class _Listener(SplitReader):
                 error = ValueError(f"the message of {origin(index)}: {said}")
                 items[index] = source._refused(each.payload, error, origin(index))
         return Chunk(
-            _SPLIT, items, positions[-1], backlog=self._inbox.messages, written_at=(messages[0].at, messages[-1].at),
+            _SPLIT,
+            items,
+            positions[-1],
+            backlog=self._inbox.messages,
+            written_at=(messages[0].at, messages[-1].at),
             position_after=lambda count: positions[count - 1],
-        )  # fmt: skip
+        )
 
 
 __all__ = ["Arrival", "Inbox", "ListeningSource"]

@@ -54,11 +54,18 @@ def connected(server: WebServer, greetings: Sequence[str | bytes], **options: An
     tls = server.ssl_context() if server.address.lower().startswith("wss") else None
     with ExitStack() as stack:
         try:
-            connection = stack.enter_context(connect(
-                server.url(), ssl=tls, additional_headers=server.request_headers(), create_connection=Connection,
-                open_timeout=min(server.timeout, _CONNECT_SECONDS), close_timeout=_CLOSE_SECONDS, logger=_NO_LOG,
-                **options,
-            ))  # fmt: skip
+            connection = stack.enter_context(
+                connect(
+                    server.url(),
+                    ssl=tls,
+                    additional_headers=server.request_headers(),
+                    create_connection=Connection,
+                    open_timeout=min(server.timeout, _CONNECT_SECONDS),
+                    close_timeout=_CLOSE_SECONDS,
+                    logger=_NO_LOG,
+                    **options,
+                )
+            )
         except (AwayError, ServerError):
             raise
         except (OSError, ValueError, WebSocketException) as error:

@@ -61,9 +61,20 @@ class SSE(ListeningSource[T]):
         with needing("SSE", "web"):
             import httpx  # noqa: F401 - fail now, not in the run
         super().__init__(
-            name, server, config=config, format=format, types=types, envelope=envelope, max_bytes=max_bytes,
-            on_gap=on_gap, time=time, zone=zone, lag=lag, idle_after=idle_after, ahead=ahead,
-        )  # fmt: skip
+            name,
+            server,
+            config=config,
+            format=format,
+            types=types,
+            envelope=envelope,
+            max_bytes=max_bytes,
+            on_gap=on_gap,
+            time=time,
+            zone=zone,
+            lag=lag,
+            idle_after=idle_after,
+            ahead=ahead,
+        )
         names = [events] if isinstance(events, str) else events
         are_names = isinstance(names, Collection) and names and all(isinstance(each, str) and each for each in names)
         if names is not None and not are_names:

@@ -56,9 +56,20 @@ class WebSocket(Greeting, ListeningSource[T]):
         Raises: GraphError for a bad argument; MissingExtraError without the extra `web`.
         """
         super().__init__(
-            name, server, config=config, format=format, types=types, envelope=envelope, max_bytes=max_bytes,
-            on_gap=on_gap, time=time, zone=zone, lag=lag, idle_after=idle_after, ahead=ahead,
-        )  # fmt: skip
+            name,
+            server,
+            config=config,
+            format=format,
+            types=types,
+            envelope=envelope,
+            max_bytes=max_bytes,
+            on_gap=on_gap,
+            time=time,
+            zone=zone,
+            lag=lag,
+            idle_after=idle_after,
+            ahead=ahead,
+        )
         self._set_greetings(send)
 
     def _listen(self, inbox: Inbox, position: Any) -> None:

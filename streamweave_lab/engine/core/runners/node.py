@@ -22,7 +22,7 @@ from streamweave_lab.engine.core.interfaces import (
     NodeSnapshot,
     Timer,
     Turns,
-)  # fmt: skip
+)
 from streamweave_lab.engine.core.long_work import LongWork, Pieces
 from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
 from streamweave_lab.graph.batch import Barrier, Batch, Failure, Watermark
@@ -79,9 +79,17 @@ class NodeRunner:
 
     # The console reads these of every node for each frame, and slots are faster than a large dict.
     __slots__ = (
-        "__dict__", "__weakref__", "activity", "dropped", "ended", "errors", "frontier", "late_items", "newest",
+        "__dict__",
+        "__weakref__",
+        "activity",
+        "dropped",
+        "ended",
+        "errors",
+        "frontier",
+        "late_items",
+        "newest",
         "run_seconds",
-    )  # fmt: skip
+    )
 
     is_complete = False
     """Whether the node has met a last barrier that was not that of a suspend."""

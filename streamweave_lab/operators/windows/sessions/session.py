@@ -13,7 +13,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.contents.facts import Held, Items
-from streamweave_lab.operators.contents.state_views import SeveralShelf, Shelf
+from streamweave_lab.operators.contents.state_views import SeveralView, StateView
 from streamweave_lab.operators.function_base import check_key
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
@@ -321,9 +321,9 @@ class SessionState(WindowState):
         """Return the table of the sessions by key."""
         return [self._table]
 
-    def shelves(self) -> list[Shelf]:
-        """Return the shelf of the sessions."""
-        return [SeveralShelf(self._sessions, self._describe_session)]
+    def state_views(self) -> list[StateView]:
+        """Return the view of the sessions."""
+        return [SeveralView(self._sessions, self._describe_session)]
 
     def _describe_session(self, session: OpenSession) -> Held:
         _, start, end, _, unsent, seen = session

@@ -11,7 +11,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch, BehindTime
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.combining.holding import do_in_turns
-from streamweave_lab.operators.contents.state_views import Shelf
+from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.values.copies import at_once
@@ -20,7 +20,7 @@ from streamweave_lab.operators.windows.open_windows import OpenWindow
 from streamweave_lab.operators.windows.slices.merging import FAILED, merging_of
 from streamweave_lab.operators.windows.slices.slice import Entry, Slice, SliceGrid, Slices
 from streamweave_lab.operators.windows.slices.stacks import Stacks, in_pieces
-from streamweave_lab.operators.windows.slices.state_view import SlicesShelf
+from streamweave_lab.operators.windows.slices.state_view import SlicesView
 from streamweave_lab.operators.windows.sliding import SlidingState
 from streamweave_lab.operators.windows.window_state import DuePane, Pane, WindowOptions, free, loader
 
@@ -309,9 +309,9 @@ class SlicedState(SlidingState):
         """Return a table for each whole window and each slice."""
         return super().tables() + [each.as_table(self.fold.save) for each in self._slices.all()]
 
-    def shelves(self) -> Iterable[Shelf]:
-        """Return a shelf for each whole window, and one for all others."""
-        return [*super().shelves(), SlicesShelf(self._slices, self.first_sliced, self.merging, self.describe)]
+    def state_views(self) -> Iterable[StateView]:
+        """Return a view for each whole window, and one for all others."""
+        return [*super().state_views(), SlicesView(self._slices, self.first_sliced, self.merging, self.describe)]
 
     def snapshot(self) -> Any:
         """Return the frontier, the whole windows, and the slices if there are any: see `dealing.sliding_windows`."""

@@ -8,7 +8,7 @@ from typing import Any
 
 from streamweave_lab.operators.contents.facts import Held, Remark
 from streamweave_lab.operators.contents.slices import Pairs
-from streamweave_lab.operators.contents.state_views import Shelf
+from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.values.copies import at_once
 from streamweave_lab.operators.windows.slices.merging import FAILED, Merging
 from streamweave_lab.operators.windows.slices.slice import Entry, Slices
@@ -17,7 +17,7 @@ from streamweave_lab.operators.windows.slices.stacks import Stacks, in_pieces
 _Bounds = tuple[float, float]
 
 
-class SlicesShelf(Shelf):
+class SlicesView(StateView):
     """The windows from number `first` on. They are merged from copies when they are read."""
 
     def __init__(
@@ -27,15 +27,15 @@ class SlicesShelf(Shelf):
         self._slices, self._first, self._merging, self._describe = slices, first, merging, describe
 
     def is_empty(self) -> bool:
-        """See `Shelf`."""
+        """See `StateView`."""
         return not self._slices.all()
 
-    def parts(self) -> Iterable[Shelf]:
-        """See `Shelf`."""
-        return [Shelf(each.panes) for each in self._slices.all()]
+    def parts(self) -> Iterable[StateView]:
+        """See `StateView`."""
+        return [StateView(each.panes) for each in self._slices.all()]
 
     def count(self) -> int:
-        """See `Shelf`."""
+        """See `StateView`."""
         grid, count, counted_until = self._slices.grid, 0, dict[Any, float]()
         for each in self._slices.all():
             first, until = max(self._first, grid.first_window(each.number)), grid.last_window(each.number) + 1
@@ -45,12 +45,12 @@ class SlicesShelf(Shelf):
         return count
 
     def slices(self, *, backwards: bool = False) -> Iterator[Pairs]:
-        """See `Shelf`."""
+        """See `StateView`."""
         for pairs in self._windows(self._slices.copy(dict.copy), backwards=backwards):
             yield from map(list, in_pieces(pairs[::-1] if backwards else pairs))
 
     def look_up(self, key: Any) -> Iterator[Held]:
-        """See `Shelf`."""
+        """See `StateView`."""
         own = self._slices.copy(lambda panes: {key: entry} if (entry := panes.get(key)) else {})
         return (self.describe(stored) for pairs in self._windows(own) for _, stored in pairs)
 

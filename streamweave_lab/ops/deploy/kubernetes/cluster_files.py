@@ -45,8 +45,8 @@ def cluster_files(options: PodOptions, cluster: Cluster) -> dict[str, str]:
         files["worker-horizontalpodautoscaler.yaml"] = to_yaml(
             _autoscaler(options, workers, cluster),
             [
-                "An adapter must provide these metrics: prometheus-adapter, with the rules in "
-                "docs/operate/deployment.md.",
+                "An adapter must provide these metrics: prometheus-adapter.",
+                "Its rules are in docs/operate/deployment.md.",
                 "While one of them is missing, workers may be added, but none is removed.",
             ],
         )

@@ -48,19 +48,22 @@ class Kubernetes(PodOptions):
 
     def __post_init__(self) -> None:
         deployment, config = self.deployment, self.deployment.config
-        raise_problems(deployment.name, [
-            names.name_problem(deployment.name),
-            names.image_problem(self.image),
-            self.namespace and names.namespace_problem(self.namespace),
-            None if self.cpu is None else quantities.cpu_problem(self.cpu),
-            quantities.size_problem("memory", self.memory, quantities.LEAST_MEMORY),
-            quantities.size_problem("volume", self.volume, quantities.LEAST_VOLUME),
-            self.storage_class and names.storage_class_problem(self.storage_class),
-            names.file_problem(config.name) if config else None,
-            _config_size_problem(deployment),
-            _target_problem(deployment.target),
-            *(self.cluster.problems(deployment) if self.cluster else ()),
-        ])  # fmt: skip
+        raise_problems(
+            deployment.name,
+            [
+                names.name_problem(deployment.name),
+                names.image_problem(self.image),
+                self.namespace and names.namespace_problem(self.namespace),
+                None if self.cpu is None else quantities.cpu_problem(self.cpu),
+                quantities.size_problem("memory", self.memory, quantities.LEAST_MEMORY),
+                quantities.size_problem("volume", self.volume, quantities.LEAST_VOLUME),
+                self.storage_class and names.storage_class_problem(self.storage_class),
+                names.file_problem(config.name) if config else None,
+                _config_size_problem(deployment),
+                _target_problem(deployment.target),
+                *(self.cluster.problems(deployment) if self.cluster else ()),
+            ],
+        )
         deployment.shutdown.grace_period(self.grace)
 
     @property
@@ -81,12 +84,15 @@ def manifests(options: Kubernetes) -> dict[str, str]:
     """Return the manifests as text, by file name. Each file holds one object."""
     files = {
         "serviceaccount.yaml": to_yaml(_service_account(options), ["Without a token for the API server."]),
-        "service.yaml": to_yaml(_service(options), [
-            "It includes pods that are not ready, so that you can watch a run that drains or restores its state.",
-        ]),
+        "service.yaml": to_yaml(
+            _service(options),
+            [
+                "It includes pods that are not ready, so that you can watch a run that drains or restores its state.",
+            ],
+        ),
         **(_job_files(options) if options.job else _stateful_set_files(options)),
         **(cluster_files(options, options.cluster) if options.cluster else {}),
-    }  # fmt: skip
+    }
     if options.deployment.config is not None:
         comment = ["Mounted as a folder: after a change, the kubelet swaps a symlink, and the run reloads it."]
         if options.cluster:
@@ -104,12 +110,15 @@ def manifests(options: Kubernetes) -> dict[str, str]:
 
 def _stateful_set_files(options: Kubernetes) -> dict[str, str]:
     return {
-        "poddisruptionbudget.yaml": to_yaml(_disruption_budget(options), [
-            "Kubernetes may move the pod: it saves a checkpoint and resumes elsewhere. With maxUnavailable 0, no",
-            "machine that runs it could be drained.",
-        ]),
+        "poddisruptionbudget.yaml": to_yaml(
+            _disruption_budget(options),
+            [
+                "Kubernetes may move the pod: it saves a checkpoint and resumes elsewhere. With maxUnavailable 0, no",
+                "machine that runs it could be drained.",
+            ],
+        ),
         "statefulset.yaml": to_yaml(_stateful_set(options), [_grace_comment(options)]),
-    }  # fmt: skip
+    }
 
 
 def _job_files(options: Kubernetes) -> dict[str, str]:
