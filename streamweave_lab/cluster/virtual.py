@@ -30,7 +30,7 @@ from streamweave_lab.engine.starting.calling_thread import run_here
 from streamweave_lab.engine.starting.run_to_end import raise_failure
 from streamweave_lab.engine.starting.start import open_shard
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
-from streamweave_lab.engine.step import Gate
+from streamweave_lab.engine.step import SourceGate
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.values.tabular import from_run
 from streamweave_lab.status.diagnosis.trouble import trouble_of
@@ -192,7 +192,7 @@ class VirtualShards:
         """Let in no more items, and have all shards commit until none is between two of them."""
         for source in (source for run in self._running() for source in run.core.sources):
             if not source.source.gives_marks:
-                Gate(source)
+                SourceGate(source)
         while not self._is_over():
             await asyncio.gather(*(run.checkpointer.take("demand") for run in self._running() if run.checkpointer))
             if is_settled(self.log.saved(self.plan)):

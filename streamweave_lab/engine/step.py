@@ -1,4 +1,13 @@
-"""Take steps in a paused run."""
+"""Single-step a paused run: `run.step()` lets a few items in, and processes them as far as they go.
+
+During a step the `Stepper` gives the nodes their turns, instead of the event loop's scheduler. It puts a shut
+`SourceGate` before every source, and opens one gate at a time for one batch. After each batch it waits until no node
+has work left. It stops when the `StepTarget` is reached: a number of items, or a frontier (the event time up to which
+the run expects no more items).
+
+A paced source, such as a replay at a given speed, goes by the "held clock", which stands still during a pause. A step
+moves that clock forward to the source's next item. `Pause` describes the pause itself for the Status.
+"""
 
 from __future__ import annotations
 
@@ -10,8 +19,9 @@ from math import inf
 
 from streamweave_lab.engine.core.batch_size import LARGEST_BATCH
 from streamweave_lab.engine.core.failures.interrupts import guarded
-from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE, Activity, Timer
+from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Timer
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.runners.gate import TurnGate
 from streamweave_lab.engine.core.runners.paced_source import PacedAsyncRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.turns import Core
@@ -24,64 +34,58 @@ from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.status.document import PauseStatus
 
 
-class Gate:
-    """Controls the turns of one source during a step.
+class SourceGate(TurnGate):
+    """Rations the items of one source. It is shut when it is created.
 
-    A source whose gate is shut seems to have no input. What it has already sent continues, and so does its end.
+    A source whose gate is shut seems to have no input. It still gets turns to pass on what it has sent, and to end.
     """
 
     def __init__(self, source: SourceRunner) -> None:
-        self.source = source
-        self._own_limit = source.limit
-        self._limit = 0
-        self.before = vars(source).get("step")
-        """What a drill has put before the source's turns. It is put back after the step."""
-        self.waits: float | None = None
-        """How many seconds the source asked to wait at its last poll; None if it did not."""
-        source.assess = self._assess  # type: ignore[method-assign]
-        source.step = self._step  # type: ignore[method-assign]
-        source._wait = self._wait  # type: ignore[method-assign]
+        super().__init__(source)
+        self.runner = source
+        self._usual_limit = source.limit
+        self._allowed_items = 0
+        """How many items the source may bring in its next turn; 0 while the gate is shut."""
+        source.requested_wait = None
 
     def open(self, limit: int | None) -> None:
-        """Let the source bring in one batch of at most `limit` items."""
-        self._limit = limit or (LARGEST_BATCH if isinstance(self.source, AsyncSourceRunner) else self._own_limit)
+        """Let the source bring in one batch of at most `limit` items; with None, a batch of its usual size."""
+        usual = LARGEST_BATCH if isinstance(self.runner, AsyncSourceRunner) else self._usual_limit
+        self._allowed_items = limit or usual
 
     def shut(self) -> None:
         """Let the source bring in nothing."""
-        self._limit = 0
-        self.source.core.mark_changed(self.source.bit)
+        self._allowed_items = 0
+        self.runner.core.mark_changed(self.runner.bit)
 
     def remove(self) -> None:
-        """Restore the source's own methods."""
-        self.source.limit = self._own_limit
-        del self.source.assess, self.source.step, self.source._wait
-        if self.before is not None:
-            self.source.step = self.before  # type: ignore[method-assign]
+        """Let the source run freely again."""
+        self.runner.limit = self._usual_limit
+        super().remove()
 
-    def _assess(self) -> Activity:
-        activity = type(self.source).assess(self.source)
-        return IDLE if activity is BUSY and not self._limit and not self._on_its_way() else activity
+    def hides_input(self) -> bool:
+        """Return whether the gate is shut, and the source has nothing else to do."""
+        return not self._allowed_items and not self._has_other_work()
 
-    def _step(self) -> int:
-        source = self.source
-        if not self._on_its_way():
-            source.limit, self._limit = self._limit, 0
-            source.credit = max(source.credit, source.limit)  # a step brings in what was asked for
-            self.waits = None
-            if isinstance(source, AsyncSourceRunner):
-                return source.send_some(source.limit)
-        return type(source).step(source)
+    def step(self) -> int:
+        """Give the source its turn. If it brings in items, that shuts the gate."""
+        runner = self.runner
+        if not self._has_other_work():
+            runner.limit = self._allowed_items
+            self._allowed_items = 0
+            runner.credit = max(runner.credit, runner.limit)  # backpressure must not hold back what the user asked for
+            runner.requested_wait = None
+            if isinstance(runner, AsyncSourceRunner):
+                return runner.send_some(runner.limit)
+        return runner.step()
 
-    def _wait(self, seconds: float) -> None:
-        self.waits = seconds
-        type(self.source)._wait(self.source, seconds)
-
-    def _on_its_way(self) -> bool:
-        return self.source.finished or any(channel.waiting for channel in self.source.out_channels)
+    def _has_other_work(self) -> bool:
+        """Return whether the source's next turn would end it or flush sent items, and not bring in new ones."""
+        return self.runner.finished or any(channel.waiting for channel in self.runner.out_channels)
 
 
 _PATIENCE = 0.05
-"""Seconds. A source that waits for no longer is asked again; a step does not wait for others."""
+"""Seconds. A step waits for a source that wants to be polled again within this time, and gives up on others."""
 
 _SHORTEST_JUMP = 1e-6
 """Seconds. A shorter jump may be lost in rounding."""
@@ -107,10 +111,11 @@ class Stepped:
 
 
 class Pause:
-    """A pause that begins now, and what it costs."""
+    """A pause that begins now. It remembers the backlogs of the sources, to report how they grow meanwhile."""
 
     def __init__(self, core: Core) -> None:
-        self._core, self._began = core, core.clock.now()
+        self._core = core
+        self._began = core.clock.now()
         self._backlogs = {state.node.name: reading(state.source, "backlog") for state in core.sources}
         self.sources = tuple(self._backlogs)
 
@@ -131,7 +136,7 @@ class Pause:
 
 @dataclass(frozen=True)
 class StepTarget:
-    """What a step is to bring in: a number of items, items until the frontier reaches a time, or one batch."""
+    """The goal of a step: so many `items`, or items `until` the frontier reaches a time. With neither, one batch."""
 
     items: int | None
     until: float | None
@@ -142,7 +147,7 @@ class StepTarget:
         if self.items is not None and self.items < 1:
             raise ValueError(f"a step is of 1 item at least, not {self.items}")
 
-    def granted(self, brought: int, frontier: float | None) -> bool:
+    def is_reached(self, brought: int, frontier: float | None) -> bool:
         """Return whether the step is complete."""
         if self.until is not None:
             return frontier is not None and frontier >= self.until
@@ -156,62 +161,63 @@ class StepTarget:
 
 
 class Stepper:
-    """Takes the steps of one run. During a step it is the Host of the run's core."""
+    """Takes the steps of one run. During a step it is the core's `Host`: the core notifies it when there is work."""
 
     def __init__(self) -> None:
         self._one_at_a_time = asyncio.Lock()
-        self._work = asyncio.Event()
-        self._last = -1
+        self._has_work = asyncio.Event()
+        self._last_source = -1
         """The index of the source that was asked last."""
-        self._heard = False
+        self._wakes_at_end = False
+        """Whether the run has been asked to call `wake` when it ends."""
 
     # --- The Host ---
 
     occupied = 1  # only the stepper gives turns
 
     def wake(self) -> None:
-        """Look again: there is work, or the run has ended."""
-        self._work.set()
+        """Wake the step that waits: there is work, or the run has ended."""
+        self._has_work.set()
 
     def run_now(self) -> None:
-        """Look again, as `wake`."""
-        self._work.set()
+        """Do the same as `wake`."""
+        self._has_work.set()
 
     def call_at(self, when: float, callback: Callable[[], None]) -> Timer:
-        """Call `callback` at `when`, by the host that this stands in for."""
+        """Call `callback` at `when`, with a timer of the run's usual host."""
         return self._host.call_at(when, callback)
 
     # --- The step ---
 
     async def step(self, run: Execution, items: int | None, until: float | None, timeout: float) -> Stepped:
         """Take one step. Called on the run's own event loop."""
-        wish = StepTarget(items, until)
+        target = StepTarget(items, until)
         async with self._one_at_a_time:
             if run.lifecycle.state is not State.PAUSED:
                 raise IllegalMoveError(run.name, "step", run.lifecycle.state.value)
             self._run, self._core, self._host = run, run.core, run.core.host
             self._deadline = run.core.clock.now() + timeout
-            if not self._heard:
+            if not self._wakes_at_end:
                 run.on_end(self.wake)
-                self._heard = True
-            arrived = {channel.name: channel.received for channel in run.core.channels}
-            sent = {state.node.name: state.items_out["out"] for state in run.core.sources}
+                self._wakes_at_end = True
+            received_before = {channel.name: channel.received for channel in run.core.channels}
+            sent_before = {state.node.name: state.items_out["out"] for state in run.core.sources}
             with self._in_charge() as gates, run.peeks.recording_step():
-                why = await self._flow(gates, wish)
-            brought = {s.node.name: n for s in run.core.sources if (n := s.items_out["out"] - sent[s.node.name])}
-            flowed = {c.name: n for c in run.core.channels if (n := c.received - arrived[c.name])}
-            return Stepped(sum(brought.values()), run.core.progress.time, brought, flowed, why)
+                ended_by = await self._flow(gates, target)
+            brought = _increases(sent_before, {state.node.name: state.items_out["out"] for state in run.core.sources})
+            flowed = _increases(received_before, {channel.name: channel.received for channel in run.core.channels})
+            return Stepped(sum(brought.values()), run.core.progress.time, brought, flowed, ended_by)
 
     @asynccontextmanager
     async def without_new_items(self, run: Execution, *, of_shards: bool = False) -> AsyncIterator[None]:
-        """Give a shard turns during this block, even if it is paused, but no items from outside.
+        """Give a shard of a cluster run turns during this block, even if it is paused, but no items from outside.
 
         With `of_shards` it is the items from other shards that have to wait.
         """
         async with self._one_at_a_time:
             core = run.core
-            gates = [Gate(source) for source in core.sources if source.source.gives_marks == of_shards]
-            core.mark_changed((1 << len(core.sources)) - 1)
+            gates = [SourceGate(source) for source in core.sources if source.source.gives_marks == of_shards]
+            _reassess_sources(core)
             core.resume_turns()
             try:
                 yield
@@ -220,35 +226,36 @@ class Stepper:
                     gate.remove()
                 if run.lifecycle.state is State.PAUSED:
                     core.stop_turns()
-                core.mark_changed((1 << len(core.sources)) - 1)
+                _reassess_sources(core)
 
     @contextmanager
-    def _in_charge(self) -> Iterator[list[Gate]]:
+    def _in_charge(self) -> Iterator[list[SourceGate]]:
+        """Be the core's host during this block, with a shut gate before each source."""
         core = self._core
         core.host = self
-        gates = [Gate(source) for source in core.sources]
-        for source in _held(gates):
+        gates = [SourceGate(source) for source in core.sources]
+        for source in _on_held_clock(gates):
             source.ask_again()  # the source waits for a time that does not come while its clock is held
-        core.mark_changed((1 << len(gates)) - 1)
+        _reassess_sources(core)
         core.resume_turns()
         try:
             yield gates
         finally:
             for gate in gates:
                 gate.remove()
-            for source in _held(gates):
+            for source in _on_held_clock(gates):
                 source.ask_again()  # a jump has made its wait too long
             core.host = self._host
             if self._run.lifecycle.state is State.PAUSED:
                 core.stop_turns()
-            core.mark_changed((1 << len(gates)) - 1)
+            _reassess_sources(core)
 
-    async def _flow(self, gates: list[Gate], wish: StepTarget) -> str | None:
-        """Bring in what was asked for. Return why there is not more; None if that is all."""
+    async def _flow(self, gates: list[SourceGate], target: StepTarget) -> str | None:
+        """Bring in items until the target is reached. Return why the step ended early; None if it did not."""
         brought = 0
         why = await self._until_quiet()
-        while why is None and not wish.granted(brought, self._frontier()):
-            new, why = await self._bring_in(gates, wish, brought)
+        while why is None and not target.is_reached(brought, self._frontier()):
+            new, why = await self._bring_in(gates, target, brought)
             brought += new
         return why
 
@@ -256,41 +263,45 @@ class Stepper:
         """Return how far the step has come. A shard goes by its own sources, because its sinks wait for others."""
         if self._run.graph.cluster_run is None:
             return self._core.progress.time
-        timed = [s for s in self._core.sources if s.source.time is not None and not s.finished and not s.idle]
+        timed = [source for source in self._core.sources if _moves_event_time(source)]
         return min((source.promised for source in timed), default=None)
 
-    async def _bring_in(self, gates: list[Gate], wish: StepTarget, brought: int) -> tuple[int, str | None]:
+    async def _bring_in(self, gates: list[SourceGate], target: StepTarget, brought: int) -> tuple[int, str | None]:
         """Let the first source that has items bring some in. Return how many, or why there were none."""
         clock = self._core.clock
-        give_up = clock.now() + _PATIENCE
-        jumped = False
+        give_up_at = clock.now() + _PATIENCE
+        has_jumped = False
         while True:
-            asked = self._candidates(gates, wish)
-            for gate in asked:
-                refused = gate.source.errors
-                new, why = await self._let_in(gate, wish.limit(brought))
+            candidates = self._candidates(gates, target)
+            for gate in candidates:
+                errors_before = gate.runner.errors
+                new, why = await self._let_in(gate, target.limit(brought))
                 if new or why:
                     return new, why
-                if gate.source.errors > refused and clock.now() < self._deadline:
+                if gate.runner.errors > errors_before and clock.now() < self._deadline:
                     return 0, None  # the item had no event time, and the next one may have
-            soon = min((gate.source.wait_until or inf for gate in asked if not gate.source.source.pauses), default=inf)
-            if soon > give_up:
-                if clock.now() < self._deadline and self._jump(asked):
-                    await asyncio.sleep(_BETWEEN_JUMPS if jumped else 0)
-                    jumped = True
-                    continue
-                if clock.now() < self._deadline and any(_is_reading(gate.source) for gate in asked):
-                    await asyncio.sleep(_PATIENCE)
-                    continue
-                return 0, "; ".join(_why_not(gate.source) for gate in asked) or "no source that has event time is left"
-            await asyncio.sleep(max(0.0, soon - clock.now()))
+            on_real_clock = [gate.runner for gate in candidates if not gate.runner.source.pauses]
+            next_poll_at = min((runner.wait_until or inf for runner in on_real_clock), default=inf)
+            if next_poll_at <= give_up_at:
+                await asyncio.sleep(max(0.0, next_poll_at - clock.now()))
+            elif clock.now() < self._deadline and self._jump(candidates):
+                await asyncio.sleep(_BETWEEN_JUMPS if has_jumped else 0)
+                has_jumped = True
+            elif clock.now() < self._deadline and any(_is_reading(gate.runner) for gate in candidates):
+                await asyncio.sleep(_PATIENCE)
+            elif candidates:
+                return 0, "; ".join(_why_no_items(gate.runner) for gate in candidates)
+            else:
+                return 0, "no source that has event time is left"
 
-    def _jump(self, gates: list[Gate]) -> bool:
+    def _jump(self, gates: list[SourceGate]) -> bool:
         """Move the held clock to the next item of a source that goes by it. Return False if no source waits for it.
 
         The jump is the whole wait that the source asked for, because the held clock has not moved since.
         """
-        waiting = {gate.source: gate.waits for gate in gates if gate.source in _held(gates) and gate.waits is not None}
+        waiting = {
+            source: source.requested_wait for source in _on_held_clock(gates) if source.requested_wait is not None
+        }
         if not waiting:
             return False
         self._core.held_clock.skip(max(_SHORTEST_JUMP, min(waiting.values())))
@@ -298,26 +309,26 @@ class Stepper:
             source.ask_again()
         return True
 
-    def _candidates(self, gates: list[Gate], wish: StepTarget) -> list[Gate]:
-        """Return the sources to ask, in order: by turns, or only the one that holds the frontier back."""
-        if wish.until is None:
-            by_turns = gates[self._last + 1 :] + gates[: self._last + 1]
-            return [gate for gate in by_turns if not gate.source.source.gives_marks]
-        timed = [g for g in gates if g.source.source.time is not None and not g.source.finished and not g.source.idle]
-        return sorted(timed, key=lambda gate: gate.source.promised)[:1]
+    def _candidates(self, gates: list[SourceGate], target: StepTarget) -> list[SourceGate]:
+        """Return the sources to ask, in order: round-robin, or only the one that holds the frontier back."""
+        if target.until is None:
+            rotated = gates[self._last_source + 1 :] + gates[: self._last_source + 1]
+            return [gate for gate in rotated if not gate.runner.source.gives_marks]
+        timed = [gate for gate in gates if _moves_event_time(gate.runner)]
+        return sorted(timed, key=lambda gate: gate.runner.promised)[:1]
 
-    async def _let_in(self, gate: Gate, limit: int | None) -> tuple[int, str | None]:
+    async def _let_in(self, gate: SourceGate, limit: int | None) -> tuple[int, str | None]:
         """Give one source a turn, and process everything that follows.
 
         Return how many items came in, and what interrupted the processing.
         """
-        before = gate.source.items_out["out"]
+        before = gate.runner.items_out["out"]
         gate.open(limit)
-        self._core.mark_changed(gate.source.bit)
-        self._last = gate.source.index
+        self._core.mark_changed(gate.runner.bit)
+        self._last_source = gate.runner.index
         why = await self._until_quiet()
         gate.shut()
-        return gate.source.items_out["out"] - before, why
+        return gate.runner.items_out["out"] - before, why
 
     async def _until_quiet(self) -> str | None:
         """Give turns until no node can move and nothing is in flight. Return what interrupted that, if anything."""
@@ -335,34 +346,50 @@ class Stepper:
             if core.clock.now() >= self._deadline:
                 names = ", ".join(state.node.name for state in in_flight)
                 return f"the time is up, and {names} has items in flight"
-            self._work.clear()
+            self._has_work.clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout(self._deadline - core.clock.now()):
-                    await self._work.wait()
+                    await self._has_work.wait()
         return why
 
     def _interrupted(self) -> str | None:
+        """Return why the step cannot go on; None if it can."""
         state = self._run.lifecycle.state
         if state is not State.PAUSED:
             return f"the run is {state.value}"
         return "the run was paused anew" if self._core.paused else None
 
 
-def _held(gates: list[Gate]) -> list[SourceRunner]:
+def _on_held_clock(gates: list[SourceGate]) -> list[SourceRunner]:
     """Return the sources for which no time passes while the run is paused."""
-    return [gate.source for gate in gates if gate.source.source.pauses and not gate.source.finished]
+    return [gate.runner for gate in gates if gate.runner.source.pauses and not gate.runner.finished]
 
 
 def _is_reading(source: SourceRunner) -> bool:
     """Return whether this is a paced replay that awaits its next item."""
-    return isinstance(source, PacedAsyncRunner) and not source.finished and type(source).assess(source) is not BLOCKED
+    return isinstance(source, PacedAsyncRunner) and not source.finished and source.assess() is not BLOCKED
 
 
-def _why_not(source: SourceRunner) -> str:
+def _moves_event_time(source: SourceRunner) -> bool:
+    """Return whether the frontier waits for this source."""
+    return source.source.time is not None and not source.finished and not source.idle
+
+
+def _reassess_sources(core: Core) -> None:
+    """Have the core find out anew which sources can run. They have the lowest bits of its masks."""
+    core.mark_changed((1 << len(core.sources)) - 1)
+
+
+def _increases(before: dict[str, int], after: dict[str, int]) -> dict[str, int]:
+    """Return by how much each counter has grown, without those that have not."""
+    return {name: count - before[name] for name, count in after.items() if count != before[name]}
+
+
+def _why_no_items(source: SourceRunner) -> str:
     name = source.node.name
     if source.finished:
         return f"{name} has ended"
-    if type(source).assess(source) is BLOCKED:
+    if source.assess() is BLOCKED:
         full = ", ".join(c.name for c in source.out_channels if c.queued >= c.capacity)
         return f"{name} waits for room on {full}"
     return f"{name} has nothing now"

@@ -144,7 +144,7 @@ def _check(run: LocalRun, kind: Kind, node: str | None, seconds: float, items: i
         raise DrillRefusedError(f"run {run.name!r} has no node {node!r}; it has {nodes}")
     elif other := [drill for drill in under_way(run) if drill.node == node]:
         raise DrillRefusedError(f"{node} has the drill {other[0].kind!r} already; end it first")
-    elif "step" in vars(run.core.by_name[node]):
+    elif run.core.by_name[node].gate is not None:
         raise DrillRefusedError(f"the run is taking a step; begin the drill on {node} after it")
 
 

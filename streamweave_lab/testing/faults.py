@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.runners.gate import TurnGate
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.step import Gate
 from streamweave_lab.errors import DrilledError, DrillRefusedError
 from streamweave_lab.graph.node import Sink
-from streamweave_lab.graph.source import Wait
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import Timer
@@ -20,11 +18,20 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.local_run import LocalRun
     from streamweave_lab.graph.batch import Batch
 
-_LONGEST_WAIT = 3600.0
+
+class _FaultGate(TurnGate):
+    """Has a fault take the turns of a node."""
+
+    def __init__(self, runner: NodeRunner, take_turn: Callable[[], int]) -> None:
+        super().__init__(runner)
+        self._take_turn = take_turn
+
+    def step(self) -> int:
+        return self._take_turn()
 
 
 class Fault:
-    """One fault. It replaces methods of a node's runner, and restores them at the end.
+    """One fault. It sets fields of a node's runner, such as its `gate`, and restores them at the end.
 
     Raises: DrillRefusedError if the node cannot have this fault.
     """
@@ -35,7 +42,7 @@ class Fault:
     def __init__(self, run: LocalRun, runner: NodeRunner | None, seconds: float, items: int) -> None:
         self.core, self.seconds, self.items = run.core, seconds, items
         self._runner = runner
-        self._replaced: dict[str, Callable[..., Any]] = {}
+        self._gate: _FaultGate | None = None
 
     @property
     def runner(self) -> NodeRunner:
@@ -50,34 +57,20 @@ class Fault:
     def begin(self, end_drill: Callable[[], None]) -> None:
         """Cause the fault."""
         self.end_drill = end_drill
-        self.core.watched += 1
+        self.core.watched += 1  # no shortcuts: items move only in the nodes' own turns
         if self._runner is not None:
-            if isinstance(self._runner, AsyncSourceRunner):  # so that its items go out in its turns
-                self._replace("_send_at_once", lambda: False)
             self.install()
 
     def install(self) -> None:
-        """Replace methods of the runner."""
+        """Set the fields of the runner that cause the fault."""
 
     def end(self) -> None:
-        """Restore the runner's own methods."""
+        """Let the runner work as usual again."""
         self.core.watched -= 1
+        if self._gate is not None:
+            self._gate.remove()
         if self._runner is not None:
-            attributes = vars(self._runner)
-            for name, method in self._replaced.items():
-                current = attributes.get(name)
-                if current is method:
-                    del attributes[name]
-                elif isinstance(gate := getattr(current, "__self__", None), Gate):  # a step is under way
-                    gate.before = None
             self.core.mark_changed(self._runner.bit)
-
-    def _replace(self, name: str, method: Callable[..., Any]) -> None:
-        self._replaced[name] = method
-        setattr(self.runner, name, method)
-
-    def _original_step(self) -> int:
-        return type(self.runner).step(self.runner)
 
 
 class Delay(Fault):
@@ -90,14 +83,15 @@ class Delay(Fault):
         return f"it pauses for {self.seconds:g} s after each batch"
 
     def install(self) -> None:
-        """Replace the node's turns."""
-        self._replace("step", self._step)
-        self._replace("_should_join", lambda *_: False)  # with larger batches it would hardly be slower
+        """Take over the node's turns."""
+        self._gate = _FaultGate(self.runner, self._step)
+        self.runner.joins_batches = False  # with larger batches it would hardly be slower
 
     def end(self) -> None:
         """End the pause, too."""
         if self._timer is not None:
             self._timer.cancel()
+        self.runner.joins_batches = True
         self.core.held_by_drill &= ~self.runner.bit
         super().end()
 
@@ -106,7 +100,7 @@ class Delay(Fault):
         return self.seconds
 
     def _step(self) -> int:
-        taken = self._original_step()
+        taken = self.runner.step()
         if taken:
             self.core.held_by_drill |= self.runner.bit
             self._timer = self.core.host.call_at(self.core.clock.now() + self.pause_after(taken), self._continue)
@@ -183,8 +177,8 @@ class Crash(Fault):
         return "its next turn raises an error"
 
     def install(self) -> None:
-        """Replace the node's turns."""
-        self._replace("step", self._step)
+        """Take over the node's turns."""
+        self._gate = _FaultGate(self.runner, self._step)
 
     def _step(self) -> int:
         self.end_drill()
@@ -202,20 +196,17 @@ class SilentSource(Fault):
         super().__init__(run, runner, seconds, items)
         if not isinstance(self.runner, SourceRunner):
             raise DrillRefusedError(f"{self.runner.node!r} is not a source; use the drill 'delay'")
+        self._source = self.runner
 
     def install(self) -> None:
         """Make the source seem to have no items."""
-        if isinstance(self.runner, AsyncSourceRunner):
-            self._replace("has_input", lambda: False)
-        else:
-            self.runner.node.poll = lambda _: Wait(_LONGEST_WAIT)  # type: ignore[attr-defined]
+        self._source.is_silenced = True
         self.core.mark_changed(self.runner.bit)
 
     def end(self) -> None:
         """Poll the source again at once."""
-        vars(self.runner.node).pop("poll", None)
-        if isinstance(self.runner, SourceRunner):
-            self.runner.wait_until = None
+        self._source.is_silenced = False
+        self._source.wait_until = None
         super().end()
 
 
@@ -233,12 +224,12 @@ class BlockedLoop(Fault):
             self.core.host.call_at(self.core.clock.now(), self._block)
 
     def install(self) -> None:
-        """Replace the node's turns."""
-        self._replace("step", self._step)
+        """Take over the node's turns."""
+        self._gate = _FaultGate(self.runner, self._step)
 
     def _step(self) -> int:
         self._block()
-        return self._original_step()
+        return self.runner.step()
 
     def _block(self) -> None:
         clock = self.core.clock

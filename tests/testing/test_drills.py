@@ -247,7 +247,7 @@ def test_a_drill_on_a_source_continues_after_a_step():
         delay.end()
         await asyncio.sleep(1.0)
         assert len(run["all"].items) > before + 10
-        assert "step" not in vars(run.core.by_name["ticks"])
+        assert run.core.by_name["ticks"].gate is None
         await run.stop()
 
     run_virtual(main())

@@ -59,7 +59,7 @@ async def step(cluster: Coordinator, items: int | None, until: float | None, tim
     sources: Counter[str] = Counter()
     seconds, why = timeout + MARGIN_SECONDS, None
     for shard in sorted(cluster.roster.answering(), key=_brought):
-        if _brought(shard) < inf and not target.granted(sources.total(), None):
+        if _brought(shard) < inf and not target.is_reached(sources.total(), None):
             report = await cluster.ask(shard, _step, items and items - sources.total(), until, timeout, seconds=seconds)
             if report is not None:
                 sources.update(report.sources)

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterator
 from functools import partial
 from itertools import islice
-from typing import Any, Protocol
+from typing import Protocol
 
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import Turns
@@ -33,8 +33,8 @@ class Worker(Protocol):
     out_channels: list[Channel]
     marking: bool
     wakeup_due: bool
+    defers_sends: bool
 
-    def send(self, port: str, items: list[Any], times: list[float] | None = None) -> None: ...
     def has_room(self) -> bool: ...
 
 
@@ -67,7 +67,7 @@ class LongWork:
         self._marking = state.marking
         state.wakeup_due = True
         # The hook that began the work may send more after it. That must not arrive first.
-        state.node.send = self._send_after  # type: ignore[method-assign]
+        state.defers_sends = True
 
     def then(self, call: Callable[..., object], *args: object) -> None:
         """Call `call` when everything that was begun so far is done."""
@@ -76,7 +76,7 @@ class LongWork:
     def go_on(self) -> None:
         """Use one turn of the node for the rest. Call this only if there is some."""
         state = self._state
-        state.node.send = state.send  # type: ignore[method-assign]
+        state.defers_sends = False
         state.marking = self._marking  # a failure now counts as one in the hook that began the work
         while self._steps:
             step = self._steps[0]
@@ -143,9 +143,6 @@ class LongWork:
 
     def _is_failing(self) -> bool:
         return any(failing is self._state for failing, *_ in self._state.core.failing)
-
-    def _send_after(self, port: str, items: list[Any], times: list[float] | None = None) -> None:
-        self.then(self._state.send, port, items, times)
 
 
 __all__ = ["LongWork"]

@@ -184,7 +184,7 @@ class Core:
                 state = states[runnable.bit_length() - 1] if runnable > sources else self._next_source(runnable)
                 self.current = state
                 began = now
-                taken = state.step()
+                taken = state.step() if state.gate is None else state.gate.step()
                 now = clock_now()
                 self.turn_began, seconds = now, now - began
                 if (chain := state.chain) is None or chain.running is None:
@@ -240,7 +240,8 @@ class Core:
                         break
                 else:
                     self.current, self.turn_began = state, now
-                    taken, turn_began, now = state.step(), now, clock_now()
+                    taken = state.step() if state.gate is None else state.gate.step()
+                    turn_began, now = now, clock_now()
                     turns.append((state, taken, turn_began, now))
             if self.failing:
                 self.restarts.begin_again()

@@ -38,8 +38,7 @@ def put_on_columns(states: Sequence[NodeRunner], names: Collection[str]) -> None
             state.limit = LARGEST_OF_COLUMNS
         if isinstance(state, SourceRunner):
             state.watermarker = ColumnWatermarker(state.source, state.core, state.reject)
-            state.cost = reading = _Reading(state.source, state.core.clock)
-            state.poll = reading.poll  # type: ignore[method-assign]  # the other sources save a check in each turn
+            state.cost = state.poller = _Reading(state.source, state.core.clock)
         else:
             state.cost = _ColumnsCost()
             state.process = partial(_process, state.node)

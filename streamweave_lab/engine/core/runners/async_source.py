@@ -38,7 +38,7 @@ class AsyncSourceRunner(SourceRunner):
 
     def has_input(self) -> bool:
         """Return whether the task has items to send."""
-        return bool(self._in_hand)
+        return bool(self._in_hand) and not self.is_silenced
 
     def opened(self) -> None:
         """Start the task."""

@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
     from streamweave_lab.engine.core.doubts import NodeDoubts
     from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge
+    from streamweave_lab.engine.core.runners.gate import TurnGate
 
 
 _FIRST_BATCH = 1
@@ -166,8 +167,14 @@ class NodeRunner:
         node.clock = core.clock
         node._outbox = self
         node._emitted = {}  # the copy of a node still has the dictionary of the drawn one
-        # Skip the check that a drawn node needs: this is called once a batch.
+        # Bound once, before the node opens. `Node.send` would cost two more calls for each batch.
         node.send = self.send  # type: ignore[method-assign]
+        self.defers_sends = False
+        """Whether `send` queues items behind `long_work`, so that they do not overtake its results."""
+        self.gate: TurnGate | None = None
+        """If set, the core calls its `step` instead of the runner's."""
+        self.joins_batches = True
+        """Whether small batches of an input may be joined. A drill that slows the node down turns this off."""
         self._ignores_watermarks = isinstance(node, Sink) and type(node).advanced is Node.advanced
         self.process: Callable[[str, Batch], None] = node.on_batch
         """Give a batch to the node's logic."""
@@ -454,9 +461,11 @@ class NodeRunner:
 
     # Outbox
 
-    def send(self, port: str, items: list[Any], times: list[float] | None = None) -> None:
-        """Put items on every edge of an output port."""
-        if items:
+    def send(self, port: str, items: list[Any], times: list[float] | None = None, may_defer: bool = True) -> None:
+        """Put items on every edge of an output port; after the unfinished long work, unless `may_defer` is False."""
+        if self.defers_sends and may_defer:
+            self.long_work.then(self.send, port, items, times, False)
+        elif items:
             self.items_out[port] += len(items)
             batch = Batch(items, times)
             core = self.core
@@ -480,7 +489,7 @@ class NodeRunner:
                 return
             raise NodeFailed(failure)
         self.core.refused(failure, kind)
-        self.send("error", [failure], None if time is None else [time])
+        self.send("error", [failure], None if time is None else [time], may_defer=False)
 
     def late(self, items: list[Any], times: list[float]) -> None:
         """Count late items and send them to the port `late`. If that is not connected, drop them and count that too."""
@@ -490,7 +499,7 @@ class NodeRunner:
         if self.outs.get("late"):
             if self.rows_behind:
                 times = without_watermarks(times)
-            self.send("late", items, times)
+            self.send("late", items, times, may_defer=False)
         else:
             self.drop("late", len(items))
 
@@ -616,6 +625,8 @@ class NodeRunner:
 
     def _should_join(self, items: int, limit: int) -> bool:
         """Return whether to join a batch of so many items with those behind it."""
+        if not self.joins_batches:
+            return False
         # A limit grows only by full turns, so a node whose items come one by one would never outgrow a limit of 2.
         is_worth_it = limit < _SMALL or self.cost.fixed > TURN_SECONDS
         return items * _SMALL <= limit or (items < limit and is_worth_it)

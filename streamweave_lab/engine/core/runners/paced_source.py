@@ -22,7 +22,7 @@ class PacedAsyncRunner(AsyncSourceRunner):
 
     def has_input(self) -> bool:
         """Return whether an item was read that may be due."""
-        return self.source.has_item and SourceRunner.has_input(self)
+        return not self.is_silenced and self.source.has_item and SourceRunner.has_input(self)
 
     def step(self) -> int:
         """Send the item if it is due, and then let the task read the next."""

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from datetime import datetime, tzinfo
 from math import inf
 from numbers import Real
-from typing import Any, cast
+from typing import Any, Protocol, cast
 
 from streamweave_lab.engine.core.backlog_trend import BacklogTrend
 from streamweave_lab.engine.core.channel import Channel
@@ -15,7 +15,7 @@ from streamweave_lab.engine.core.event_time.lateness.trail import Trail
 from streamweave_lab.engine.core.event_time.repeated_hours import first_repeated
 from streamweave_lab.engine.core.event_time.silence import Silence
 from streamweave_lab.engine.core.event_time.watermarks import Watermarker
-from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Timer, Turns
+from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE, Activity, NodeSnapshot, Timer, Turns
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
@@ -37,6 +37,15 @@ _PLENTY = 8
 """With fewer items before a node, each one that it takes is worth a review."""
 _TIMES_JUDGED = 32
 """So many of the first event times show whether they are dates written as numbers."""
+_SILENCE = Wait(3600.0)
+"""The answer that stands in for a poll while a drill silences the source."""
+
+
+class Poller(Protocol):
+    """Answers the polls of a source: the source itself, or a wrapper around it."""
+
+    def poll(self, limit: int) -> Any:
+        """Return at most `limit` items, `Wait(seconds)` or END."""
 
 
 class SourceRunner(NodeRunner):
@@ -51,6 +60,11 @@ class SourceRunner(NodeRunner):
     def __init__(self, core: Turns, index: int, node: Source[Any]) -> None:
         super().__init__(core, index, node)
         self.source = node
+        self.poller: Poller = node
+        self.is_silenced = False
+        """Whether a drill makes the source seem to have no items."""
+        self.requested_wait: float | None = None
+        """The seconds that the source asked to wait when it last had no items. Single-stepping resets and reads it."""
         for name, value in written_options(node).items():
             setattr(node, name, value)
         if node.pauses:
@@ -144,6 +158,8 @@ class SourceRunner(NodeRunner):
         activity = NodeRunner.assess(self)
         if self.held_by and not self.finished and not (activity is BUSY and self._some_wait_can_end()):
             return BLOCKED
+        if self.gate is not None and activity is BUSY and self.gate.hides_input():
+            return IDLE
         return activity
 
     def has_input(self) -> bool:
@@ -176,7 +192,7 @@ class SourceRunner(NodeRunner):
         if self.credit < room:
             room = max(1, int(self.credit))
         errors = self.errors
-        answer = self.poll(min(self.limit, room, self.cost.largest))
+        answer = _SILENCE if self.is_silenced else self.poller.poll(min(self.limit, room, self.cost.largest))
         if refused := self.errors - errors:  # the node on the port `error` may be the slow one
             self.is_flowing = True
             self._use_credit(refused)
@@ -185,7 +201,8 @@ class SourceRunner(NodeRunner):
             return len(answer) + refused
         if isinstance(answer, (Wait, *_ITEMS)):
             self.is_flowing = refused > 0
-            self._wait(answer.seconds if isinstance(answer, Wait) else self.empty_seconds)
+            self.requested_wait = seconds = answer.seconds if isinstance(answer, Wait) else self.empty_seconds
+            self._wait(seconds)
             self._look_for_idleness()
             if self.silence is not None and self.silence.is_due:
                 self._count_silence(self.silence)
@@ -195,10 +212,6 @@ class SourceRunner(NodeRunner):
         else:
             raise TypeError(f"{self.node.kind}.poll must return a list, Wait(seconds) or END, not {show(answer)}")
         return refused
-
-    def poll(self, limit: int) -> Any:
-        """Ask the source for items."""
-        return self.source.poll(limit)
 
     def deliver(self, items: list[Any]) -> None:
         """Stamp and send items."""
@@ -334,7 +347,7 @@ class SourceRunner(NodeRunner):
         """Send the items that the source has taken in and cannot read again, such as the lines of a pipe."""
         stop_reading = getattr(type(self.source), "_engine_stop_reading", None)
         count = stop_reading(self.source) if stop_reading else 0
-        if count and isinstance(items := self.source.poll(count), _ITEMS):
+        if count and not self.is_silenced and isinstance(items := self.source.poll(count), _ITEMS):
             self.deliver(items[:])
 
     def not_needed(self) -> None:
