@@ -372,13 +372,13 @@ def rehearse(
 
 def load_ipython_extension(ipython: Any) -> None:
     """Add the `%weave` magic, and end runs properly when the kernel shuts down. Called by `%load_ext`."""
-    from streamweave_lab.jupyter.extension import load_ipython_extension
+    from streamweave_lab.views.display import load_extension
 
-    load_ipython_extension(ipython)
+    load_extension(ipython)
 
 
 def unload_ipython_extension(ipython: Any) -> None:
     """Undo `load_ipython_extension`. Called by `%unload_ext`."""
-    from streamweave_lab.jupyter.extension import unload_ipython_extension
+    from streamweave_lab.views.display import unload_extension
 
-    unload_ipython_extension(ipython)
+    unload_extension(ipython)

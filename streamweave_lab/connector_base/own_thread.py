@@ -8,7 +8,7 @@ from concurrent.futures import Future
 from threading import Condition, Thread, get_ident
 from typing import Any, TypeVar
 
-from streamweave_lab.state.outcome import outcome_of
+from streamweave_lab.threads import outcome_of
 
 T = TypeVar("T")
 

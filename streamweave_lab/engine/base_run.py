@@ -26,13 +26,11 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import Loss
 from streamweave_lab.tracebacks.debugger import debug
+from streamweave_lab.views.display import run_bundle, write_report
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.http.server.access import Limits
-    from streamweave_lab.http.server.server import Server
-    from streamweave_lab.ops.config.watch import Watch
-    from streamweave_lab.ops.metrics.otel import Export
+    from streamweave_lab.launch.types import Export, Limits, Server, Watch
     from streamweave_lab.status.explain import Explained
 else:
     Run = object  # type checkers ask subclasses for every verb; at run time its empty methods would hide a missing one
@@ -167,8 +165,6 @@ class OwnRun(Asking, Run):
         return list(self.graph.nodes)
 
     def _repr_mimebundle_(self, **_: Any) -> Any:
-        from streamweave_lab.jupyter.display import run_bundle
-
         return run_bundle(self)
 
     # --- Looking at the run ---
@@ -197,8 +193,6 @@ class OwnRun(Asking, Run):
 
         Returns: the path. Raises: OSError if the file cannot be written.
         """
-        from streamweave_lab.jupyter.report.page import write_report
-
         return write_report(self, path)
 
     def serve(
@@ -225,7 +219,7 @@ class OwnRun(Asking, Run):
         Returns: a Server with `.url`, `.token` and `.close()`. Raises: ConfigError for a token or certificate that
         cannot be used, and for an address that other machines can reach without a token; OSError if the port is taken.
         """
-        from streamweave_lab.http.server.server import serve
+        from streamweave_lab.launch.services import serve
 
         return serve(
             self,
@@ -258,7 +252,7 @@ class OwnRun(Asking, Run):
         Returns: an Export with `.pushed`, `.missed`, `.problem`, `.push()` and `.close()`. Raises: ValueError for an
         invalid address or interval; ConfigError for environment variables that cannot be followed; MissingExtraError.
         """
-        from streamweave_lab.ops.metrics.otel import export
+        from streamweave_lab.launch.services import export
 
         return export(self, endpoint, every=every, headers=headers, ports=ports)
 
@@ -307,7 +301,7 @@ class OwnRun(Asking, Run):
         Raises: StateError if the file is not a journal, belongs to another graph, or cannot be written; ConfigError if
         the run was started without a configuration.
         """
-        from streamweave_lab.ops.config.journal import keep_history
+        from streamweave_lab.launch.services import keep_history
 
         keep_history(self, path, self._parts.reloads, self._tell)
 
@@ -320,7 +314,7 @@ class OwnRun(Asking, Run):
         Returns: a Watch with `.close()`. Raises: ConfigError if the configuration was not loaded from a file;
         MissingExtraError.
         """
-        from streamweave_lab.ops.config.watch import watch_config
+        from streamweave_lab.launch.services import watch_config
 
         return watch_config(self, verify=verify)
 

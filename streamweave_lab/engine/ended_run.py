@@ -16,6 +16,7 @@ from streamweave_lab.engine.reports import Drained, Stopped
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StreamweaveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.views.display import write_report
 
 
 class EndedRun(Asking):
@@ -56,8 +57,6 @@ class EndedRun(Asking):
 
     def report(self, path: str | PathLike[str]) -> Path:
         """See LocalRun. The history of the settings is not kept."""
-        from streamweave_lab.jupyter.report.page import write_report
-
         return write_report(cast("Run", self), path)
 
     def explain(self) -> Any:

@@ -23,15 +23,10 @@ from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisio
 from streamweave_lab.tracebacks.frames import without_own_frames
 
 if TYPE_CHECKING:
-    from streamweave_lab.cluster.cluster_run import ClusterRun
-    from streamweave_lab.cluster.find_scheduler import Cluster
-    from streamweave_lab.cluster.plan.spread import SpreadPlan
-    from streamweave_lab.cluster.virtual import ShardedRun
     from streamweave_lab.config.model import Config
-    from streamweave_lab.engine.local_run import LocalRun
     from streamweave_lab.graph.drawing.mermaid.export import Style
     from streamweave_lab.graph.drawing.mermaid.reader import Registry
-    from streamweave_lab.state.store import Checkpoint, Store
+    from streamweave_lab.launch.types import Checkpoint, Cluster, ClusterRun, LocalRun, ShardedRun, SpreadPlan, Store
 
 # The engine, the drawing and Mermaid are imported in the methods that need them: a program that only draws a graph, or
 # never shows one, then starts faster.
@@ -221,42 +216,27 @@ class Graph(OwnNames):
         checkpoint; RunFailedError or ConfigError if a node cannot be opened. A start that is refused leaves the earlier
         run of this name working.
         """
-        from streamweave_lab.engine.starting.given_store import given_store
-        from streamweave_lab.engine.starting.start import start
+        from streamweave_lab.launch.start import start
 
         checkpoint_every = seconds_if_duration(f"graph {self.name!r}", "checkpoint_every", checkpoint_every)
         check_start(self.name, self, config)
         warn_of_doubts(self.name, self, self.edges)
-        store = given_store(store)
-        if workers is not None or cluster is not None or shards is not None:
-            from streamweave_lab.cluster.plan.spread import check_numbers
-            from streamweave_lab.cluster.start import start_on_workers
-
-            check_numbers(workers, shards)
-            if at_end != "close" or replace is not None:
-                raise ValueError(f"graph {self.name!r}: at_end= and replace= cannot be used on workers")
-            return start_on_workers(
+        try:
+            return start(
                 self,
                 config,
-                workers=workers,
-                cluster=cluster,
-                shards=shards,
+                host=host,
+                replace=replace,
                 store=store,
                 checkpoint_every=checkpoint_every,
                 resume=resume,
                 allow_changed=allow_changed,
+                at_end=at_end,
+                workers=workers,
+                cluster=cluster,
+                shards=shards,
                 record=record,
             )
-        keeping = {
-            "store": store,
-            "every": checkpoint_every,
-            "resume": resume,
-            "allow_changed": allow_changed,
-            "at_end": at_end,
-            "record": record,
-        }
-        try:
-            return start(self, config, host=host, replace=replace, keeping=keeping)
         except StreamweaveError as error:
             raise without_own_frames(error) from error.__cause__
 
@@ -305,33 +285,24 @@ class Graph(OwnNames):
         Raises: RunFailedError if a node failed; StateError if the run cannot resume from the checkpoint; and what
         `start` raises.
         """
-        from streamweave_lab.engine.readings.read_losses import warn_of_losses
-        from streamweave_lab.engine.starting.given_store import given_store
-        from streamweave_lab.engine.starting.run_to_end import run_to_end
+        from streamweave_lab.launch.start import run_to_end
 
         check_start(self.name, self, config)
         warn_of_doubts(self.name, self, self.edges)
-        store = given_store(store)
-        if shards is not None:
-            from streamweave_lab.cluster.virtual import run_shards_to_end
-
-            if not deterministic or store is not None or resume or allow_changed or at_end != "close":
-                raise ValueError(f"graph {self.name!r}: shards= cannot be used with the other options of run_to_end")
-            try:
-                sharded = run_shards_to_end(self, config, shards)
-            except StreamweaveError as error:
-                raise without_own_frames(error) from error.__cause__
-            warn_of_losses(self.name, sharded.status().losses)
-            sharded._has_warned = True
-            return sharded
-        keeping = {"store": store, "resume": resume, "allow_changed": allow_changed, "at_end": at_end, "record": record}
         try:
-            run = run_to_end(self, config, deterministic=deterministic, keeping=keeping)
+            return run_to_end(
+                self,
+                config,
+                deterministic=deterministic,
+                store=store,
+                resume=resume,
+                allow_changed=allow_changed,
+                at_end=at_end,
+                shards=shards,
+                record=record,
+            )
         except StreamweaveError as error:
             raise without_own_frames(error) from error.__cause__
-        warn_of_losses(self.name, run.execution.losses)
-        run._has_warned = True
-        return run
 
     def plan(self, *, workers: int | None = None, shards: int | None = None) -> SpreadPlan:
         """Return where each node would run on several workers, which edges lead from one shard to another, and why.
@@ -341,10 +312,9 @@ class Graph(OwnNames):
 
         Raises: ValueError if `workers` is not a whole number from 1, or `shards` from 1 to 64.
         """
-        from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS, check_numbers, plan_spread
+        from streamweave_lab.launch.plan import plan
 
-        check_numbers(workers, shards)
-        return plan_spread(self, shards or DEFAULT_SHARDS)
+        return plan(self, workers=workers, shards=shards)
 
     # --- Show it ---
 

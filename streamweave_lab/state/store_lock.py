@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, wait
 from contextlib import contextmanager
-from threading import Thread
 from typing import Protocol, TypeVar
 
 from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.outages import BRIEFLY_MS, may_wait
-from streamweave_lab.state.outcome import outcome_of
+from streamweave_lab.threads import in_thread
 
 T = TypeVar("T")
 
@@ -37,7 +36,6 @@ def turn(lock: _Lock, where: str) -> Iterator[None]:
 
 def first_answer(connect: Callable[[], T]) -> Future[T]:
     """Call `connect` in a thread. Return its outcome, which is not done yet if the server is silent."""
-    answer: Future[T] = Future()
-    Thread(target=outcome_of, args=(connect, answer), name="connecting to a store", daemon=True).start()
+    answer = in_thread(connect, "connecting to a store")
     wait([answer], _CONNECTED_AFTER)
     return answer

@@ -19,9 +19,9 @@ from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import how_many, show
 from streamweave_lab.state.outages import may_pass
-from streamweave_lab.state.outcome import outcome_of
 from streamweave_lab.state.store import EncodedState
 from streamweave_lab.testing.drive import Drive
+from streamweave_lab.threads import outcome_of
 
 _BATCHES = 3
 _VISITS = 2

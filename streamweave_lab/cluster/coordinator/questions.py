@@ -10,7 +10,8 @@ from streamweave_lab.cluster.coordinator import shard_verbs
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.peek import Peek, Peeked
-from streamweave_lab.engine.questions.routing import GraphInsight, at_once, on_loop
+from streamweave_lab.engine.questions.routing import GraphInsight, on_loop
+from streamweave_lab.threads import outcome_of
 
 T = TypeVar("T")
 
@@ -29,5 +30,5 @@ class ClusterInsight(GraphInsight):
     def ask(self, question: Question[T]) -> Future[T]:
         """Ask all shards a question about a node, and join their answers."""
         if self._cluster.lifecycle.over or question.is_in_status:
-            return at_once(lambda: question.without_nodes(self._cluster.status))
+            return outcome_of(lambda: question.without_nodes(self._cluster.status))
         return on_loop(self._loop, shard_verbs.ask(self._cluster, question))

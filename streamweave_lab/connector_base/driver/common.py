@@ -24,7 +24,7 @@ from streamweave_lab.connector_base.own_thread import OwnThread
 from streamweave_lab.errors import AwayError, StateError
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.outages import Outage, may_pass
-from streamweave_lab.state.outcome import outcome_of
+from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.destination_sink import DestinationSink

@@ -16,7 +16,7 @@ from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.gc_pacing import collecting_less_often
 from streamweave_lab.showing import show
-from streamweave_lab.state.outcome import outcome_of
+from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.source import SplitSource

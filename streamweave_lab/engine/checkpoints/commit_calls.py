@@ -9,7 +9,6 @@ from contextlib import suppress
 from contextvars import Context, copy_context
 from functools import partial
 from math import inf
-from threading import Thread
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
@@ -28,7 +27,7 @@ from streamweave_lab.state.outages import (
     may_pass,
     never_answered,
 )
-from streamweave_lab.state.outcome import outcome_of
+from streamweave_lab.threads import in_thread, outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -225,8 +224,5 @@ class Commits:
 def _begun_in_thread(name: str, call: Callable[[], T]) -> asyncio.Future[Future[T]]:
     if name == STORE:  # the program must not end while a checkpoint is being written
         return asyncio.get_running_loop().run_in_executor(None, copy_context().run, partial(outcome_of, call))
-    done: Future[Future[T]] = Future()
-    done.set_running_or_notify_cancel()
     # But it must not wait for a silent server, whose rows are safe in the checkpoint.
-    Thread(target=lambda: done.set_result(outcome_of(call)), name=f"commit of {name}", daemon=True).start()
-    return asyncio.wrap_future(done)
+    return asyncio.wrap_future(in_thread(partial(outcome_of, call), f"commit of {name}"))

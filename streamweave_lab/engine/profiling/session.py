@@ -25,7 +25,7 @@ from streamweave_lab.engine.profiling.stacks import Owners, Spot, stack_of
 from streamweave_lab.engine.profiling.tracer import Tracer, is_traced, trace_this_thread
 from streamweave_lab.engine.profiling.waits import Waits
 from streamweave_lab.operators.map_process import call_each
-from streamweave_lab.state.outcome import outcome_of
+from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution

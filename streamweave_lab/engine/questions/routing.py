@@ -16,6 +16,7 @@ from streamweave_lab.engine.questions.peek import Peek, Peeked
 from streamweave_lab.engine.questions.settings import NodeSettings, settings_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.redaction import show_item
+from streamweave_lab.threads import outcome_of
 
 T = TypeVar("T")
 
@@ -36,7 +37,7 @@ class Insight(Protocol):
 def ask_run(run: Any, question: Question[T]) -> Future[T]:
     """Ask any run a question. One without an Insight answers what its Status tells."""
     insight = insight_into(run)
-    return at_once(lambda: question.without_nodes(run.status())) if insight is None else insight.ask(question)
+    return outcome_of(lambda: question.without_nodes(run.status())) if insight is None else insight.ask(question)
 
 
 def insight_into(run: object) -> Insight | None:
@@ -57,7 +58,7 @@ class GraphInsight:
     def settings(self, node: str) -> Future[NodeSettings]:
         """Return what a node was made with, at once."""
         redacts = self._graph.redact is not show_item
-        return at_once(lambda: settings_of(self._graph[node], self._fields, self._secrets, redacts=redacts))
+        return outcome_of(lambda: settings_of(self._graph[node], self._fields, self._secrets, redacts=redacts))
 
 
 class _LocalInsight(GraphInsight):
@@ -69,9 +70,9 @@ class _LocalInsight(GraphInsight):
         run = self._run
         with suppress(RuntimeError):  # this thread has no loop
             if run.loop is asyncio.get_running_loop():
-                return at_once(lambda: run.peeks.take(asked))
+                return outcome_of(lambda: run.peeks.take(asked))
         if run.loop is None or run.lifecycle.over:  # its loop may be gone
-            return at_once(lambda: run.peeks.rest(asked))
+            return outcome_of(lambda: run.peeks.rest(asked))
 
         async def take() -> Peeked:
             return run.peeks.take(asked)
@@ -85,7 +86,7 @@ class _LocalInsight(GraphInsight):
         try:  # its loop may be gone
             loop = asyncio.get_running_loop()
         except RuntimeError:
-            return at_once(lambda: asyncio.run(question.answer(run)))
+            return outcome_of(lambda: asyncio.run(question.answer(run)))
         return on_loop(loop, question.answer(run))
 
 
@@ -98,13 +99,3 @@ def on_loop(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> Fu
         failed: Future[T] = Future()
         failed.set_exception(error)
         return failed
-
-
-def at_once(work: Callable[[], T]) -> Future[T]:
-    """Do `work` now, and return its result or its error as a future."""
-    future: Future[T] = Future()
-    try:
-        future.set_result(work())
-    except Exception as error:
-        future.set_exception(error)
-    return future

@@ -48,8 +48,8 @@ def warn_if_unwatched(run: str, happened: EventStatus) -> None:
         warn(f"run {run!r}: {happened.message}")
 
 
-def warn_of_losses(run: str, losses: Sequence[Loss]) -> None:
-    """Show a warning at the line that called this function's caller, if a loss has a remedy."""
+def warn_of_losses(run: str, losses: Sequence[Loss], *, own_frames: int = 1) -> None:
+    """Warn if a loss has a remedy. The warning names the user's line, which lies `own_frames` above the caller."""
     if advice_of(losses):
         with suppress(RuntimeWarning):  # where warnings are errors, the program still gets its finished run
-            warnings.warn(printable(f"run {run!r}: {with_advice(losses)}"), RuntimeWarning, stacklevel=3)
+            warnings.warn(printable(f"run {run!r}: {with_advice(losses)}"), RuntimeWarning, stacklevel=2 + own_frames)

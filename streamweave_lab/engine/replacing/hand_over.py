@@ -31,7 +31,7 @@ from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell,
 from streamweave_lab.engine.resuming.resume import CheckpointOptions
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.state.outcome import outcome_of
+from streamweave_lab.threads import outcome_of
 
 
 class HandOver(Replacing):

@@ -9,7 +9,6 @@ from concurrent.futures import Future, wait
 from contextlib import suppress
 from functools import partial
 from math import inf
-from threading import Thread
 from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -31,8 +30,8 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import show_text
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
-from streamweave_lab.state.outcome import outcome_of
 from streamweave_lab.status.losses import Loss, by_the_end, losses_text
+from streamweave_lab.threads import in_thread, outcome_of
 
 T = TypeVar("T")
 
@@ -204,12 +203,10 @@ class Replacing:
         """Ask the sinks that begin anew whether they would refuse the rows of the earlier run."""
         for sink in self.graph:
             if isinstance(sink, DestinationSink) and (self._tried is None or sink.name not in self._tried.kept):
-                answer: Future[None] = Future()
-                ask = partial(outcome_of, sink._check_before_replacing, answer)
                 if run.core.clock is SYSTEM_CLOCK:
-                    Thread(target=ask, name=f"check of {sink.name}", daemon=True).start()
+                    answer = in_thread(sink._check_before_replacing, f"check of {sink.name}")
                 else:
-                    ask()
+                    answer = outcome_of(sink._check_before_replacing)
                 self._sink_checks[sink.name] = answer
         wait(self._sink_checks.values(), PATIENCE_SECONDS)
         self._raise_refusal(run)

@@ -38,8 +38,9 @@ from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.outages import impatiently, is_locked_or_away, without_waiting
-from streamweave_lab.state.outcome import outcome_of
 from streamweave_lab.status.document import EventStatus
+from streamweave_lab.threads import outcome_of
+from streamweave_lab.views.display import hook_this_kernel
 
 _FAREWELL_SECONDS = 5.0
 
@@ -54,8 +55,6 @@ def start(
         raise ValueError(f'replace must be "suspend", "drain" or "stop", not {replace!r}')
     asked = Asked(graph, config, replace, host, CheckpointOptions(**keeping, may_hand_over=True), replaces=True)
     if in_kernel():
-        from streamweave_lab.jupyter.extension import hook_this_kernel
-
         hook_this_kernel()
     if host == "loop":
         _check_loop(graph.name)

@@ -10,6 +10,7 @@ from weakref import WeakValueDictionary
 
 from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.protocol import Run
+from streamweave_lab.views.display import hook_this_kernel
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -57,8 +58,6 @@ def register(run: AttachedRun) -> None:
 def hook_kernel() -> None:
     """If this process is a kernel, have it show its runs and end them when it shuts down."""
     if in_kernel():
-        from streamweave_lab.jupyter.extension import hook_this_kernel
-
         hook_this_kernel()
 
 

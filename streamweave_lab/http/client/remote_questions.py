@@ -11,11 +11,12 @@ from urllib.parse import urlencode
 
 from streamweave_lab.engine.questions.base import Question, adapter
 from streamweave_lab.engine.questions.peek import Peek, Peeked
-from streamweave_lab.engine.questions.routing import at_once, on_loop
+from streamweave_lab.engine.questions.routing import on_loop
 from streamweave_lab.engine.questions.settings import NodeSettings
 from streamweave_lab.errors import RemoteError
 from streamweave_lab.http.client.client import ANSWER_SECONDS, HttpClient, RefusedRequest
 from streamweave_lab.status.document import Status
+from streamweave_lab.threads import outcome_of
 
 T = TypeVar("T")
 
@@ -37,7 +38,7 @@ class RemoteInsight:
     def ask(self, question: Question[T]) -> Future[T]:
         """Ask a question about a node."""
         if (status := self._status()).ended_at is not None:  # its process is gone, or soon will be
-            return at_once(lambda: question.without_nodes(status))
+            return outcome_of(lambda: question.without_nodes(status))
         query = {name: value for name, value in asdict(question).items() if value is not None}
         seconds = question.duration() + ANSWER_SECONDS + 1  # the server waits 10 s for its run, and then says why
         return on_loop(self._loop, self._get(question.answer_type, f"/{question.name}", query, seconds))

@@ -37,6 +37,7 @@ from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of
 from streamweave_lab.status.explain import Explained, explain
 from streamweave_lab.tracebacks.debugger import debug
+from streamweave_lab.views.display import run_bundle, write_report
 
 if TYPE_CHECKING:
     from streamweave_lab.config.form import Form
@@ -180,8 +181,6 @@ class RemoteRun(Asking):
         __await__ = OwnRun.__await__
 
     def _repr_mimebundle_(self, **_: Any) -> Any:
-        from streamweave_lab.jupyter.display import run_bundle
-
         return run_bundle(self)
 
     # --- Reading the run ---
@@ -245,8 +244,6 @@ class RemoteRun(Asking):
 
     def report(self, path: str | os.PathLike[str]) -> Path:
         """Write a report on this machine; see LocalRun. This waits up to 10 s for the history of the settings."""
-        from streamweave_lab.jupyter.report.page import write_report
-
         return write_report(self, path)
 
     def detach(self) -> None:

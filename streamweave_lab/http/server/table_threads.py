@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from concurrent.futures import Future
-from threading import Thread
 from typing import Any, TypeVar
 
 from streamweave_lab.http.problems import Problem
+from streamweave_lab.threads import in_thread
 
 T = TypeVar("T")
 
@@ -37,12 +36,8 @@ class Reading:
             await asyncio.wait_for(self._free.acquire(), WAIT_SECONDS)
         except TimeoutError:
             raise Problem(409, "silent", "the process is busy with other tables; ask again later") from None
-        done: Future[T] = Future()
-        done.set_running_or_notify_cancel()
-        answer = asyncio.wrap_future(done)
+        answer = asyncio.wrap_future(in_thread(read, "streamweave table"))
         answer.add_done_callback(lambda _: self._free.release())
-        # Not a pool, whose threads the process would wait for at its end.
-        Thread(target=_settle, args=(done, read), name="streamweave table", daemon=True).start()
         return await asyncio.shield(answer)
 
     def take_chart(self, key: object) -> Any:
@@ -59,10 +54,3 @@ class Reading:
         if len(self._charts) >= MOST_CHARTS:
             self.take_chart(next(iter(self._charts)))
         self._charts[key] = chart, asyncio.get_running_loop().call_later(CHART_SECONDS, self.take_chart, key)
-
-
-def _settle(done: Future[T], read: Callable[[], T]) -> None:
-    try:
-        done.set_result(read())
-    except BaseException as error:
-        done.set_exception(error)

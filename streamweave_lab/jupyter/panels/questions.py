@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.questions import QUESTIONS
 from streamweave_lab.engine.questions.base import Question, adapter
-from streamweave_lab.engine.questions.routing import ask_run, at_once
+from streamweave_lab.engine.questions.routing import ask_run
 from streamweave_lab.jupyter.panels.answering import reason_of, when_done
+from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -39,7 +40,7 @@ class QuestionService:
                 reply = {"stage": "refused", "reason": reason_of(error)}
             self._send({"answer": message["id"], **reply})
 
-        asked = at_once(lambda: QUESTIONS[message["name"]].read(message["fields"]))
+        asked = outcome_of(lambda: QUESTIONS[message["name"]].read(message["fields"]))
         when_done(asked if asked.exception() else self._ask(asked.result()), self._loop, answer)
 
     def news(self) -> dict[str, Any]:
@@ -54,7 +55,7 @@ class QuestionService:
     def _ask(self, question: Question[Any]) -> Future[Any]:
         if (run := self._run()) is not None:
             return ask_run(run, question)
-        return at_once(lambda: question.without_nodes(self._last_status()))
+        return outcome_of(lambda: question.without_nodes(self._last_status()))
 
     def _last_status(self) -> Status:
         if self._last is None:

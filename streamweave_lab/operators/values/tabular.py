@@ -7,15 +7,14 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
 from weakref import ref
 
-from streamweave_lab.extras import needing
+from streamweave_lab.views.display import chart_of, table_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from streamweave_lab.config.secrets import Secrets
     from streamweave_lab.graph.items.redaction import Redact
-    from streamweave_lab.jupyter.charts.chart import Chart
-    from streamweave_lab.jupyter.tables.table import Table
+    from streamweave_lab.views.types import Chart, Table
 
 N = TypeVar("N")
 
@@ -104,8 +103,6 @@ class Tabular:
 
         Raises: NotRunningError on a drawing; ValueError for an argument that does not fit the items.
         """
-        from streamweave_lab.jupyter.tables.table import table_of
-
         return table_of(self, sort=sort, descending=descending, bars=bars, rows=rows)
 
     def plot(
@@ -131,12 +128,7 @@ class Tabular:
         Raises: NotRunningError on a drawing; ValueError for an argument that does not fit the items;
         MissingExtraError without the extra `console`.
         """
-        with needing("a chart", "console"):
-            from streamweave_lab.jupyter.charts.chart import chart_of, show_if_discarded
-
-        chart = chart_of(self, x=x, y=y, by=by, kind=kind, bins=bins, options=options)
-        show_if_discarded(chart, sys._getframe().f_back)
-        return chart
+        return chart_of(self, sys._getframe().f_back, x=x, y=y, by=by, kind=kind, bins=bins, options=options)
 
     def to_pandas(self) -> Any:
         """Return what this node holds now as a new pandas DataFrame, with a column for each field of the items.

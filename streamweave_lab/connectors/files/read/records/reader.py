@@ -29,7 +29,7 @@ from streamweave_lab.connectors.files.read.records.file import (
     version_of,
 )
 from streamweave_lab.errors import StateError
-from streamweave_lab.state.outcome import outcome_of
+from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.splits import Splits

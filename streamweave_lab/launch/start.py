@@ -1,0 +1,102 @@
+"""Start a graph on one event loop or on shards, as its options ask.
+
+`Graph.start` and `Graph.run_to_end` check the graph and then call these functions; their docstrings describe the
+options. The package `cluster` is imported only for a graph on shards.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal
+
+from streamweave_lab.engine.readings.read_losses import warn_of_losses
+from streamweave_lab.engine.starting.given_store import given_store
+
+if TYPE_CHECKING:
+    from streamweave_lab.config.model import Config
+    from streamweave_lab.graph.graph import Graph
+    from streamweave_lab.launch.types import Checkpoint, Cluster, ClusterRun, LocalRun, ShardedRun
+    from streamweave_lab.state.find_store import StoreOrPlace
+
+
+def start(
+    graph: Graph,
+    config: Config | None,
+    *,
+    host: str,
+    replace: str | None,
+    store: StoreOrPlace | None,
+    checkpoint_every: float | None,
+    resume: bool | int | str | Checkpoint,
+    allow_changed: bool,
+    at_end: Literal["close", "suspend"],
+    workers: int | None,
+    cluster: Cluster | None,
+    shards: int | None,
+    record: bool | int | str,
+) -> LocalRun | ClusterRun:
+    """Start the graph, and return its run at once. `workers`, `cluster` or `shards` puts it on worker processes."""
+    store = given_store(store)
+    if workers is None and cluster is None and shards is None:
+        from streamweave_lab.engine.starting.start import start as start_on_one_loop
+
+        keeping = {
+            "store": store,
+            "every": checkpoint_every,
+            "resume": resume,
+            "allow_changed": allow_changed,
+            "at_end": at_end,
+            "record": record,
+        }
+        return start_on_one_loop(graph, config, host=host, replace=replace, keeping=keeping)
+
+    from streamweave_lab.cluster.plan.spread import check_numbers
+    from streamweave_lab.cluster.start import start_on_workers
+
+    check_numbers(workers, shards)
+    if at_end != "close" or replace is not None:
+        raise ValueError(f"graph {graph.name!r}: at_end= and replace= cannot be used on workers")
+    return start_on_workers(
+        graph,
+        config,
+        workers=workers,
+        cluster=cluster,
+        shards=shards,
+        store=store,
+        checkpoint_every=checkpoint_every,
+        resume=resume,
+        allow_changed=allow_changed,
+        record=record,
+    )
+
+
+def run_to_end(
+    graph: Graph,
+    config: Config | None,
+    *,
+    deterministic: bool,
+    store: StoreOrPlace | None,
+    resume: bool | int | str | Checkpoint,
+    allow_changed: bool,
+    at_end: Literal["close", "suspend"],
+    shards: int | None,
+    record: bool | int | str,
+) -> LocalRun | ShardedRun:
+    """Run the graph in this process until its sources have ended. Warn once if it has dropped items."""
+    store = given_store(store)
+    run: LocalRun | ShardedRun
+    if shards is None:
+        from streamweave_lab.engine.starting.run_to_end import run_to_end as run_one_loop_to_end
+
+        keeping = {"store": store, "resume": resume, "allow_changed": allow_changed, "at_end": at_end, "record": record}
+        run = run_one_loop_to_end(graph, config, deterministic=deterministic, keeping=keeping)
+        losses = run.execution.losses
+    else:
+        from streamweave_lab.cluster.virtual import run_shards_to_end
+
+        if not deterministic or store is not None or resume or allow_changed or at_end != "close":
+            raise ValueError(f"graph {graph.name!r}: shards= cannot be used with the other options of run_to_end")
+        run = run_shards_to_end(graph, config, shards)
+        losses = run.status().losses
+    warn_of_losses(graph.name, losses, own_frames=2)  # this function, and `Graph.run_to_end`
+    run._has_warned = True
+    return run

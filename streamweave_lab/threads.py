@@ -1,0 +1,40 @@
+"""Make a call, here or in a thread of its own, and keep its result or its error in a future."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from concurrent.futures import Future
+from threading import Thread
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+def outcome_of(call: Callable[[], T], future: Future[T] | None = None) -> Future[T]:
+    """Make a call now. Return `future`, or a new one, with the call's result or error. Ctrl-C is raised, not kept."""
+    future = future or Future()
+    try:
+        future.set_result(call())
+    except KeyboardInterrupt:
+        raise
+    except BaseException as error:
+        future.set_exception(error)
+    return future
+
+
+def in_thread(call: Callable[[], T], name: str) -> Future[T]:
+    """Begin a call in a new thread with this name. Return the future of its outcome, which cannot be cancelled.
+
+    The thread is a daemon, so a call that hangs does not keep the process alive, as it would in a thread pool.
+    """
+    future: Future[T] = Future()
+    future.set_running_or_notify_cancel()
+
+    def work() -> None:
+        try:
+            outcome_of(call, future)
+        except KeyboardInterrupt as error:  # Ctrl-C reaches only the main thread, so the call has raised it itself
+            future.set_exception(error)
+
+    Thread(target=work, name=name, daemon=True).start()
+    return future
