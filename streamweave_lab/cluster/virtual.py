@@ -261,13 +261,13 @@ class VirtualShards:
             host.has_worked.clear()
             progress = [
                 (*state.items_in.values(), *state.items_out.values(), state.promised, state.idle, state.finished)
-                for state in run.core.states
+                for state in run.core.runners
             ]
             has_news = progress != committed or self.log.readings(shard, outgoing.later_edges) != outgoing.readings
             if has_news and run.lifecycle.state in (State.RUNNING, State.DRAINING):
                 await run.checkpointer.take("interval")
                 committed = progress
-                for state in run.core.states:  # if its source is quiet, nothing else would make it look
+                for state in run.core.runners:  # if its source is quiet, nothing else would make it look
                     if isinstance(state.node, Send) and state.node._is_unneeded():
                         state.wake_now()
 

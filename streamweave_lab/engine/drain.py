@@ -50,7 +50,7 @@ class _Ending(Generic[R]):
         core.end_sources(suspend=suspend)
         if self._was_paused:  # after the sources have ended, so that nothing new comes in
             core.resume()
-        if core.restarts.rests:
+        if core.restarts.backoffs:
             core.restarts.restart_now()
 
     def hurry(self, timeout: float) -> None:
@@ -106,14 +106,14 @@ class Drain(_Ending[Drained]):
             lost = losses_text(run.losses, "0 items dropped")
             said = f"the drain took more than {self.timeout:.4g} s: {lost}, held by {held}"
             run.events.add("run.drain_timed_out", said, level="warning", dropped=dropped)
-        elif run.failure is None and all(state.ended for state in run.core.states):  # a stop has its own event
+        elif run.failure is None and all(state.ended for state in run.core.runners):  # a stop has its own event
             run.events.drained(run.losses, problem)
         ACTING.reset(token)
 
     def _end_by_force(self) -> None:
         run = self._run
         if not run.lifecycle.over:
-            self._held_by = busy_nodes([state for state in run.core.states if not state.ended])
+            self._held_by = busy_nodes([state for state in run.core.runners if not state.ended])
             if run.checkpoints is not None and run.last_checkpoint is None and not self._held_by:
                 late = f"it was not written within {self.timeout:.4g} s; the write may still complete"
                 self._problem = run.checkpoints.problem = late
@@ -142,7 +142,7 @@ class Drain(_Ending[Drained]):
 
     def _groups(self) -> list[tuple[str, list[NodeRunner]]]:
         groups: dict[str, list[NodeRunner]] = {"sources": [], "in flight": [], "windows": [], "sinks": []}
-        for state in self._run.core.states:
+        for state in self._run.core.runners:
             if isinstance(state, SourceRunner):
                 groups["sources"].append(state)
             elif isinstance(state.node, Sink):
@@ -185,12 +185,12 @@ class Suspend(_Ending[Checkpointed]):
         if not run.lifecycle.over:
             self.timeout = timeout
             self._end_by_force()
-        complete = not run.dropped and not any(state.node.holds for state in run.core.states)
+        complete = not run.dropped and not any(state.node.holds for state in run.core.runners)
         seconds = run.core.clock.now() - began
         return Drained(complete, seconds, {}, run.dropped, replaced_by=run.events.replaced_by, losses=run.losses)
 
     def _stopped_early(self) -> str:
-        if missing := busy_nodes([state for state in self._run.core.states if not state.finished]):
+        if missing := busy_nodes([state for state in self._run.core.runners if not state.finished]):
             return f"it was stopped before {', '.join(missing)} had met the barrier"
         return "it was stopped while its checkpoint was being written; the write may still complete"
 

@@ -332,7 +332,7 @@ class LoopMonitor:
 
     def _work(self) -> dict[int, float]:
         """Return how many seconds each node has run so far."""
-        return {id(state): state.run_seconds for core in scheduler_of(self.loop).runs for state in core.states}
+        return {id(state): state.run_seconds for core in scheduler_of(self.loop).runs for state in core.runners}
 
     def _hardest(self, before: dict[int, float]) -> str | None:
         """Return the node that ran for most of a stall in which the watchdog could not look.
@@ -340,7 +340,7 @@ class LoopMonitor:
         A long regular expression, for example, lets no other thread run.
         """
         for core in scheduler_of(self.loop).runs:
-            for state in core.states:
+            for state in core.runners:
                 if isinstance(state, AsyncRunner):
                     continue  # its time includes waiting
                 # The times of fused nodes are estimates, so no single one can be blamed.

@@ -91,10 +91,10 @@ class Execution:
         self.secrets = Secrets()
         self.secrets.learn(config, graph)
         self.events = Events(graph.name, clock, graph.redact, self.secrets, self.lifecycle.lock)
-        for state in self.core.states:
+        for state in self.core.runners:
             if state.gauge is not None:
                 state.gauge.write = self.events.texts.item
-        self.call_watches = [state.calls for state in self.core.states if isinstance(state, AsyncRunner)]
+        self.call_watches = [state.calls for state in self.core.runners if isinstance(state, AsyncRunner)]
         for calls in self.call_watches:
             calls.report, calls.write = self.events.add, self.events.texts.item
         self.core.clean_ups.report = self.events.add
@@ -196,7 +196,7 @@ class Execution:
 
         None if no barrier is under way and no checkpoint is being written.
         """
-        ending, states = self.ending, self.core.states
+        ending, states = self.ending, self.core.runners
         if ending is None or self.lifecycle.over:
             return None
         purpose, since = ending
@@ -245,7 +245,7 @@ class Execution:
             self.events.add("config.differs", resume.differs, level="warning")
         if resume is not None and resume.closed:
             self.events.add("run.windows_closed", resume.closed)
-            for state in core.states:
+            for state in core.runners:
                 state.was_cut_short = True
         for event, said, level, about in resume.way_back.events() if resume and resume.way_back else ():
             self.events.add(event, said, level=level, node=about)
@@ -411,7 +411,7 @@ class Execution:
                 self.lifecycle.move(state, state.value)
         if self.recording is not None:
             self.recording.end()
-        core.cut, core.final, core.kept = {}, {}, {}
+        core.barrier_snapshots, core.final_snapshots, core.newest_snapshots = {}, {}, {}
         callbacks, self._on_end = self._on_end, []
         for callback in callbacks:
             try:

@@ -340,7 +340,7 @@ class Stepper:
                 for _ in range(KERNEL_TURNS_BETWEEN):
                     await asyncio.sleep(0)
                 continue
-            in_flight = [state for state in core.states if state.activity is BUSY]  # busy, but without a turn to take
+            in_flight = [state for state in core.runners if state.activity is BUSY]  # busy, but without a turn to take
             if not in_flight:
                 return None
             if core.clock.now() >= self._deadline:

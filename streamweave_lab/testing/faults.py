@@ -57,7 +57,7 @@ class Fault:
     def begin(self, end_drill: Callable[[], None]) -> None:
         """Cause the fault."""
         self.end_drill = end_drill
-        self.core.watched += 1  # no shortcuts: items move only in the nodes' own turns
+        self.core.observers += 1  # no shortcuts: items move only in the nodes' own turns
         if self._runner is not None:
             self.install()
 
@@ -66,7 +66,7 @@ class Fault:
 
     def end(self) -> None:
         """Let the runner work as usual again."""
-        self.core.watched -= 1
+        self.core.observers -= 1
         if self._gate is not None:
             self._gate.remove()
         if self._runner is not None:
@@ -92,7 +92,7 @@ class Delay(Fault):
         if self._timer is not None:
             self._timer.cancel()
         self.runner.joins_batches = True
-        self.core.held_by_drill &= ~self.runner.bit
+        self.core.withheld &= ~self.runner.bit
         super().end()
 
     def pause_after(self, items: int) -> float:
@@ -102,13 +102,13 @@ class Delay(Fault):
     def _step(self) -> int:
         taken = self.runner.step()
         if taken:
-            self.core.held_by_drill |= self.runner.bit
+            self.core.withheld |= self.runner.bit
             self._timer = self.core.host.call_at(self.core.clock.now() + self.pause_after(taken), self._continue)
         return taken
 
     def _continue(self) -> None:
         self._timer = None
-        self.core.held_by_drill &= ~self.runner.bit
+        self.core.withheld &= ~self.runner.bit
         self.core.mark_changed(self.runner.bit)
 
 

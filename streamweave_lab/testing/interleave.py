@@ -88,7 +88,7 @@ class Interleaver(Scheduler):
     def _give_turn(self, core: Core) -> None:
         now = core.clock.now()
         if core.runnable and not core.paused:
-            chosen = self._dice.choice([runner for runner in core.states if core.runnable & runner.bit])
+            chosen = self._dice.choice([runner for runner in core.runners if core.runnable & runner.bit])
             chosen.limit = self._dice.randint(1, self._largest_batch)
             core.runnable = chosen.bit
         self._take_turns(core, now, now + _TICK / 2)
@@ -102,11 +102,11 @@ def mark_runnable(core: Core) -> None:
     Raises: AssertionError if it does not, because that node would wait for ever or get a turn in vain.
     """
     core.runnable = 0
-    for runner in core.states:
+    for runner in core.runners:
         known, actual = runner.activity, runner.assess()
         if known is not actual:
             raise AssertionError(f"{runner.node.name} is {actual.name}, but the engine believes it is {known.name}")
-        allowed = not runner.bit & (core.restarting | core.held_by_drill)
+        allowed = not runner.bit & (core.restarting | core.withheld)
         if actual.name == "BUSY" and allowed and (not runner.node.awaits or runner.can_run()):
             core.runnable |= runner.bit
 

@@ -35,7 +35,7 @@ class Witness:
         for channel in self._run.core.channels:
             check_edge(channel)
             self._check_frontier(channel.name, channel.watermark)
-        for runner in self._run.core.states:
+        for runner in self._run.core.runners:
             check_node(runner)
             self._check_frontier(runner.node.name, runner.frontier)
             self._check_frontier(f"the output of {runner.node.name}", runner.promised)

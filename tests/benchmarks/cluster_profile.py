@@ -27,7 +27,7 @@ _DASK, _COORDINATOR = "Dask, and the Status of each shard", "the coordinator"
 async def _meter(run: Any) -> None:
     """Have the nodes of a shard count their processor time. In the worker."""
     used = run.core.used = Counter[str]()
-    for state in run.core.states:
+    for state in run.core.runners:
         if part := _NODES.get(state.kind):
 
             def process(*arguments: Any, work: Any = state.process, part: str = part) -> None:

@@ -57,7 +57,7 @@ def check(run: LocalRun) -> None:
     """Counters balance."""
     for channel in run.core.channels:
         check_edge(channel)
-    for state in run.core.states:
+    for state in run.core.runners:
         check_node(state)
 
 

@@ -119,7 +119,7 @@ class Soak:
         assert self.run.failure is None, f"{self.run.failure!r}"
         for channel in self.run.core.channels:
             check_edge(channel)
-        for state in self.run.core.states:
+        for state in self.run.core.runners:
             check_node(state)
         self.report.looks += 1
         self.rss.append(psutil.Process().memory_info().rss / MB)

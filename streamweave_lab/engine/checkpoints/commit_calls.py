@@ -72,7 +72,7 @@ class Commits:
         """Of the sources. A commit that succeeds does not mean that reading does."""
         self._hooks: dict[str, Callable[[Any], None]] = {}
         self._in_store_since = inf
-        for state in run.core.states:
+        for state in run.core.runners:
             self._connect(state, has_store=has_store)
 
     @property
@@ -101,7 +101,7 @@ class Commits:
 
     async def closed_within(self, seconds: float) -> None:
         """Wait until the threads of the sinks have closed their destinations, for at most `seconds`."""
-        drivers = [state.driver for state in self._run.core.states if isinstance(state, DestinationRunner)]
+        drivers = [state.driver for state in self._run.core.runners if isinstance(state, DestinationRunner)]
         closing = [asyncio.wrap_future(each.closing) for each in drivers if each and each.closing]
         if closing:
             await asyncio.wait([asyncio.gather(*closing, return_exceptions=True)], timeout=seconds)
@@ -210,7 +210,7 @@ class Commits:
     def _wake(self, index: int) -> None:
         with suppress(ReferenceError):
             if not self._run.core.halted:
-                self._run.core.states[index].wake_now()
+                self._run.core.runners[index].wake_now()
 
     def shown(self, error: BaseException) -> str:
         """Return what may be seen of an error. Our own are sentences, and need no class name around them."""

@@ -62,9 +62,9 @@ class CheckpointScheduler:
         self._every: float | None = None
         self._is_asked = self._is_taking = self._ends = False
         run.on_end(self._cancel_timer)
-        run.core.keeping = writer is not None or self.commits.are_needed
+        run.core.needs_final_snapshots = writer is not None or self.commits.are_needed
         if writer is not None and writer.takes_pieces:
-            for state in run.core.states:
+            for state in run.core.runners:
                 log_changes(state, lambda: writer.takes_pieces)
 
     # --- The start ---
@@ -143,7 +143,7 @@ class CheckpointScheduler:
                 await self._commit_beginning(self._beginning)
             elif run.resume_from is not None:
                 async with self._writing:
-                    await self.commits.committed(dict(run.core.kept))
+                    await self.commits.committed(dict(run.core.newest_snapshots))
             await self._take_all(steps.undoings)
             if run.recording is not None:
                 await run.recording.begin()
@@ -166,7 +166,11 @@ class CheckpointScheduler:
         goes_back = handovers if way else any(each.goes_back for each in handovers)
         # The state that a shard opens is the newest already.
         if goes_back and self._beginning is not None and run.graph.cluster_run is None:
-            kept = {sink.name: run.core.kept[sink.name] for sink in sinks if sink.name in run.core.kept}
+            kept = {
+                sink.name: run.core.newest_snapshots[sink.name]
+                for sink in sinks
+                if sink.name in run.core.newest_snapshots
+            }
             async with self._writing:
                 _check_gone_back(way, await self._save(Cut(run.name, 0, "start", self._beginning | kept, run.config)))
 
@@ -254,12 +258,12 @@ class CheckpointScheduler:
         run = self._run
         if self._ends:
             return
-        if not run.core.keeping:
+        if not run.core.needs_final_snapshots:
             run.finish()
             return
         self._ends = True
         reason: Reason = "suspend" if run.is_suspending else "drain" if run.draining else "end"
-        last = self._end(Cut(run.name, run.core.epoch, reason, dict(run.core.final), run.config))
+        last = self._end(Cut(run.name, run.core.epoch, reason, dict(run.core.final_snapshots), run.config))
         self._complete(last) if run.loop is None else self._go(last, "last checkpoint")
 
     async def _end(self, cut: Cut) -> None:

@@ -103,7 +103,7 @@ class Admission:
         limited = _after_default_edges(core) if core.batch_size is None else set()
         self._receivers = [
             _Receiver(state, is_limited=state.index in limited and type(state.node) not in (Count, Collect))
-            for state in reversed(core.states)
+            for state in reversed(core.runners)
             if state.ins
         ]
         self._sources = [(source, _outs_of(source)) for source in core.sources]
@@ -112,9 +112,9 @@ class Admission:
         for channel in core.channels:
             channel.on_flood = self._note_flood
         self._is_needed = any(each.is_limited or each.state.node.hears_marks for each in self._receivers)
-        self.after_calls = sum(core.states[index].bit for index in limited & _after_calls(core))
+        self.after_calls = sum(core.runners[index].bit for index in limited & _after_calls(core))
         """Bits of nodes on the loop whose items come from calls. Those must go on while the nodes work."""
-        self._review_seconds = max(_REVIEW_SECONDS, _REVIEW_SECONDS_A_NODE * len(core.states))
+        self._review_seconds = max(_REVIEW_SECONDS, _REVIEW_SECONDS_A_NODE * len(core.runners))
         self._began, self._expires = inf, -inf
         self._timer: Timer | None = None
         self._is_starting = self._depends_on_time = False
@@ -283,16 +283,16 @@ def _waits_in_vain(channel: Channel, rooms: dict[Channel, Room]) -> bool:
 def _after_calls(core: _Core) -> set[int]:
     """Return the nodes without slots that items reach by way of an awaited source or step, or a Delay."""
     found: set[int] = set()
-    for state in core.states:
+    for state in core.runners:
         if state.index in found or isinstance(state, AsyncSourceRunner) or state.latency(1.0):
             found.update(channel.receiver for channel in state.out_channels)
-    return {index for index in found if not core.states[index].slot_count}
+    return {index for index in found if not core.runners[index].slot_count}
 
 
 def _after_default_edges(core: _Core) -> set[int]:
     """Return the nodes that items reach by way of an edge without a capacity of its own."""
     found: set[int] = set()
-    for state in core.states:
+    for state in core.runners:
         if any(not channel.is_sized or channel.sender in found for channel in state.ins):
             found.add(state.index)
     return found

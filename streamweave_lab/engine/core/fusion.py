@@ -140,10 +140,10 @@ _UNBOUND = object()
 class _Core(Turns, Protocol):
     """What a chain needs of the core."""
 
-    states: list[NodeRunner]
+    runners: list[NodeRunner]
     current: NodeRunner | None
     restarting: int
-    held_by_drill: int
+    withheld: int
 
 
 class _Edge(NamedTuple):
@@ -190,7 +190,7 @@ class Chain:
         Return 0 if the nodes have to take their turns one by one.
         """
         core = self._core
-        if core.watched or self.bits & (core.restarting | core.held_by_drill):
+        if core.observers or self.bits & (core.restarting | core.withheld):
             return 0
         if self._left <= 0 and not self._found_quick():
             return 0
@@ -273,7 +273,7 @@ class Chain:
         if n:
             channel.take(n)
             self._head.items_in[channel.port] += n
-        if self._core.states[channel.sender].activity is BLOCKED:
+        if self._core.runners[channel.sender].activity is BLOCKED:
             self._core.changed |= channel.sender_bit
         for sender, port, inner, receiver, leaves_by in edges:
             passed = n if leaves_by is None or outs is None else len(outs[leaves_by])
@@ -361,7 +361,7 @@ class Chain:
 
     def _follow(self, state: NodeRunner, port: str, path: tuple[_Edge, ...], *, decided: bool) -> Link | int:
         channels = state.outs[port]
-        receiver = self._core.states[channels[0].receiver] if len(channels) == 1 else None
+        receiver = self._core.runners[channels[0].receiver] if len(channels) == 1 else None
         fits = receiver in self.members or len(self.members) < _MOST
         if receiver is None or not fits or receiver in self._without or not _may_follow(receiver, decided=decided):
             self._exits.append((state, port))
@@ -378,7 +378,7 @@ class Chain:
 def chains(core: _Core) -> Iterator[Chain]:
     """Return the chains of a graph. No node is in two of them."""
     taken = 0
-    for state in core.states:  # downstream first
+    for state in core.runners:  # downstream first
         if not state.bit & taken and _may_follow(state, decided=False):
             chain = Chain(core, state)
             if len(chain.members) > 1:

@@ -144,7 +144,7 @@ class Supervising(Protocol):
     def tolerate(self, state: Any, error: BaseException, item: Any = None, items: int = 0) -> bool:
         """Drop the `items` on which a node failed and continue, if its supervision says so."""
 
-    def begin_again(self) -> None:
+    def handle_failures(self) -> None:
         """Restart the nodes that have failed, or do what else supervision decides."""
 
 
@@ -167,25 +167,25 @@ class Turns(Protocol):
     restarting: int
     sources_open: bool
     paused_at: float | None
-    kept: dict[str, NodeSnapshot]
+    newest_snapshots: dict[str, NodeSnapshot]
     grid: Grid | None
     progress: Frontier[int]
     failed_frames: FailedFrames
     clean_ups: CleanUps
-    states: list[Any]
-    judge_rows: list[Any]
+    runners: list[Any]
+    row_judging_windows: list[Any]
     failing: list[Any]
     current: Any
     turn_began: float
     changed: int
-    patient: int
-    put_off: int
+    deferrable: int
+    deferred: int
     runnable: int
-    watched: int
+    observers: int
     epoch: int
     paused: bool
     halted: bool
-    keeping: bool
+    needs_final_snapshots: bool
     awaited: Barrier
     missing: set[int]
 
@@ -229,11 +229,11 @@ class Turns(Protocol):
     def node_ended(self, node: int) -> None:
         """Note that a node has ended."""
 
-    def keep(self, state: Any) -> None:
+    def take_snapshot(self, state: Any) -> None:
         """Take the snapshot of a node at a barrier."""
 
-    def keep_before_closing(self, state: Any) -> None:
+    def take_snapshot_before_closing(self, state: Any) -> None:
         """Take the snapshot of a node that ends before the others, if a hand-over may need it."""
 
-    def keep_final(self, state: Any) -> None:
+    def take_final_snapshot(self, state: Any) -> None:
         """Take the snapshot of a node that ends."""

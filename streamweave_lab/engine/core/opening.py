@@ -17,7 +17,7 @@ from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.paced_source import PacedAsyncRunner
-from streamweave_lab.engine.core.runners.shard_ends import HearingSinkRunner, MarkedSourceRunner
+from streamweave_lab.engine.core.runners.shard_ends import ReceivingEndRunner, SendingEndRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.runners.split_source import SplitsRunner
 from streamweave_lab.engine.core.runners.waiting_node import AsyncRetryRunner, WaitingRunner
@@ -38,8 +38,8 @@ class Opened(Restorable, Turns, Protocol):
 
     begun: bool
     opening: str | None
-    held_by_drill: int
-    states: list[NodeRunner]
+    withheld: int
+    runners: list[NodeRunner]
     sources: list[SourceRunner]
     by_name: dict[str, NodeRunner]
     columns: ColumnPlan
@@ -56,11 +56,11 @@ def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
     if isinstance(node, InSplits):
         return SplitsRunner(core, index, node)
     if isinstance(node, Source):
-        return MarkedSourceRunner(core, index, node) if node.gives_marks else SourceRunner(core, index, node)
+        return ReceivingEndRunner(core, index, node) if node.gives_marks else SourceRunner(core, index, node)
     if isinstance(node, DestinationSink):
         return DestinationRunner(core, index, node)
     if node.hears_marks:
-        return HearingSinkRunner(core, index, node)
+        return SendingEndRunner(core, index, node)
     if isinstance(node, Map) and node.workers and core.clock is SYSTEM_CLOCK:  # virtual time has no workers
         from streamweave_lab.engine.core.runners.pool_map import WorkersRunner  # processes are rare, and slow to import
 
@@ -96,7 +96,7 @@ def open_nodes(core: Opened, config: Any, kept: Mapping[str, NodeSnapshot] | Non
     core.begun = True
     core.held_clock.go_on()
     _hold_turns(core)
-    for state in reversed(core.states):
+    for state in reversed(core.runners):
         _open(core, state)
         if kept and state.node.name in kept:
             restore(core, state, kept[state.node.name])
@@ -114,7 +114,7 @@ def open_early(core: Opened, config: Any) -> None:
     """
     core.held_clock.hold()
     _hold_turns(core)
-    for state in reversed(core.states):
+    for state in reversed(core.runners):
         if state.index not in core.sinks:
             _open(core, state)
             if config is not None:
@@ -123,7 +123,7 @@ def open_early(core: Opened, config: Any) -> None:
 
 def close_early(core: Opened) -> None:
     """Close what `open_early` has opened. `open_nodes` then opens everything again."""
-    for state in core.states:
+    for state in core.runners:
         state.close()
         state.config = None
 
@@ -131,7 +131,7 @@ def close_early(core: Opened) -> None:
 def take_first_snapshots(core: Opened) -> dict[str, NodeSnapshot]:
     """Return the snapshots before the first item, except those of sinks that must begin first."""
     beginning = {}
-    for state in reversed(core.states):
+    for state in reversed(core.runners):
         if not isinstance(state, DestinationRunner):
             core.opening = state.node.name
             beginning[state.node.name] = first_snapshot(core, state)
@@ -140,7 +140,7 @@ def take_first_snapshots(core: Opened) -> dict[str, NodeSnapshot]:
 
 def first_snapshot(core: Opened, state: NodeRunner) -> NodeSnapshot:
     """Return the snapshot of a node before its first turn. The items that a move has left for it still wait."""
-    snapshot, kept = capture(state), core.kept.get(state.node.name)
+    snapshot, kept = capture(state), core.newest_snapshots.get(state.node.name)
     if kept is not None and UNREAD in kept.marks:
         snapshot.marks[UNREAD] = kept.marks[UNREAD]
     return snapshot
@@ -153,19 +153,19 @@ def take_apart(core: Opened) -> None:
     finds them, which can take long. A node that somebody still uses keeps its items. Nodes with tasks are left alone,
     because a task may be about to end.
     """
-    for state in core.states:
+    for state in core.runners:
         if not isinstance(state, AsyncRunner | AsyncSourceRunner):
             state.node._outbox = None
             vars(state.node).pop("send", None)
             vars(state).clear()
-    core.states, core.sources, core.by_name, core.columns = [], [], {}, ColumnPlan((), ())
+    core.runners, core.sources, core.by_name, core.columns = [], [], {}, ColumnPlan((), ())
 
 
 def _hold_turns(core: Opened) -> None:
     now = core.clock.now()
-    for state in core.states:
+    for state in core.runners:
         state.since = now
-    core.held_by_drill = (1 << len(core.states)) - 1
+    core.withheld = (1 << len(core.runners)) - 1
 
 
 def _open(core: Opened, state: NodeRunner) -> None:

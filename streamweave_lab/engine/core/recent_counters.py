@@ -18,7 +18,7 @@ _SECONDS_BETWEEN_READINGS = 0.5
 class _Core(Turns, Protocol):
     """The members of the core that a reading uses."""
 
-    states: list[NodeRunner]
+    runners: list[NodeRunner]
     channels: list[Channel]
 
 
@@ -56,11 +56,11 @@ class Recent:
         readings = (*self._readings, reading := self._read(now))
         self._readings = readings[_first_needed(readings, reading) :]
         self.due = now + _SECONDS_BETWEEN_READINGS
-        for state in self._core.states:
+        for state in self._core.runners:
             if not state.ins and self._promises.get(state.index, (None,))[0] != state.promised:
                 self._promises[state.index] = state.promised, reading.seconds
 
-    def seconds_standing(self, source: NodeRunner) -> float:
+    def seconds_without_progress(self, source: NodeRunner) -> float:
         """Return for at least how long the event time of a source has not advanced, without pauses. From any thread."""
         promised, since = self._promises.get(source.index, (None, 0.0))
         return self._core.held_clock.now() - since if promised == source.promised else 0.0
@@ -80,7 +80,7 @@ class Recent:
 
     def _read(self, now: float) -> Reading:
         core = self._core
-        states, is_flowing = core.states, not core.paused and not core.halted
+        states, is_flowing = core.runners, not core.paused and not core.halted
         return Reading(
             core.held_clock.now(),
             [state.seconds_run(now) for state in states],

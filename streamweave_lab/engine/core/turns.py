@@ -13,7 +13,7 @@ from streamweave_lab.clock import Clock, HeldClock
 from streamweave_lab.engine.core.admission import Admission
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.columns.plan import ColumnPlan
-from streamweave_lab.engine.core.doubts import NodeDoubts
+from streamweave_lab.engine.core.data_warnings import DataWarnings
 from streamweave_lab.engine.core.event_time import downtime as standing_still
 from streamweave_lab.engine.core.event_time.lateness.wiring import put_gauges
 from streamweave_lab.engine.core.event_time.watermarks import Frontier, judge_by_row
@@ -93,14 +93,14 @@ class Core:
         self.opening: str | None = None
         """The node that is being opened."""
         ordered = sorted(nodes, key=lambda node: not isinstance(node, Source))
-        self.states: list[NodeRunner] = [create_runner(self, index, node) for index, node in enumerate(ordered)]
-        self.by_name: dict[str, NodeRunner] = {state.node.name: state for state in self.states}
-        self.sources = [state for state in self.states if isinstance(state, SourceRunner)]
+        self.runners: list[NodeRunner] = [create_runner(self, index, node) for index, node in enumerate(ordered)]
+        self.by_name: dict[str, NodeRunner] = {state.node.name: state for state in self.runners}
+        self.sources = [state for state in self.runners if isinstance(state, SourceRunner)]
         self._source_mask = (1 << len(self.sources)) - 1
         self._last_source = 0
-        self._working = len(self.states)
+        self._working = len(self.runners)
         """How many nodes have not ended."""
-        self.sinks = {state.index for state in self.states if isinstance(state.node, Sink)}
+        self.sinks = {state.index for state in self.runners if isinstance(state.node, Sink)}
         self.progress = Frontier(self.sinks)
         """The frontier of the run: the minimum over all sinks."""
         tell_of_uses(nodes, graph._field_uses)
@@ -109,23 +109,23 @@ class Core:
         if self.columns.on_columns:
             from streamweave_lab.engine.core.columns.runners import put_on_columns  # it imports NumPy
 
-            put_on_columns(self.states, self.columns.on_columns)
-        for state in self.states:
+            put_on_columns(self.runners, self.columns.on_columns)
+        for state in self.runners:
             state.wired()
-        put_gauges(self.states)
+        put_gauges(self.runners)
         for chain in chains(self):
             chain.members[0].chain = chain
-        self.judge_rows = [self.by_name[name] for name in sorted(by_row)]
+        self.row_judging_windows = [self.by_name[name] for name in sorted(by_row)]
         """Windows that decide by the `BehindTime` of each row whether it is late."""
-        self._plain = sum(state.bit for state in self.states if type(state) is NodeRunner and len(state.ins) == 1)
+        self._plain = sum(state.bit for state in self.runners if type(state) is NodeRunner and len(state.ins) == 1)
         """Bits of nodes with one input that take turns only for what comes by it."""
         self._gathering, self._gathering_left = 0, 0.0
         """Bits of nodes that let the others work first for so long: to get more items, or to keep calls going.
 
         Only the turns of this run count, because other shards may have the event loop for much longer.
         """
-        self._patient = sum(state.bit for state in self.states if state.is_patient)
-        self.patient = self.put_off = 0
+        self._deferrable_sinks = sum(state.bit for state in self.runners if state.can_defer_watermarks)
+        self.deferrable = self.deferred = 0
         """Bits of sinks that get no turn for each watermark while others work, and of those for which one waits."""
         self.admission, self.recent = Admission(self), Recent(self)
         self._in_turn = False
@@ -137,21 +137,21 @@ class Core:
         self.failed_frames = FailedFrames()
         self.restarting = 0
         """Bits of nodes that get no turn until they are restarted."""
-        self.held_by_drill = 0
+        self.withheld = 0
         """Bits of nodes that get no turn now because of a drill, or because the run is starting."""
-        self.watched = 0
+        self.observers = 0
         """How many taps and drills are under way. Meanwhile every node takes its own turns."""
-        self.keeping = False
+        self.needs_final_snapshots = False
         """Whether nodes take a snapshot when they end."""
         self.may_hand_over = False
         """Whether a newer run may ask for the state of the nodes, although there is no store."""
         self.keeps_open = False
         """Whether windows stay open when the sources end, because a later run will continue them."""
-        self.cut: dict[str, NodeSnapshot] = {}
+        self.barrier_snapshots: dict[str, NodeSnapshot] = {}
         """The snapshots of the newest barrier that asked for some."""
-        self.final: dict[str, NodeSnapshot] = {}
+        self.final_snapshots: dict[str, NodeSnapshot] = {}
         """The snapshots of nodes that have ended."""
-        self.kept: dict[str, NodeSnapshot] = {}
+        self.newest_snapshots: dict[str, NodeSnapshot] = {}
         """The newest snapshot of each node."""
 
     def open_sources(self) -> None:
@@ -159,22 +159,22 @@ class Core:
         if self.halted:
             return
         standing_still.go_on(self)
-        self.sources_open, self.held_by_drill = True, 0
+        self.sources_open, self.withheld = True, 0
         for source in self.sources:
             if not source.finished:
                 source.opened()
         code_at_the_start(self)  # a cell may edit a function before the first snapshot
         self.admission.begin()
         self.recent.begin()
-        self.mark_changed((1 << len(self.states)) - 1)
+        self.mark_changed((1 << len(self.runners)) - 1)
 
     # Turns
 
     def take_turns(self, now: float, until: float) -> Sequence[Fact]:
         """Give turns, downstream first, until no node can run or the clock passes `until`. Return what happened."""
-        clock_now, states, sources = self.clock.now, self.states, self._source_mask
+        clock_now, states, sources = self.clock.now, self.runners, self._source_mask
         adapting = self.batch_size is None
-        self._in_turn, self.patient = True, self._patient
+        self._in_turn, self.deferrable = True, self._deferrable_sinks
         self.turn_began = now
         outer, WORKING.run = WORKING.run, self
         try:
@@ -192,7 +192,7 @@ class Core:
                 else:
                     chain.ran(taken, seconds)
                 if self.failing:
-                    self.restarts.begin_again()
+                    self.restarts.handle_failures()
                 if self._gathering:
                     self._count_gathering(seconds)
                 if adapting and (taken >= state.limit or seconds > TURN_SECONDS) and taken:
@@ -205,9 +205,9 @@ class Core:
         except BaseException as error:
             self._raised(error)
         finally:
-            self._in_turn, self.patient = False, 0
+            self._in_turn, self.deferrable = False, 0
             self.current, WORKING.run = None, outer
-        if self.changed or self.put_off:
+        if self.changed or self.deferred:
             self.update_activity(self.changed, now)
         if now >= self.recent.due:
             self.recent.note(now)
@@ -219,10 +219,10 @@ class Core:
         Accounting and activities are updated after all turns: a single item finds nothing in the processor's cache, so
         doing that in between would take longer than the turns themselves.
         """
-        states, clock_now, now = self.states, self.clock.now, self.clock.now()
+        states, clock_now, now = self.runners, self.clock.now, self.clock.now()
         turns: list[tuple[NodeRunner, int, float, float]] = [(source, 0, source.quiet_since, now)]
         until = now + TURN_SECONDS
-        reached, able = 0, self._plain & ~(self.restarting | self.held_by_drill)
+        reached, able = 0, self._plain & ~(self.restarting | self.withheld)
         self._in_turn = True
         outer, WORKING.run = WORKING.run, self
         try:
@@ -244,7 +244,7 @@ class Core:
                     turn_began, now = now, clock_now()
                     turns.append((state, taken, turn_began, now))
             if self.failing:
-                self.restarts.begin_again()
+                self.restarts.handle_failures()
         except BaseException as error:
             self._raised(error)
         finally:
@@ -254,22 +254,22 @@ class Core:
             self._account_turn(state, taken, turn_began, ended)
         self.update_activity(self.changed | reached, now)
 
-    def _doubts_at_work(self) -> NodeDoubts | None:
+    def _doubts_at_work(self) -> DataWarnings | None:
         """Return the Doubts of the node whose turn it is."""
         state = self.current
         if state is None:
             return None
         if state.chain is not None:
             state = state.chain.at_work()
-        state._doubts = state._doubts or NodeDoubts(state)
+        state._doubts = state._doubts or DataWarnings(state)
         return state._doubts
 
     def update_activity(self, changed: int, now: float) -> None:
         """Assess again what these nodes are doing, account for the time until now, and give the sources credit."""
         self._assess(changed, now)
-        if self.put_off and (self.runnable <= self._source_mask or not self.patient):
-            put_off, self.put_off = self.put_off, 0
-            self._assess(put_off, now)
+        if self.deferred and (self.runnable <= self._source_mask or not self.deferrable):
+            deferred, self.deferred = self.deferred, 0
+            self._assess(deferred, now)
         if now >= self.admission.due and self.runnable & ~self._gathering <= self._source_mask and not self.halted:
             self.admission.review(now)
             self._assess(self.changed, now)
@@ -278,7 +278,7 @@ class Core:
         self.changed = 0
         if self.halted:
             return
-        states = self.states
+        states = self.runners
         while changed:
             low = changed & -changed
             changed ^= low
@@ -294,7 +294,7 @@ class Core:
                     channel.account_blocked(now, is_sender_blocked=activity is BLOCKED)
             if (
                 activity is BUSY
-                and not low & (self.restarting | self.held_by_drill)
+                and not low & (self.restarting | self.withheld)
                 and (not (state.node.awaits or state.works_apart) or state.can_run())
             ):
                 self.runnable |= low
@@ -321,13 +321,13 @@ class Core:
 
         Return its epoch, or None if every node has ended.
         """
-        working = {state.index for state in self.states if not state.ended}
+        working = {state.index for state in self.runners if not state.ended}
         if not working or self.halted:
             return None
         self.missing = working
         self.awaited = Barrier(self.epoch + 1, config=config, snapshot=snapshot)
         if snapshot:
-            self.cut = {}
+            self.barrier_snapshots = {}
         self._inject(self.awaited)
         return self.epoch
 
@@ -344,8 +344,8 @@ class Core:
 
     def end_unneeded_sources(self) -> None:
         """End the sources whose items only reach nodes that need no more."""
-        needed = {state.index for state in self.states if not state.out_channels and not state.needs_no_more}
-        for state in reversed(self.states):  # from the sinks upstream
+        needed = {state.index for state in self.runners if not state.out_channels and not state.needs_no_more}
+        for state in reversed(self.runners):  # from the sinks upstream
             if not state.needs_no_more and any(channel.receiver in needed for channel in state.out_channels):
                 needed.add(state.index)
         for source in self.sources:
@@ -381,7 +381,7 @@ class Core:
         """Give turns again. The clock of sources that notice no pause stays held."""
         self._account()
         self.paused = False
-        for state in self.states:
+        for state in self.runners:
             if isinstance(state, AsyncRunner):
                 state.wake()
             elif isinstance(state, SourceRunner):
@@ -394,13 +394,13 @@ class Core:
         With `unkept`, what nodes held when they ended in a suspend is lost too.
         """
         self.halted, self.runnable = True, 0
-        if self.restarts.rests:
+        if self.restarts.backoffs:
             self.restarts.cancel()
         self.admission.cancel()
         self._account()
         now = self.clock.now()
         dropped: dict[str, int] = {}
-        for state in self.states:
+        for state in self.runners:
             if state.ended and not unkept and not state.works_apart:  # such a sink may still wait for its commit
                 continue
             if left := state.taken + _held_by(state):
@@ -472,23 +472,29 @@ class Core:
         if not self._working:
             self._add(AllEnded())
 
-    def keep(self, state: NodeRunner) -> None:
+    def take_snapshot(self, state: NodeRunner) -> None:
         """Take the snapshot of a node that has met a barrier."""
-        self.cut[state.node.name] = self.kept[state.node.name] = capture(state)
+        self.barrier_snapshots[state.node.name] = self.newest_snapshots[state.node.name] = capture(state)
 
-    def keep_final(self, state: NodeRunner) -> None:
+    def take_final_snapshot(self, state: NodeRunner) -> None:
         """Take the snapshot of a node that has met its last barrier."""
-        self.final[state.node.name] = capture(state)
+        self.final_snapshots[state.node.name] = capture(state)
 
-    def keep_before_closing(self, state: NodeRunner) -> None:
+    def take_snapshot_before_closing(self, state: NodeRunner) -> None:
         """Take the snapshot of a node that ends before the others, if a hand-over may need it.
 
         Most nodes can still be asked later. One that closes something, such as a file, cannot.
         """
         closes_something = type(state.node).closed is not Node.closed
-        if self.may_hand_over and not self.keeping and self._working > 1 and closes_something and state.open:
+        if (
+            self.may_hand_over
+            and not self.needs_final_snapshots
+            and self._working > 1
+            and closes_something
+            and state.open
+        ):
             try:
-                self.keep_final(state)
+                self.take_final_snapshot(state)
             except user_failure():  # a hand-over asks again, and reports the error
                 return
 
@@ -504,7 +510,7 @@ class Core:
             self.missing.discard(node)
             if not self.missing:
                 # Copied now, because nodes that end later must not be in this checkpoint.
-                snapshots = {**self.final, **self.cut} if self.awaited.snapshot else {}
+                snapshots = {**self.final_snapshots, **self.barrier_snapshots} if self.awaited.snapshot else {}
                 self._add(BarrierMet(self.awaited.epoch, snapshots))
 
     def _inject(self, barrier: Barrier) -> None:
@@ -515,7 +521,7 @@ class Core:
                 self._send_from(source, barrier)
         finally:
             self._in_turn = before
-        self.mark_changed((1 << len(self.states)) - 1)
+        self.mark_changed((1 << len(self.runners)) - 1)
 
     def _send_from(self, source: SourceRunner, barrier: Barrier) -> None:
         try:
@@ -527,11 +533,11 @@ class Core:
 
     def _account(self) -> None:
         now = self.clock.now()
-        for state in self.states if self.begun else ():
+        for state in self.runners if self.begun else ():
             state.seconds[IDLE if self.paused else state.activity] += now - state.since
             state.since = now
             if isinstance(state, AsyncRunner):
-                state.clock_work(now)
+                state.account_work(now)
 
     def _account_turn(self, state: NodeRunner, taken: int, began: float, ended: float) -> None:
         if (chain := state.chain) is None or chain.running is None:
@@ -554,7 +560,7 @@ class Core:
         elif (
             current is not None and not isinstance(error, KeyboardInterrupt) and self.restarts.tolerate(current, error)
         ):
-            self.restarts.begin_again()
+            self.restarts.handle_failures()
             self.changed |= current.bit
         else:
             interrupts = isinstance(error, KeyboardInterrupt)
@@ -578,7 +584,7 @@ class Core:
         later = runnable >> (self._last_source + 1) << (self._last_source + 1)
         bit = (later or runnable) & -(later or runnable)
         self._last_source = bit.bit_length() - 1
-        return self.states[self._last_source]
+        return self.runners[self._last_source]
 
 
 def _held_by(state: NodeRunner) -> int:

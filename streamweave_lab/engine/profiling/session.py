@@ -57,11 +57,11 @@ def works_in_processes(runner: NodeRunner) -> bool:
 
 async def measure(run: Execution, runner: NodeRunner, seconds: float) -> Found:
     """Profile a node for `seconds`, or until it ends."""
-    run.core.watched += 1  # so that the node takes its own turns, and no other node's turn is within its task
+    run.core.observers += 1  # so that the node takes its own turns, and no other node's turn is within its task
     try:
         return await _Session(run, runner).measure(seconds)
     finally:
-        run.core.watched -= 1
+        run.core.observers -= 1
 
 
 class _Session:

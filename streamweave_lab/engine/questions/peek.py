@@ -264,12 +264,12 @@ class Peeks:
         for port, listener in listeners.items():
             node, _, name = port.rpartition(".")
             places.append((core.by_name[node].outs[name], listener))
-        core.watched += 1
+        core.observers += 1
         for outs, listener in places:
             outs.append(listener)
 
         def remove() -> None:
-            core.watched -= 1
+            core.observers -= 1
             for outs, listener in places:
                 outs.remove(listener)
 

@@ -131,7 +131,7 @@ def _awaited_status(run: Execution, diagnosis: Diagnosis, now: float) -> Awaited
     if run.ending is None or (found := run.awaited) is None:
         return None
     core, seconds = run.core, max(0.0, now - found.since)
-    missing = {state.index for state in core.states if not state.finished} if run.suspending else core.missing.copy()
+    missing = {state.index for state in core.runners if not state.finished} if run.suspending else core.missing.copy()
     ahead = diagnosis.recent and work_ahead(workloads(core, diagnosis.recent, missing))
     return document(AwaitedStatus, purpose=found.purpose, seconds=seconds, nodes=found.nodes, ahead=ahead)
 
@@ -218,7 +218,7 @@ def stuck_edges(core: Core) -> list[str]:
     full = {c: c.blocked_since for c in core.channels if c.blocked_since is not None and c.queued >= c.capacity}
     if not full or core.current is not None or core.runnable or core.halted:
         return []
-    if any(state.activity is BUSY for state in core.states):
+    if any(state.activity is BUSY for state in core.runners):
         return []
     if any(not state.finished and (state.held_by or state.source.gives_marks) for state in core.sources):
         return []  # another shard can make it move
@@ -230,7 +230,7 @@ def stuck_edges(core: Core) -> list[str]:
 def frontier_of(core: Core) -> tuple[float | None, str | None]:
     """Return how far event time has come at the sinks, and the node that holds it back."""
     holders = core.progress.holders()
-    return core.progress.time, _holder(core, core.states[holders[0]]) if holders else None
+    return core.progress.time, _holder(core, core.runners[holders[0]]) if holders else None
 
 
 def _holder(core: Core, state: NodeRunner) -> str:
@@ -240,7 +240,7 @@ def _holder(core: Core, state: NodeRunner) -> str:
         if not alive:
             return state.node.name
         slowest = min(alive, key=lambda channel: channel.watermark)
-        sender = core.states[slowest.sender]
+        sender = core.runners[slowest.sender]
         if sender.promised > slowest.watermark:
             return state.node.name
         if isinstance(sender.node, Source) or sender.promised < sender.frontier:

@@ -83,7 +83,7 @@ def diagnose(
             0.0 if each.ended else min(1.0, occupied * per_second),
             bool(per_second) and _is_late_source(each),
         )
-        for each, worked, occupied in zip(core.states, recent.worked, recent.occupied, strict=True)
+        for each, worked, occupied in zip(core.runners, recent.worked, recent.occupied, strict=True)
     ]
     edges = [
         EdgeUse(
@@ -102,7 +102,7 @@ def diagnose(
             for each, edge in zip(core.channels, edges, strict=True)
         ]
     away = {name for name, server in servers.items() if server.is_reachable is False}
-    hanging = {each.node.name for each in core.states if isinstance(each, AsyncRunner) and each.calls.hang}
+    hanging = {each.node.name for each in core.runners if isinstance(each, AsyncRunner) and each.calls.hang}
     bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes if node.slots is None), away, hanging)
     standstill = _standstill(core, splits) if state == "running" else None
     to_drain = work_ahead(workloads(core, recent, None))
@@ -114,11 +114,11 @@ def waiting_for_a_source(core: Core) -> set[Channel]:
     if all(channel.queued < channel.capacity or channel.blocked_since is None for channel in core.channels):
         return set()
     fed = {source.index for source in core.sources if not source.finished and source.activity is not BLOCKED}
-    for state in core.states:
+    for state in core.runners:
         if state.activity is not BLOCKED and any(channel.sender in fed for channel in state.ins):
             fed.add(state.index)
     waiting: set[Channel] = set()
-    for state in reversed(core.states):
+    for state in reversed(core.runners):
         is_starved = isinstance(state, SelectiveRunner) and len(state.ins) > 1 and state.index in fed
         if is_starved or (state.activity is BLOCKED and not waiting.isdisjoint(state.out_channels)):
             waiting.update(channel for channel in state.ins if channel.queued >= channel.capacity)
@@ -173,7 +173,7 @@ def _standstill_of(
     if not is_lowest:
         return None
     if splits is not None and splits.is_away:
-        return source_away(name) if core.recent.seconds_standing(source) >= SILENT_SECONDS else None
+        return source_away(name) if core.recent.seconds_without_progress(source) >= SILENT_SECONDS else None
     if _is_silent(source, core.clock.now()) and (splits is None or not has_items(splits)):
         return silent_source(name, newest) if splits is None else silent_splits(name)
     if splits is not None and _is_held_by_quiet(splits):
@@ -198,7 +198,7 @@ def _has_waited_long(core: Core, source: SourceRunner, splits: SplitsStatus) -> 
     """Return whether the holder has kept event time where it is for longer than is usual between its items."""
     if source.activity is BLOCKED or splits.holder is None:  # a source without room does not look for new items
         return False
-    seconds = core.recent.seconds_standing(source)
+    seconds = core.recent.seconds_without_progress(source)
     return seconds >= max(
         _patience(source, source.quiet_since, source.deliveries),
         _patience(source, core.clock.now() - seconds, splits.holder.items) if splits.holder.items > 1 else 0.0,

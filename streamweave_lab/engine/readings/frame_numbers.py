@@ -54,7 +54,7 @@ class NumberReader:
         """Return the present numbers. From any thread."""
         core, timed = self.run.core, self.run.started_now is not None
         now, flowing, current = core.clock.now(), timed and not core.paused, core.current
-        waiting = {core.states[channel.sender] for channel in core.channels if channel.waiting}
+        waiting = {core.runners[channel.sender] for channel in core.channels if channel.waiting}
         never = newest = -inf
         counts: list[float] = []
         clocks: list[float] = []

@@ -25,7 +25,7 @@ from streamweave_lab.status.diagnosis.in_flight import Workload, gain_of
 
 def workloads(core: Core, recent: Reading, missing: Container[int] | None) -> Iterator[Workload]:
     """Yield the work of the nodes in `missing`, which have not met the barrier; with None, the work of a drain."""
-    now, states, reached = core.clock.now(), core.states, set[int]()
+    now, states, reached = core.clock.now(), core.runners, set[int]()
     for state in states:
         if state.finished or (missing is not None and state.index not in missing):
             continue

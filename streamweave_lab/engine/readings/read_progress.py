@@ -94,12 +94,12 @@ class ProgressReader:
         """Each node with its edges, whether it may hold unfinished items, and its Stage when its one edge is empty."""
         edges = {
             channel: (state.node.name, state.items_out, port, channel)
-            for state in self._core.states
+            for state in self._core.runners
             for port, channels in state.outs.items()
             for channel in channels
         }
         wiring = []
-        for state in self._core.states:
+        for state in self._core.runners:
             if own := [edges[channel] for channel in state.ins]:
                 may_hold = isinstance(state, AsyncRunner) or isinstance(state.node, _POSTPONING)
                 settled = None if own[1:] else Stage(state.node.name, [(own[0][0], 0, 0)], 0, 0.0)

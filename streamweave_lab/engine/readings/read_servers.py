@@ -19,7 +19,7 @@ class Outside:
     """The sources and sinks of one run, as far as they concern other systems. From any thread."""
 
     def __init__(self, run: Execution) -> None:
-        self._served = [(each, each.node) for each in run.core.states if isinstance(each.node, Served)]
+        self._served = [(each, each.node) for each in run.core.runners if isinstance(each.node, Served)]
         self._deliveries: tuple[list[str], dict[str, Delivery]] | None = None
         """The last that were found, and what the nodes with a server promised then. No other promise changes."""
 
@@ -44,7 +44,7 @@ class Outside:
         """Return the Delivery of each source and sink, by its name."""
         now = [_promise(state.node) for state, _ in self._served]
         if (known := self._deliveries) is None or known[0] != now:
-            ends = (each.node for each in run.core.states if isinstance(each.node, Source | Sink))
+            ends = (each.node for each in run.core.runners if isinstance(each.node, Source | Sink))
             promised = {node.name: _promise(node) for node in ends}
             self._deliveries = known = now, deliveries(run.graph, promised, has_store=run.checkpoints is not None)
         return known[1]

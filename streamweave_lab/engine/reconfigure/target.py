@@ -112,7 +112,7 @@ class BarrierTarget:
                 state.errors,
                 state.restarts + bool(resting & state.bit),
             )
-            for state in run.core.states
+            for state in run.core.runners
         }
         loop = run.monitor.status() if run.monitor is not None else LoopStatus()
         return Health(

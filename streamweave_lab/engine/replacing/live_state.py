@@ -59,10 +59,10 @@ def state_now(run: LocalRun) -> Cut:
     Items in flight are missing, so this is only good for a trial. Raises: StateError if a node has no snapshot to give.
     """
     snapshots = {}
-    for state in run.core.states:
+    for state in run.core.runners:
         name = state.node.name
         try:
-            snapshots[name] = run.core.final.get(name) or with_marks(state, _logic_now(state))
+            snapshots[name] = run.core.final_snapshots.get(name) or with_marks(state, _logic_now(state))
             _note_place(state, snapshots[name])
         except user_failure() as error:
             raise StateError(
@@ -86,19 +86,19 @@ def suspend_into(left: LeftState, run: LocalRun) -> dict[str, int]:
     The suspend has no time limit. Returns: the position at which each source has stopped.
     """
     core, execution = run.core, run.execution
-    snapshots = core.final
-    for state in core.states:
+    snapshots = core.final_snapshots
+    for state in core.runners:
         if state.finished and state.node.name not in snapshots:
             snapshots[state.node.name] = capture(state)
 
     def leave() -> None:
         if execution.is_handed_over:
-            for state in core.states:
+            for state in core.runners:
                 snapshots[state.node.name].marks[FINISHED] = _has_finished(state)
                 _note_place(state, snapshots[state.node.name])
             left.keep(Cut(run.name, core.epoch, "suspend", snapshots, run.config), execution.succession)
 
-    core.keeping = True
+    core.needs_final_snapshots = True
     execution.events.replaced_by = f"replaced by a newer run of {run.name!r}"
     run.on_end(leave)
     run._suspend = Suspend(execution, inf, at_once=True)

@@ -56,7 +56,7 @@ def _look_at_classes(run: OwnRun, edits: Edits) -> None:
     from streamweave_lab.engine.replacing.replace_run import on_loop_of
 
     if (replaced := edits.newly_replaced_classes()) and isinstance(run, LocalRun):
-        on_loop_of(run, partial(warn_of_replaced_classes, run.core.states, replaced))
+        on_loop_of(run, partial(warn_of_replaced_classes, run.core.runners, replaced))
 
 
 def _in_other_processes(run: OwnRun) -> set[str]:

@@ -85,7 +85,7 @@ class Replacing:
         run.execution.waits_for = self.earlier[0]
         if self._is_tried and self._tried is None:
             run.execution.renew_first_values()
-        self._results = EarlyResults(run.core.states)
+        self._results = EarlyResults(run.core.runners)
         try:
             self._open_early(run)
         except BaseException as error:  # an interrupt too
@@ -266,7 +266,7 @@ class Replacing:
         ended = asyncio.ensure_future(ending)
         await asyncio.wait([ended], timeout=_SAY_AFTER_SECONDS)
         if not ended.done() and isinstance(earlier, LocalRun) and not run.lifecycle.over:
-            busy = busy_nodes([state for state in earlier.core.states if not state.finished])
+            busy = busy_nodes([state for state in earlier.core.runners if not state.finished])
             who = f"{', '.join(busy)} of the earlier run" if busy else "the earlier run"
             options = 'replace="stop" and without resume=' if self.keeping.hands_over else 'replace="stop"'
             said = f"waits until {who} has finished the items in flight; to give these up, start with {options}"

@@ -135,7 +135,7 @@ def shadow_of(graph: Graph, kept: Mapping[str, NodeSnapshot], items: int, config
             for name, node in ends.items()
         },
         refused=dict(refused),
-        late={s.node.name: s.late_items for s in core.states if s.late_items},
+        late={s.node.name: s.late_items for s in core.runners if s.late_items},
         not_run=not_run,
         failed=next(failures, None),
         replaced=tuple(sinks),

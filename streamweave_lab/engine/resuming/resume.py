@@ -11,7 +11,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine.checkpoints.commit_calls import needs_commits
 from streamweave_lab.engine.checkpoints.scheduler import CHECKPOINT_SECONDS
 from streamweave_lab.engine.checkpoints.writer import StoreWriter
-from streamweave_lab.engine.core.event_time.downtime import with_awake_mark
+from streamweave_lab.engine.core.event_time.downtime import with_active_until_mark
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.made_with import check_made_with
 from streamweave_lab.engine.events.recording import record_bytes
@@ -207,7 +207,7 @@ def decoded_snapshot(checkpoint: Checkpoint, name: str, node: Node | None) -> No
         whole: dict[str, Any] = stored.value(pickled=pickled)
     except StateError as error:
         raise StateError(f"{name}: {error}") from error
-    marks = with_awake_mark(whole["marks"], node, checkpoint.taken_at)
+    marks = with_active_until_mark(whole["marks"], node, checkpoint.taken_at)
     return NodeSnapshot(stored.version, whole["state"], marks, whole["position"], pickled)
 
 

@@ -37,7 +37,7 @@ class StartSteps:
     """The steps that are left, in their order. All nodes must be open."""
 
     def __init__(self, core: Core, resume: Resume | None) -> None:
-        self.sinks = [state for state in reversed(core.states) if isinstance(state, DestinationRunner)]
+        self.sinks = [state for state in reversed(core.runners) if isinstance(state, DestinationRunner)]
         self.checks: deque[Step] = deque()
         self.beginnings: deque[Step] = deque()
         self.undoings: deque[Step] = deque()
@@ -61,7 +61,7 @@ def needs_first_checkpoint(core: Core, resume: Resume) -> bool:
 
     A final checkpoint must not stay the newest if a crash may lose items: the next resume would not warn of them.
     """
-    sinks = (state.node for state in core.states if isinstance(state, DestinationRunner))
+    sinks = (state.node for state in core.runners if isinstance(state, DestinationRunner))
     if any(sink._handover or not sink._driver.is_resumed for sink in sinks):  # no checkpoint knows their writers
         return True
     return not resume.secured or (resume.is_final and not all(_comes_again(each, resume) for each in core.sources))
@@ -70,7 +70,7 @@ def needs_first_checkpoint(core: Core, resume: Resume) -> bool:
 def gaps_of(core: Core, resume: Resume) -> Iterator[tuple[str, str, str]]:
     """Yield an event, a node and a sentence for each way in which a resume may lose items."""
     yield from ((each.event, each.node, each.sentence) for each in resume.effects)
-    for state in core.states:
+    for state in core.runners:
         name = state.node.name
         if name not in resume.kept or state.is_complete:
             continue
@@ -107,4 +107,4 @@ def _comes_again(source: SourceRunner, resume: Resume) -> bool:
 
 
 def _sources_of(core: Core, sink: NodeRunner) -> list[SourceRunner]:
-    return [state for state in with_senders(core.states, sink) if isinstance(state, SourceRunner)]
+    return [state for state in with_senders(core.runners, sink) if isinstance(state, SourceRunner)]

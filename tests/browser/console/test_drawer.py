@@ -22,7 +22,7 @@ run
 """
 UNWATCHED = """
 import asyncio
-while run.execution.core.watched:
+while run.execution.core.observers:
     await asyncio.sleep(0.05)
 """
 

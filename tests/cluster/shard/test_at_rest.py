@@ -119,7 +119,7 @@ class Worker:
                 before = self.commits()
                 await self.confirmed()
                 runs = [each.run for each in self.host.shards.values()]
-                sends = [state.node for run in runs for state in run.core.states if state.node.hears_marks]
+                sends = [state.node for run in runs for state in run.core.runners if state.node.hears_marks]
                 if before == self.commits() and not INBOX and not any(send._unread() for send in sends):
                     return before
 

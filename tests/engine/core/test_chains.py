@@ -43,7 +43,7 @@ def members(graph: Graph) -> list[list[str]]:
 
     async def look() -> None:
         run = graph.start()
-        found.extend([s.node.name for s in state.chain.members] for state in run.core.states if state.chain)
+        found.extend([s.node.name for s in state.chain.members] for state in run.core.runners if state.chain)
         await run.stop()
 
     run_virtual(look())
@@ -193,7 +193,7 @@ def nobody_holds(run: LocalRun) -> Callable[[], None]:
     """A node takes no more than what comes of it has room for."""
 
     def look() -> None:
-        for state in run.core.states:
+        for state in run.core.runners:
             assert not any(entry for channel in state.outs.get("out", ()) for entry in channel.waiting)
 
     return look

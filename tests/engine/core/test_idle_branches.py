@@ -45,7 +45,7 @@ def turns_of(*paths: Any) -> Counter[str]:
 
     async def main() -> None:
         run = sw.Graph("g", *paths).start()
-        for state in run.core.states:
+        for state in run.core.runners:
             count_turns(state)
         await run.done()
 

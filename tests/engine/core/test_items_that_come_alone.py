@@ -115,7 +115,7 @@ def test_a_run_that_is_held_or_ends_in_the_midst_accounts_for_all_time_once(verb
         runs.append(run)
         await asyncio.sleep(2.5)
         assert run["all"].count == 1  # the second waits before the sink, or was dropped
-        for state in run.core.states:
+        for state in run.core.runners:
             until = run.core.clock.now() - state.since if verb == "pause" else 2.5 - 2.0003
             assert sum(state.seconds) + until == pytest.approx(2.5)
         await run.stop()
@@ -187,7 +187,7 @@ def outcome(stages: list[str], batches: list[list[int]], timed: bool, at_once: b
     async def main() -> tuple[Any, ...]:
         run = Graph("g", *ends).start()
         if not at_once:
-            run.core.watched += 1  # as if somebody tapped
+            run.core.observers += 1  # as if somebody tapped
         await run.done()
         status = run.status()
         found = [run["a"].items, run["b"].items, run["c"].count, *([run["d"].items] if timed else [])]

@@ -174,7 +174,7 @@ def test_a_run_without_error_ports_ends_with_an_item_that_fails_or_without_one(s
     run = run_interleaved(sketch.graph(), Random(seed), config=Version(), witness=Witness)
     Witness(run)()
     assert [edge for edge in run.status().edges if edge.queued or edge.sent != edge.received + edge.dropped] == []
-    refused = [state.node.name for state in run.core.states if state.errors and not state.outs["error"]]
+    refused = [state.node.name for state in run.core.runners if state.errors and not state.outs["error"]]
     if run.failure is None:
         assert (refused, run.dropped) == ([], {})
         assert sketch.found(run) == sketch.expected()

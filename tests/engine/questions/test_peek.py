@@ -106,7 +106,7 @@ def test_a_reader_gets_what_passed_between_two_questions_and_is_forgotten_when_i
             await asyncio.sleep(2)
             assert texts(peeks.take(asked)) == expected
         await asyncio.sleep(FORGET_SECONDS + 0.1)
-        assert run.execution.core.watched == 0
+        assert run.execution.core.observers == 0
         await run.stop()
 
     run_virtual(main())
@@ -130,7 +130,7 @@ def test_readers_are_limited_and_connect_no_port():
     async def main():
         run = paced().start()
         run.execution.peeks.take(Peek("me", "minus.error"))
-        assert run.execution.core.watched == 0
+        assert run.execution.core.observers == 0
         for n in range(MOST_READERS):
             run.execution.peeks.take(Peek(str(n), "minus.out"))
         with pytest.raises(ValueError, match=str(MOST_READERS)):

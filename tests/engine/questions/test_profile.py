@@ -219,7 +219,7 @@ def test_profiles_at_once_see_only_their_own_nodes_and_a_cancelled_one_leaves_no
             cancelled = asyncio.create_task(run.profile("a", 60))
             profiles = await asyncio.gather(*(run.profile(node, SECONDS) for node in "aab"))
             cancelled.cancel()
-            while run.execution.core.watched:  # noqa: ASYNC110 - it has no event
+            while run.execution.core.observers:  # noqa: ASYNC110 - it has no event
                 await asyncio.sleep(0.01)
             return [{line.function for line in profile.lines} - {""} for profile in profiles]
 

@@ -126,12 +126,12 @@ def test_nothing_of_a_tap_stays_behind_not_even_of_one_that_is_called_off() -> N
     async def main() -> None:
         run = drawn().start()
         before = {name: dict(state.outs) for name, state in run.core.by_name.items()}
-        lengths = [len(outs) for state in run.core.states for outs in state.outs.values()]
+        lengths = [len(outs) for state in run.core.runners for outs in state.outs.values()]
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(run.tap("*", n=1000), 3)
         await run.tap("*", n=2)
         assert {name: dict(state.outs) for name, state in run.core.by_name.items()} == before
-        assert [len(outs) for state in run.core.states for outs in state.outs.values()] == lengths
+        assert [len(outs) for state in run.core.runners for outs in state.outs.values()] == lengths
         await run.stop()
 
     run_virtual(main())

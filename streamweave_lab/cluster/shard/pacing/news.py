@@ -38,18 +38,18 @@ class News:
         return (
             self._progress() != self._before
             or any(map(self._has_moved, core.sources))
-            or any(_waits_for_commit(state.node, quiet_seconds) for state in core.states if not state.finished)
+            or any(_waits_for_commit(state.node, quiet_seconds) for state in core.runners if not state.finished)
         )
 
     def _progress(self) -> object:
-        return self._run.config, [_progress_of(state) for state in self._run.core.states]
+        return self._run.config, [_progress_of(state) for state in self._run.core.runners]
 
     def _has_moved(self, state: SourceRunner) -> bool:
         """Return whether a source has changed without an item: it has found a file, or passed over a message."""
         if state.finished or state.reopening is not None:
             return False
         try:
-            return bool(state.node.snapshot() != self._run.core.kept[state.node.name].state)
+            return bool(state.node.snapshot() != self._run.core.newest_snapshots[state.node.name].state)
         except user_failure():  # arrays cannot be compared like this; the commit reports an error of `snapshot`
             return True
 

@@ -78,7 +78,7 @@ class _Pace:
     ) -> None:
         self._pacer, self._run, self._writer, self._outgoing, self._blocks = pacer, run, writer, outgoing, blocks
         self._news, self._stirred = News(run), asyncio.Event()
-        self._sends = [state for state in run.core.states if isinstance(state.node, Send)]
+        self._sends = [state for state in run.core.runners if isinstance(state.node, Send)]
         self._costs, self._waits = deque([0.0] * 5, maxlen=5), deque([0.0], maxlen=3)
         self._committed_at = self._looked_at = SYSTEM_CLOCK.now()
         self._full_at, self._took = -inf, 0.0

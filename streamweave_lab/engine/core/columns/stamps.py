@@ -42,7 +42,7 @@ class ColumnWatermarker(Watermarker):
         return super().stamp(items, times)
 
     def _stamp_columns(self, items: Any, seconds: Array) -> Iterator[Batch | Watermark]:
-        top = min(seconds.max().item(), self.most)
+        top = min(seconds.max().item(), self.time_cap)
         times: Any = Times(seconds)
         if (rows := self._rows) is not None and top > -inf and top - self._lag >= self._next_row:
             self._next_row = self._next_multiple(rows, top)
@@ -60,7 +60,7 @@ class ColumnWatermarker(Watermarker):
     def _newest_up_to(self, seconds: Array) -> Array:
         """Return the newest time up to each row, as far as it counts."""
         newest = np.maximum.accumulate(seconds)
-        return np.minimum(newest, self.most) if newest[-1] > self.most else newest
+        return np.minimum(newest, self.time_cap) if newest[-1] > self.time_cap else newest
 
     def _may_be_behind(self, seconds: Array) -> bool:
         """Return False if no row is behind the watermark even at the end of its stretch. That is far quicker to see."""

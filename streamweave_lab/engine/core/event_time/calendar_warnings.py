@@ -39,7 +39,7 @@ class _Windows(NamedTuple):
     """The zone of earlier windows, whose results these get."""
 
 
-class CalendarDoubts:
+class CalendarWarnings:
     """The doubts about the windows after one source. It is false once none are left."""
 
     def __init__(self, source: Source[Any], edges: Sequence[Edge]) -> None:

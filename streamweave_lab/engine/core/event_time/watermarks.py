@@ -168,7 +168,7 @@ class Watermarker:
         """Whether some event times were a `BehindTime`. The caller may reset this."""
         self.newest = -inf
         """The newest event time seen, in seconds, as far as it counts."""
-        self.most = inf
+        self.time_cap = inf
         """Later event times count as this one, because a slower split of the source is here."""
         self.advances = Advances(lag)
 
@@ -184,8 +184,8 @@ class Watermarker:
         if not items:
             return iter(())
         top, marks = max(times), times
-        if top > self.most:
-            top = self.most
+        if top > self.time_cap:
+            top = self.time_cap
             marks = [min(time, top) for time in times]
         cuts: list[int] = []
         if (rows := self._rows) is not None and top > -inf and top - self._lag >= self._next_row:

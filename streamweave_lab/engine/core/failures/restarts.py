@@ -76,7 +76,7 @@ class _Core(Turns, Protocol):
 
     failing: list[Failing]
     by_name: dict[str, NodeRunner]
-    kept: dict[str, NodeSnapshot]
+    newest_snapshots: dict[str, NodeSnapshot]
     restarting: int
 
     def end_sources(self) -> None: ...
@@ -87,7 +87,7 @@ class Restarts:
 
     def __init__(self, core: _Core, supervisor: Supervisor) -> None:
         self._core, self._supervisor = core, supervisor
-        self.rests: list[_Rest] = []
+        self.backoffs: list[_Rest] = []
         self.due: dict[int, float] = {}
         """When each waiting node restarts, by its index, on the core's clock."""
 
@@ -111,7 +111,7 @@ class Restarts:
             core.refused(failure, kind_of_error(error, state.error_kinds), dropped=True)
         return True
 
-    def begin_again(self) -> None:
+    def handle_failures(self) -> None:
         """Carry out what supervision decides about the nodes that have failed."""
         core = self._core
         failing, core.failing = core.failing, []
@@ -132,15 +132,15 @@ class Restarts:
 
     def restart_now(self) -> None:
         """Restart the waiting nodes now, because the run is about to end."""
-        for rest in self.rests.copy():
+        for rest in self.backoffs.copy():
             rest.alarm.cancel()
             self._over(rest)
 
     def cancel(self) -> None:
         """Restart no node any more."""
-        for rest in self.rests:
+        for rest in self.backoffs:
             rest.alarm.cancel()
-        self.rests, self.due = [], {}
+        self.backoffs, self.due = [], {}
 
     def _rest(self, decision: Decision, error: BaseException) -> None:
         core, when = self._core, self._core.clock.now() + decision.seconds
@@ -152,7 +152,7 @@ class Restarts:
         said = core.graph.error_shown(error)
         for state in states:
             if isinstance(state, SourceRunner):
-                state.rest()
+                state.stop_reading()
             core.report(
                 "node.restarting",
                 f"{state.node.name} restarts {_soon(decision.seconds)} ({decision.why}): {said}",
@@ -162,16 +162,16 @@ class Restarts:
             )
         rest = _Rest(states, bits)
         rest.alarm = core.host.call_at(when, partial(guarded, core, decision.nodes[0], self._over, rest))
-        self.rests.append(rest)
+        self.backoffs.append(rest)
 
     def _over(self, rest: _Rest) -> None:
         core = self._core
-        if core.halted or rest not in self.rests:
+        if core.halted or rest not in self.backoffs:
             return
         again = partial(self._over, rest)
         if any(core.clean_ups.postpone(state.node.name, again) for state in rest.states if not state.finished):
             return  # else the old stream could close what the new one has opened
-        self.rests.remove(rest)
+        self.backoffs.remove(rest)
         core.restarting &= ~rest.bits
         rested = {state.index for state in rest.states}
         self.due = {index: when for index, when in self.due.items() if index not in rested}
@@ -186,7 +186,7 @@ class Restarts:
         core, name = self._core, state.node.name
         try:
             # A source continues where it is: what it has brought in must not come twice.
-            state.begin_again(capture(state) if isinstance(state, SourceRunner) else core.kept.get(name))
+            state.begin_again(capture(state) if isinstance(state, SourceRunner) else core.newest_snapshots.get(name))
         except NodeFailed as failed:
             core.fail(failed.failure.node, failed.failure.error, failed.failure.item)
         except user_failure() as error:

@@ -86,7 +86,7 @@ class AsyncRunner(NodeRunner):
             activity = super().assess()
         in_use = self.slots_used if activity is BUSY else 0
         if in_use != self._in_use:
-            self.clock_work(self.core.clock.now())
+            self.account_work(self.core.clock.now())
             self._in_use = in_use
         return activity
 
@@ -115,7 +115,7 @@ class AsyncRunner(NodeRunner):
         overdue = takewhile(lambda slot: slot.came < since, self.slots)
         return len(self.slots) - self._light_marks - sum(slot.mark is None for slot in overdue)
 
-    def clock_work(self, now: float) -> None:
+    def account_work(self, now: float) -> None:
         """Account for the time in which the workers had items, by the share of the slots that were in use.
 
         Time in which the run is paused or results have no room does not count.
@@ -155,7 +155,7 @@ class AsyncRunner(NodeRunner):
     def step(self) -> int:
         """Send the results that are there, or else take in as many items as may be in flight."""
         if self._in_use:  # the time of this turn is counted separately
-            self.clock_work(self.core.turn_began)
+            self.account_work(self.core.turn_began)
             self._in_use = 0
         if self.finished or any(channel.waiting for channel in self.out_channels):
             return super().step()

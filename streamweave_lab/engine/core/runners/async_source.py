@@ -58,14 +58,14 @@ class AsyncSourceRunner(SourceRunner):
             self._send_in_hand()
         super().inject(barrier)
         if barrier.last:
-            self.rest()
+            self.stop_reading()
 
     def cancel(self) -> None:
         """End the task and cancel all timers."""
-        self.rest()
+        self.stop_reading()
         super().cancel()
 
-    def rest(self) -> None:
+    def stop_reading(self) -> None:
         """End the task. Items that it had ready are still sent."""
         task, self.task = self.task, None
         if task is not None:
@@ -109,7 +109,7 @@ class AsyncSourceRunner(SourceRunner):
     def _send_at_once(self) -> bool:
         """Send without waiting for the event loop's next turn if the run is idle. Return whether that was possible."""
         core = self.core
-        if core.runnable or core.paused or core.halted or core.watched or core.host.occupied:
+        if core.runnable or core.paused or core.halted or core.observers or core.host.occupied:
             return False
         if self.activity is not IDLE or self.held_by:
             return False
@@ -145,7 +145,7 @@ class AsyncSourceRunner(SourceRunner):
                     self.core.clean_ups.failed(self.node.name, error)
                 return
             if not interrupted and self.core.restarts.tolerate(self, error):
-                self.core.restarts.begin_again()
+                self.core.restarts.handle_failures()
                 return
             self.core.fail(self.node.name, error)
             if interrupted:  # SystemExit would end the loop, and with it the kernel

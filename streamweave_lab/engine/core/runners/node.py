@@ -34,7 +34,7 @@ from streamweave_lab.status.losses import (
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
-    from streamweave_lab.engine.core.doubts import NodeDoubts
+    from streamweave_lab.engine.core.data_warnings import DataWarnings
     from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge
     from streamweave_lab.engine.core.runners.gate import TurnGate
 
@@ -125,7 +125,7 @@ class NodeRunner:
     gauge: Gauge | None = None
     """Set if the node can find items late."""
 
-    _doubts: NodeDoubts | None = None
+    _doubts: DataWarnings | None = None
     """Set once an expression of the node has met an ambiguous value or an absent field."""
 
     reading: Channel
@@ -188,7 +188,7 @@ class NodeRunner:
         self.progress = Frontier(self.ins)
 
     @property
-    def is_patient(self) -> bool:
+    def can_defer_watermarks(self) -> bool:
         """Whether it makes no difference how soon the node gets a watermark after which no item has come."""
         return (self._ignores_watermarks or self.node.hears_marks) and not self.out_channels
 
@@ -310,7 +310,7 @@ class NodeRunner:
             return n
         batch = channel.take(limit)
         core = self.core
-        if core.states[channel.sender].activity is BLOCKED:
+        if core.runners[channel.sender].activity is BLOCKED:
             # Only a blocked sender must be assessed again. Any other sees the room in its own turn.
             core.changed |= channel.sender_bit
         self.taken = n = len(batch.items)
@@ -392,7 +392,7 @@ class NodeRunner:
         self._hand_on(barrier)
 
     def _hand_on(self, barrier: Barrier) -> None:
-        if barrier.snapshot or (barrier.last and self.core.keeping):
+        if barrier.snapshot or (barrier.last and self.core.needs_final_snapshots):
             self._prepare_snapshot()
         self._after_work(self._pass_last if barrier.last else self._pass, barrier)
 
@@ -421,8 +421,8 @@ class NodeRunner:
         if not barrier.suspend:
             self.is_complete = True
             self.promise_all()
-        if self.core.keeping:
-            self.core.keep_final(self)
+        if self.core.needs_final_snapshots:
+            self.core.take_final_snapshot(self)
         self._mark_all(Barrier(barrier.epoch, last=True, suspend=barrier.suspend))
         self.finished = True
         if ends and not any(channel.waiting for channel in self.out_channels):
@@ -430,7 +430,7 @@ class NodeRunner:
 
     def _pass(self, barrier: Barrier) -> None:
         if barrier.snapshot:
-            self.core.keep(self)
+            self.core.take_snapshot(self)
         self._mark_all(barrier)
         self.core.barrier_passed(self.index, barrier.epoch)
 
@@ -657,11 +657,11 @@ class NodeRunner:
         if isinstance(self.node, Sink):
             self.core.progress.mark(self.index, mark)
         core = self.core
-        patient = core.patient if type(mark) is Watermark else 0
+        deferrable = core.deferrable if type(mark) is Watermark else 0
         for channel in self.out_channels:
             channel.put(mark)
-            if channel.receiver_bit & patient:
-                core.put_off |= channel.receiver_bit
+            if channel.receiver_bit & deferrable:
+                core.deferred |= channel.receiver_bit
             else:
                 core.changed |= channel.receiver_bit
 
@@ -671,6 +671,6 @@ class NodeRunner:
             self.ended_at = self.core.clock.now()
             if self.chain is not None:
                 self.chain.share_out(0, 0.0)
-            self.core.keep_before_closing(self)
+            self.core.take_snapshot_before_closing(self)
             self.close()
             self.core.node_ended(self.index)

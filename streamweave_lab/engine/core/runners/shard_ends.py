@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.node import Node
 
 
-class HearingSinkRunner(NodeRunner):
+class SendingEndRunner(NodeRunner):
     """A sink whose `hear_mark` gets each watermark. Its `room` limits what the sources bring in."""
 
     node: Any
@@ -30,7 +30,7 @@ class HearingSinkRunner(NodeRunner):
             self.node.hear_mark(mark)
 
 
-class MarkedSourceRunner(SourceRunner):
+class ReceivingEndRunner(SourceRunner):
     """A source whose items have their event times already."""
 
     source: Any

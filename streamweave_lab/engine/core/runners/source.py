@@ -10,7 +10,7 @@ from typing import Any, Protocol, cast
 
 from streamweave_lab.engine.core.backlog_trend import BacklogTrend
 from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.event_time.calendar_warnings import CalendarDoubts
+from streamweave_lab.engine.core.event_time.calendar_warnings import CalendarWarnings
 from streamweave_lab.engine.core.event_time.lateness.trail import Trail
 from streamweave_lab.engine.core.event_time.repeated_hours import first_repeated
 from streamweave_lab.engine.core.event_time.silence import Silence
@@ -79,7 +79,7 @@ class SourceRunner(NodeRunner):
         self._warned_of_unit = self._has_seen_times = False
         self._changing_zone = changing_zone_of(node.time)
         """The source's zone, until there was a warning of its repeated hour."""
-        self._calendar_doubts = CalendarDoubts(node, (core.graph._whole or core.graph).edges)
+        self._calendar_warnings = CalendarWarnings(node, (core.graph._whole or core.graph).edges)
         self._is_needed = True
         self.credit = inf
         """How many more items admission lets the source bring in."""
@@ -121,7 +121,7 @@ class SourceRunner(NodeRunner):
     def _waiting_at(self, edge: Channel | None) -> int:
         if edge is None:
             return 0
-        receiver: NodeRunner = self.core.states[edge.receiver]
+        receiver: NodeRunner = self.core.runners[edge.receiver]
         return edge.queued + max(0, receiver.unfinished - receiver.slot_count)
 
     def _spend(self, items: int) -> None:
@@ -151,7 +151,7 @@ class SourceRunner(NodeRunner):
         for channel, more in ((before, -1), (edge, 1)):
             if channel is not None:
                 channel.holds_up += more
-                channel.account_blocked(now, is_sender_blocked=core.states[channel.sender].activity is BLOCKED)
+                channel.account_blocked(now, is_sender_blocked=core.runners[channel.sender].activity is BLOCKED)
 
     def assess(self) -> Activity:
         """Return what the source is doing: BLOCKED also while it is held."""
@@ -253,8 +253,8 @@ class SourceRunner(NodeRunner):
                     self._tell_of_rows_behind()
                 if self._changing_zone is not None and entry.times:
                     self._look_for_repeated_hour(self._changing_zone, entry.items, entry.times)
-                if self._calendar_doubts and entry.times:
-                    for window, event, said in self._calendar_doubts.warnings(entry.items, entry.times):
+                if self._calendar_warnings and entry.times:
+                    for window, event, said in self._calendar_warnings.warnings(entry.items, entry.times):
                         self.core.report(event, said, level="warning", node=window)
                 self.items_out["out"] += len(entry)
                 if entry.times:
@@ -310,7 +310,7 @@ class SourceRunner(NodeRunner):
 
     def _tell_of_rows_behind(self) -> None:
         self.watermarker.rows_behind = False
-        for state in self.core.judge_rows:
+        for state in self.core.row_judging_windows:
             state.rows_behind = True
 
     def inject(self, barrier: Barrier) -> None:
@@ -326,8 +326,8 @@ class SourceRunner(NodeRunner):
                 self.frontier = self.promised = self.newest
                 self._mark_all(Watermark(self.newest))
             self.is_complete = not barrier.suspend
-            if self.core.keeping:
-                self.core.keep_final(self)
+            if self.core.needs_final_snapshots:
+                self.core.take_final_snapshot(self)
             self._mark_all(barrier)
             self.finished = True
             self._hold(None)
@@ -337,7 +337,7 @@ class SourceRunner(NodeRunner):
                 if self.reopening is None:
                     self.node.configure(barrier.config)
             if barrier.snapshot:
-                self.core.keep(self)
+                self.core.take_snapshot(self)
             self._mark_all(barrier)
             self.core.barrier_passed(self.index, barrier.epoch)
         self.wait_until = None
@@ -365,7 +365,7 @@ class SourceRunner(NodeRunner):
             self.dropped_by = self.dropped_by | {"input": 0}
         super().tell(event, message, level)
 
-    def rest(self) -> None:
+    def stop_reading(self) -> None:
         """Stop until the source is restarted. Its items pile up meanwhile, so it is not idle."""
         self._cease_idling()
 

@@ -112,7 +112,7 @@ class SplitsRunner(SourceRunner):
 
     def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
         splits = self._merging
-        self.watermarker.most = inf if splits is None else splits.low
+        self.watermarker.time_cap = inf if splits is None else splits.low
         has_times = splits is not None and not self._copies and type(items) is list
         super()._deliver_stamped(items, splits.merge.last_times() if splits and has_times else None)
         self._catch_up()

@@ -7,7 +7,7 @@ from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
 
-from streamweave_lab.engine.core.event_time.downtime import awake_mark
+from streamweave_lab.engine.core.event_time.downtime import active_until_mark
 from streamweave_lab.engine.core.event_time.watermarks import Frontier
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.source import SourceRunner
@@ -39,7 +39,7 @@ FINISHED = "finished"
 class Restorable(Protocol):
     """What restoring a node needs of the core."""
 
-    kept: dict[str, NodeSnapshot]
+    newest_snapshots: dict[str, NodeSnapshot]
     sinks: set[int]
     progress: Frontier[int]
 
@@ -65,7 +65,7 @@ def with_marks(state: NodeRunner, copied: Any) -> NodeSnapshot:
         "inputs": {channel.name: [channel.watermark, channel.idle] for channel in state.ins},
         CODE: code_at_the_start(state.core)[node.name],
         **marks_of(node),
-        **awake_mark(state),
+        **active_until_mark(state),
     }
     if unsaved := unsaved_attributes(state.core.graph[node.name], node):
         marks[UNSAVED] = unsaved
@@ -99,7 +99,7 @@ def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
         known = fitted_to_the_items(state, migrated(node, kept))
         restore_logic(node, copy_state(known) if _may_restart(state) else known, kept)
     # If the node fails before the next checkpoint, it restarts from here.
-    core.kept[node.name] = replace(kept, version=node.state_version, state=known)
+    core.newest_snapshots[node.name] = replace(kept, version=node.state_version, state=known)
     marks = kept.marks
     if state.core.graph.continues_counts and "counts" in marks:
         continue_counts(state, marks["counts"])

@@ -44,7 +44,7 @@ def fitted_to_the_items(runner: NodeRunner, state: Any) -> Any:
     if not saved:
         return state
     core = runner.core
-    used = classes_used_by(core.graph[each.node.name] for each in with_senders(core.states, runner))
+    used = classes_used_by(core.graph[each.node.name] for each in with_senders(core.runners, runner))
     versions = {cls: [each for each in used if name_of(each) == name_of(cls)] for cls in saved}
     fitting = {found[0] if len(found) == 1 else cls for cls, found in versions.items()}
     if fitting != saved and not runner.node.pickled_state:

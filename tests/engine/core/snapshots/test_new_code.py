@@ -21,7 +21,7 @@ def shop(rate: int, names: dict[str, Any]) -> sw.Graph:
 
 
 def kept_by(run: sw.LocalRun) -> dict[str, NodeSnapshot]:
-    return {state.node.name: capture(state) for state in run.core.states}
+    return {state.node.name: capture(state) for state in run.core.runners}
 
 
 def test_nodes_with_other_code_than_at_the_start_are_named_in_the_order_of_the_graph() -> None:

@@ -208,7 +208,7 @@ class Gauge:
     def _next_exact(self, heard: float) -> float:
         """Return the next watermark that would have come before an item behind it."""
         core = self._state.core
-        if self._state.node.judges_rows and self._state in core.judge_rows:
+        if self._state.node.judges_rows and self._state in core.row_judging_windows:
             return inf
         return heard if core.grid is None or not isfinite(heard) else core.grid.at(core.grid.passed(heard) + 1)
 

@@ -37,7 +37,7 @@ class _Unseen:
         return self.lacked >= _MANY or not self.hint.startswith("it has")
 
 
-class NodeDoubts:
+class DataWarnings:
     """The `Doubts` of one node."""
 
     def __init__(self, runner: NodeRunner) -> None:
