@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, find, settings
 from hypothesis import strategies as st
 
 from tests import messages, sketches, suites
-from tests.benchmarks.kernels import reserve_ports_of_kernels
+from tests.benchmarks.jupyter.kernels import reserve_ports_of_kernels
 from tests.examples import ARE_ALWAYS_THE_SAME, examples
 from tests.postgres import pgbouncer, pgbouncer_in_session_mode, postgres, postgres_server
 from tests.recording.patience import patient_record

@@ -10,7 +10,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.benchmarks import against, groups
+from tests.benchmarks import groups
+from tests.benchmarks.comparison import against
 from tests.benchmarks.report import QUICK, REPOSITORY, Result, as_json, show, table
 
 

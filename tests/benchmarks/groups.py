@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from importlib import import_module
 
-from tests.benchmarks import throughput
-from tests.benchmarks.report import Result
+from tests.benchmarks.report import Result, module_of
+from tests.benchmarks.throughput import throughput
 
 MODULES = (
     "slow_sink",
@@ -49,5 +49,5 @@ def measure(name: str, rounds: int) -> list[Result]:
     """Run one benchmark. Only its own module is imported, because the others may need packages that are missing."""
     if name in throughput.CONTENDERS:
         return throughput.measure(name, rounds)
-    results: list[Result] = import_module(f"tests.benchmarks.{name}").measure(rounds)
+    results: list[Result] = import_module(module_of(name)).measure(rounds)
     return results

@@ -79,9 +79,15 @@ def as_json(results: list[Result]) -> str:
     return json.dumps([asdict(result) | {"met": result.met} for result in results], indent=1)
 
 
+def module_of(name: str) -> str:
+    """Return the full name of the module `name`, in whichever folder of the benchmarks it is."""
+    (file,) = Path(__file__).parent.glob(f"*/{name}.py")
+    return f"tests.benchmarks.{file.parent.name}.{name}"
+
+
 def alone(module: str, *args: object) -> dict[str, Any]:
-    """What `python -m tests.benchmarks.MODULE ARGS` prints: a measurement in a process of its own."""
-    command = [sys.executable, "-m", f"tests.benchmarks.{module}", *map(str, args)]
+    """Return what a module of the benchmarks prints for `args`: a measurement in a process of its own."""
+    command = [sys.executable, "-m", module_of(module), *map(str, args)]
     # Compiled once and kept, as every start of Python but the first finds it.
     environ = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=900, env=environ)

@@ -1,0 +1,1 @@
+"""Graphs on two workers. Read `cluster.py` first."""

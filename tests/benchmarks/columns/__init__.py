@@ -1,0 +1,1 @@
+"""Jobs over tables, against Polars and other engines. Read `tables.py` first."""

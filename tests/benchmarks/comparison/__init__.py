@@ -1,0 +1,1 @@
+"""Compare the working tree with another commit. Read `against.py` first."""

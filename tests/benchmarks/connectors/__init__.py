@@ -1,0 +1,1 @@
+"""Files, databases and brokers, against bare loops. Read `files.py` first."""
