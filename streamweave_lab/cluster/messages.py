@@ -19,7 +19,7 @@ from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.cluster.user_code.gather import UserCode, pack_with_code
 from streamweave_lab.config.model import Config
-from streamweave_lab.connector_base.splits.reach import Reach
+from streamweave_lab.connector_base.splits.progress import Reach
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import GraphError
 from streamweave_lab.installation import VERSION

@@ -9,7 +9,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator.heartbeats import Member
 from streamweave_lab.cluster.coordinator.split_progress import Reaches
 from streamweave_lab.cluster.messages import ShardAnswer
-from streamweave_lab.connector_base.splits.reach import Reach
+from streamweave_lab.connector_base.splits.progress import Reach
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.status.document import ClusterStatus, ReasonCause, ShardState, ShardStatus, Status
 from streamweave_lab.status.ending import ENDED

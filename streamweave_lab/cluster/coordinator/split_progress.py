@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from streamweave_lab.connector_base.splits.reach import UNKNOWN, Reach, together
+from streamweave_lab.connector_base.splits.progress import UNKNOWN, Reach, together
 from streamweave_lab.engine.core.runners.split_source import SplitsRunner
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, S
 from streamweave_lab.cluster.plan.hot_keys import SampledKeys
 from streamweave_lab.cluster.plan.spread import SpreadPlan, are_in_splits
 from streamweave_lab.connector_base.splits.in_splits import InSplits
-from streamweave_lab.connector_base.splits.reach import Reach
+from streamweave_lab.connector_base.splits.progress import Reach
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement, placed

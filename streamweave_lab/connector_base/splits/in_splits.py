@@ -9,7 +9,7 @@ from hashlib import sha256
 from math import inf
 from typing import TYPE_CHECKING, TypeVar
 
-from streamweave_lab.connector_base.splits.reach import UNKNOWN, Reach
+from streamweave_lab.connector_base.splits.progress import UNKNOWN, Reach
 from streamweave_lab.connector_base.splits.split import Refused, Steps
 from streamweave_lab.connector_base.splits.splits import LEAD, Splits
 from streamweave_lab.graph.items.event_time import event_times

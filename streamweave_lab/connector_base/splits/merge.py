@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from streamweave_lab.connector_base.splits.pieces import Pieces
+    from streamweave_lab.connector_base.splits.mixed_items import Pieces
     from streamweave_lab.connector_base.splits.split import Split
 
 

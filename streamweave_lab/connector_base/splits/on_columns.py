@@ -15,7 +15,7 @@ from streamweave_lab.columns.joined import JoinedBlock
 from streamweave_lab.columns.times import keep_event_seconds
 from streamweave_lab.columns.vector import EXACT
 from streamweave_lab.connector_base.splits.merge import Merge
-from streamweave_lab.connector_base.splits.pieces import Pieces
+from streamweave_lab.connector_base.splits.mixed_items import Pieces
 from streamweave_lab.connector_base.splits.split import Split, Steps
 from streamweave_lab.graph.on_columns import GivesColumns, NeedsRows
 

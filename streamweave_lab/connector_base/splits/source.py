@@ -11,10 +11,10 @@ from threading import get_ident
 from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
-from streamweave_lab.connector_base.splits.holding import HoldingWatch
 from streamweave_lab.connector_base.splits.in_splits import InSplits, part_of
 from streamweave_lab.connector_base.splits.place import Place
-from streamweave_lab.connector_base.splits.reach import Reach
+from streamweave_lab.connector_base.splits.progress import Reach
+from streamweave_lab.connector_base.splits.quiet_warning import HoldingWatch
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connector_base.splits.reader_calls import MOST_SPLITS, ReaderCalls
 from streamweave_lab.connector_base.splits.split import Split, Steps

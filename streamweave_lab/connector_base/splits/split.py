@@ -10,7 +10,7 @@ from math import inf
 from sys import getsizeof
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from streamweave_lab.connector_base.splits.pieces import Pieces
+from streamweave_lab.connector_base.splits.mixed_items import Pieces
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.on_columns import ColumnWork

@@ -11,7 +11,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connector_base.splits.merge import Merge
-from streamweave_lab.connector_base.splits.reach import Lead, Reach
+from streamweave_lab.connector_base.splits.progress import Lead, Reach
 from streamweave_lab.connector_base.splits.split import Split, Steps, Timing
 
 if TYPE_CHECKING:

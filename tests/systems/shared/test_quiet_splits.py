@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.connector_base.splits import holding
+from streamweave_lab.connector_base.splits import quiet_warning as holding
 from streamweave_lab.testing.loop import run_virtual
 from tests.connectors.base.test_split_source import Broker, Topic, started, windowed
 

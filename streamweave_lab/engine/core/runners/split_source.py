@@ -8,7 +8,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connector_base.splits.facts import seen
-from streamweave_lab.connector_base.splits.reach import Reach
+from streamweave_lab.connector_base.splits.progress import Reach
 from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Barrier
