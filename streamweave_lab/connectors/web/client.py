@@ -9,13 +9,22 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Self
-from urllib.request import getproxies, proxy_bypass
 
 import httpx
 
-from streamweave_lab.connector_base.http_dates import retry_after
+from streamweave_lab.connector_base.http_rules import (
+    MAX_REDIRECTS,
+    WebOrigin,
+    is_redirect,
+    is_temporary_status,
+    is_web_address,
+    may_follow,
+    may_get_credentials,
+    proxy_for,
+    retry_after,
+    web_origin,
+)
 from streamweave_lab.errors import AwayError, ServerError
-from streamweave_lab.state.outages import status_may_pass
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.web.server import WebServer
@@ -23,8 +32,7 @@ if TYPE_CHECKING:
 LONGEST_RETRY_AFTER = 3600.0
 """Seconds after which a server is asked again, however long it has asked to wait."""
 _CONNECT_SECONDS = 10.0
-_MOST_REDIRECTS = 10
-_REDIRECTS, _KEEP_THE_BODY = (301, 302, 303, 307, 308), (307, 308)
+_KEEP_THE_BODY = (307, 308)
 _LARGEST_PIECE, _LONGEST_EXCERPT = 2**16, 300
 _GZIP_OR_ZLIB = 32 + zlib.MAX_WBITS
 _USUAL_HEADERS = {"Accept": "*/*", "Accept-Encoding": "gzip", "User-Agent": "streamweave-lab"}
@@ -139,7 +147,7 @@ class WebClient:
             raise ServerError(f"{server} is not a valid web address") from None
         if self.home.scheme not in ("http", "https"):
             raise ServerError(f"the address {server} must begin with http:// or https://")
-        self._transports: dict[tuple[str, str, int | None], httpx.HTTPTransport] = {}
+        self._transports: dict[WebOrigin, httpx.HTTPTransport] = {}
 
     def send(
         self,
@@ -157,18 +165,18 @@ class WebClient:
         Raises: AwayError if trying again may help; otherwise ServerError.
         """
         url = url or self.home
-        for _ in range(_MOST_REDIRECTS + 1):
+        for _ in range(MAX_REDIRECTS + 1):
             answer = self._send_once(method, url, headers or {}, body)
             if answer.status // 100 == 2 or answer.status in expected:
                 return answer
             with answer:
-                if answer.status not in _REDIRECTS or "Location" not in answer.headers:
+                if not is_redirect(answer.status, answer.headers):
                     raise error_for(answer.status, answer.headers, answer.sentence())
                 if body is not None and answer.status not in _KEEP_THE_BODY:
                     said = f"{answer.who} answered {_named(answer.status)}, which would drop the body of the {method}"
                     raise ServerError(f"{said}; give the address to which it redirects, or check the login")
                 url = self.joined(url, answer.headers["Location"])
-        raise ServerError(f"{self.server} redirects more than {_MOST_REDIRECTS} times; it may want a login")
+        raise ServerError(f"{self.server} redirects more than {MAX_REDIRECTS} times; it may want a login")
 
     def joined(self, base: httpx.URL, link: str) -> httpx.URL:
         """Return the address to which a link at `base` leads. Raises: ServerError if it must not be followed."""
@@ -176,16 +184,15 @@ class WebClient:
             url = base.join(link)
         except (httpx.InvalidURL, ValueError):
             url = httpx.URL()
-        if url.scheme not in ("http", "https") or not url.host:
+        if not is_web_address(url.scheme, url.host):
             raise ServerError(f"{self.server} points to something that is not a web address")
-        if (base.scheme, url.scheme) == ("https", "http"):
+        if not may_follow(base.scheme, url.scheme, allows_downgrade=False):
             raise ServerError(f"{self.server} points from https to http://{url.host}, which is not secure")
         return url
 
     def is_home(self, url: httpx.URL) -> bool:
         """Return whether an address has the origin of the server, and so gets its credentials."""
-        is_upgrade = self.home.port is None and _origin(url) == ("https", self.home.host, None)
-        return is_upgrade or _origin(url) == _origin(self.home)
+        return may_get_credentials(_origin(url), home=_origin(self.home))
 
     def close(self) -> None:
         """Release all connections. A later request opens another."""
@@ -206,9 +213,10 @@ class WebClient:
 
     def _transport(self, url: httpx.URL) -> httpx.HTTPTransport:
         if (origin := _origin(url)) not in self._transports:
-            if len(self._transports) > _MOST_REDIRECTS:
+            if len(self._transports) > MAX_REDIRECTS:
                 self.close()
-            self._transports[origin] = httpx.HTTPTransport(verify=self._tls_for(url), proxy=_proxy_for(url))
+            proxy = proxy_for(url.scheme, url.netloc.decode())
+            self._transports[origin] = httpx.HTTPTransport(verify=self._tls_for(url), proxy=proxy)
         return self._transports[origin]
 
     def _tls_for(self, url: httpx.URL) -> ssl.SSLContext:
@@ -226,7 +234,7 @@ def error_for(status: int, headers: Mapping[str, str], sentence: str) -> Excepti
     """Return AwayError for a status that may pass, and ServerError for any other. `sentence` says who answered what."""
     asked = retry_after(headers)
     is_limited = status == HTTPStatus.FORBIDDEN and (asked or headers.get("X-RateLimit-Remaining") == "0")
-    if not (status_may_pass(status) or is_limited):
+    if not (is_temporary_status(status, includes_rare=True) or is_limited):
         return ServerError(f"{sentence}; {_REMEDIES.get(status, 'check the address and its parameters')}")
     return waiting_for(sentence, asked, UnansweredError if status in _OF_GATEWAYS else AwayError)
 
@@ -279,15 +287,8 @@ def _failure(error: httpx.TransportError, who: str) -> Exception:
     return UnansweredError(f"the connection to {who} was lost", backoff=True)
 
 
-def _origin(url: httpx.URL) -> tuple[str, str, int | None]:
-    return url.scheme, url.host, url.port
-
-
-def _proxy_for(url: httpx.URL) -> str | None:
-    proxy = getproxies().get(url.scheme)
-    if not proxy or proxy_bypass(url.netloc.decode()):
-        return None
-    return proxy if "://" in proxy else f"http://{proxy}"
+def _origin(url: httpx.URL) -> WebOrigin:
+    return web_origin(url.scheme, url.host, url.port)
 
 
 def _named(status: int) -> str:

@@ -9,8 +9,6 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from datetime import UTC
-from email.utils import parsedate_to_datetime
 from importlib.metadata import entry_points
 from typing import Any
 from urllib.parse import urlsplit, urlunsplit
@@ -23,6 +21,7 @@ from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import ExportM
 from opentelemetry.sdk.metrics.export import MetricExportResult, MetricsData
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.connector_base.http_rules import retry_after
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.showing import how_many
 
@@ -244,7 +243,7 @@ def read_answer(status: int, headers: Mapping[str, str], body: bytes) -> Answer:
         to = headers.get("location", "").partition("?")[0] or "another address"
         return Answer(f"it redirects to {to}, which may be a login page; give the address of the collector itself")
     if status >= 400:
-        seconds = _seconds(headers.get("retry-after", "")) if status in _THROTTLED else 0.0
+        seconds = min(retry_after(headers), LONGEST_PAUSE) if status in _THROTTLED else 0.0
         pause = f"it asks for a pause of {seconds:.0f} s" if seconds else ""
         return Answer("; ".join(filter(None, (_reason(headers, body), pause))), pause=seconds)
     is_page = headers.get("content-type", "").startswith("text/html")  # a page may happen to be valid Protobuf
@@ -285,18 +284,6 @@ def _reason(headers: Mapping[str, str], body: bytes) -> str:
         return str(Status.FromString(body).message)[:_LONGEST_QUOTE]
     except DecodeError:
         return ""
-
-
-def _seconds(retry_after: str) -> float:
-    """Return the pause in a Retry-After header, which holds seconds or a date."""
-    try:
-        seconds = float(retry_after)
-    except ValueError:
-        try:
-            seconds = parsedate_to_datetime(retry_after).replace(tzinfo=UTC).timestamp() - SYSTEM_CLOCK.wall()
-        except ValueError:
-            return 0.0
-    return min(seconds, LONGEST_PAUSE) if seconds > 0 else 0.0
 
 
 __all__ = ["LONGEST_PAUSE", "Answer", "Collector", "Pushed", "Target", "read_answer", "switched_off", "target"]

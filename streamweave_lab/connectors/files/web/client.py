@@ -7,16 +7,26 @@ import re
 import socket
 from collections.abc import Coroutine, Mapping
 from concurrent.futures import wait
+from contextlib import suppress
 from threading import Event
 from typing import Any, TypeVar
 from urllib.parse import quote, urljoin, urlsplit
-from urllib.request import getproxies, proxy_bypass
 
 import aiohttp
 import fsspec
 from yarl import URL
 
-from streamweave_lab.connector_base.http_dates import retry_after
+from streamweave_lab.connector_base.http_rules import (
+    MAX_REDIRECTS,
+    is_redirect,
+    is_temporary_status,
+    is_web_address,
+    may_follow,
+    may_get_credentials,
+    proxy_for,
+    retry_after,
+    web_origin,
+)
 from streamweave_lab.connectors.files.web.errors import DownloadError, OutageError
 
 T = TypeVar("T")
@@ -25,9 +35,6 @@ _SILENCE = 60
 """After how many seconds without an answer a connection counts as lost."""
 _LOOK_FOR_STOP = 0.02
 _LARGEST_READ = 2**20
-_MOST_REDIRECTS = 10
-_REDIRECTS = (301, 302, 303, 307, 308)
-_PASSING = (408, 429, 500, 502, 503, 504)
 _PUBLIC_HEADERS = ("accept", "accept-encoding", "accept-language", "range", "user-agent")
 """The headers of the user that another host gets. Any other may be a credential, such as X-Api-Key."""
 _PUBLIC_OPTIONS = ("proxy", "proxy_auth", "proxy_headers", "ssl", "ssl_context", "timeout", "trust_env", "verify_ssl")
@@ -95,12 +102,12 @@ class Client:
 
     async def _follow(self, address: str, headers: Mapping[str, str]) -> Answer:
         options = dict(self._system.kwargs)
-        follows, most = options.pop("allow_redirects", True), options.pop("max_redirects", 0) or _MOST_REDIRECTS
+        follows, most = options.pop("allow_redirects", True), options.pop("max_redirects", 0) or MAX_REDIRECTS
         url = URL(address) if self._escapes_anew else _exact(address)
         for redirects in range(most + 1):
             response = await self._send(url, options, headers)
             try:
-                if not (follows and response.status in _REDIRECTS and "Location" in response.headers):
+                if not (follows and is_redirect(response.status, response.headers)):
                     _check_status(response, is_abroad=not self._is_home(url))
                     # At once, because aiohttp drops the bytes that it holds when the connection is lost.
                     first = await response.content.read(_LARGEST_READ)
@@ -110,10 +117,7 @@ class Client:
                 raise
             response.release()
             options.pop("params", None)
-            try:
-                url = _exact(urljoin(str(url), response.headers["Location"]))
-            except ValueError:
-                raise DownloadError("the server redirects to something that is not a web address") from None
+            url = _redirect_target(url, response.headers["Location"])
         raise DownloadError(f"the server redirects more than {most} times; it may want a login")
 
     async def _send(self, url: URL, options: Mapping[str, Any], more: Mapping[str, str]) -> aiohttp.ClientResponse:
@@ -130,37 +134,39 @@ class Client:
         settings = {**options, **own, "headers": {**headers, **more}}
         # Not aiohttp's trust_env, which would also send the passwords of ~/.netrc.
         if {"proxy", "trust_env"}.isdisjoint({*options, *self._system.client_kwargs}):
-            settings["proxy"] = _proxy_for(url)
+            settings["proxy"] = proxy_for(url.scheme, f"{url.host}:{url.port}")
         response: aiohttp.ClientResponse = await session.get(url, **settings)
         return response
 
     def _is_home(self, url: URL) -> bool:
-        home = self._home
-        is_upgrade = (home.scheme, home.port, url.scheme, url.port) == ("http", 80, "https", 443)
-        return url.host == home.host and (is_upgrade or (url.scheme, url.port) == (home.scheme, home.port))
+        """Return whether a request to `url` may carry the user's credentials."""
+        home = web_origin(self._home.scheme, self._home.host, self._home.port)
+        return may_get_credentials(web_origin(url.scheme, url.host, url.port), home=home)
 
 
 def _exact(address: str) -> URL:
     """Escape only what cannot be sent. aiohttp would escape all anew, which breaks a signature. Raises: ValueError."""
     parts = urlsplit(address)
-    if parts.scheme not in ("http", "https") or not parts.hostname:
+    if not is_web_address(parts.scheme, parts.hostname):
         raise ValueError("it is not a web address")
     target = re.sub("%(?![0-9A-Fa-f]{2})", "%25", parts.path or "/") + (parts.query and f"?{parts.query}")
     target = re.sub(r"[^!-~]+", lambda found: quote(found[0], errors="surrogateescape"), target)
     return URL(str(URL(f"{parts.scheme}://{parts.netloc}")).removesuffix("/") + target, encoded=True)
 
 
-def _proxy_for(url: URL) -> str | None:
-    proxy = getproxies().get(url.scheme)
-    if not proxy or proxy_bypass(f"{url.host}:{url.port}"):
-        return None
-    return proxy if "://" in proxy else f"http://{proxy}"
+def _redirect_target(url: URL, location: str) -> URL:
+    """Return where the header Location of an answer from `url` leads. Raises: DownloadError."""
+    with suppress(ValueError):
+        target = _exact(urljoin(str(url), location))
+        if may_follow(url.scheme, target.scheme, allows_downgrade=True):
+            return target
+    raise DownloadError("the server redirects to something that is not a web address")
 
 
 def _check_status(response: aiohttp.ClientResponse, *, is_abroad: bool) -> None:
     status = response.status
     who = f"the server redirects to {response.url.host}, which" if is_abroad else "the server"
-    if status in _PASSING:
+    if is_temporary_status(status, includes_rare=False):
         raise OutageError(f"{who} answered {status}", retry_after(response.headers))
     if status == 407:
         raise DownloadError("the proxy answered 407; check the user and password in HTTP_PROXY")
@@ -172,7 +178,7 @@ def _explained(error: Exception) -> DownloadError:
     """Return the error in words of our own, because aiohttp's quote addresses and headers."""
     if isinstance(error, aiohttp.ClientHttpProxyError):
         reason = f"the proxy answered {error.status}; check HTTPS_PROXY and NO_PROXY"
-        return OutageError(reason) if error.status in _PASSING else DownloadError(reason)
+        return OutageError(reason) if is_temporary_status(error.status, includes_rare=False) else DownloadError(reason)
     if isinstance(error, aiohttp.ClientSSLError):
         cause = getattr(error, "certificate_error", None) or error.os_error
         remedy = 'for a certificate of your own, give storage_options={"ssl": context}'

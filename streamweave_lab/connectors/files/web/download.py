@@ -10,7 +10,7 @@ from hashlib import sha256
 from itertools import chain
 from typing import Any, NamedTuple
 
-from streamweave_lab.connector_base.http_dates import seconds_of
+from streamweave_lab.connector_base.http_rules import parse_http_date
 from streamweave_lab.connectors.files.compression import PIECE, unpack
 from streamweave_lab.connectors.files.web.client import Answer, Client
 from streamweave_lab.connectors.files.web.errors import DownloadError, OutageError
@@ -160,7 +160,7 @@ def _validator(headers: Mapping[str, str]) -> str | None:
         return None
     if etag := headers.get("ETag"):
         return None if etag.startswith("W/") else etag
-    modified, sent = seconds_of(headers.get("Last-Modified")), seconds_of(headers.get("Date"))
+    modified, sent = parse_http_date(headers.get("Last-Modified")), parse_http_date(headers.get("Date"))
     return headers["Last-Modified"] if modified is not None and sent is not None and sent - modified >= 1 else None
 
 

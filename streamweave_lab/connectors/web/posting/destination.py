@@ -12,7 +12,7 @@ from uuid import UUID
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.destination import Pending, Written
-from streamweave_lab.connector_base.http_dates import retry_after
+from streamweave_lab.connector_base.http_rules import retry_after
 from streamweave_lab.connectors.web.client import (
     Answer,
     TooLargeError,
