@@ -40,8 +40,8 @@ def virtual_process(clock: VirtualClock) -> Iterator[None]:
         (Recorder, "_live", lambda _: None),
         (VirtualRecording, "_mentions", lambda *_: True),
         # Fewer polls and attempts, so that hours are cheap.
-        (split_source, "_TIMEOUT", POLL_SECONDS),
-        (split_source, "_LONGEST_LISTENING", 2 * POLL_SECONDS),
+        (split_source, "_READ_TIMEOUT", POLL_SECONDS),
+        (split_source, "_MAX_LISTENING_GAP", 2 * POLL_SECONDS),
         (outages, "_LONGEST_PAUSE", POLL_SECONDS),
         (send, "_LOOK_SECONDS", POLL_SECONDS),
     ]

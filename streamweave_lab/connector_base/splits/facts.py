@@ -1,4 +1,18 @@
-"""Describe the splits of a source for the Status."""
+"""Describe the splits of a source for the Status, the document that consoles and metrics read.
+
+A split is one timeline of a source, such as a file or a partition. There may be thousands, so the description counts
+them by state (see `SplitState`), and lists only the few that matter most, in this order:
+
+1. the *holder*: the slowest split, which holds back the event time of the source;
+2. the splits with the largest backlogs;
+3. the next slowest splits;
+4. idle and ended splits.
+
+A split's *key* is the event time at which it stands, and a split is *due* if it has items or is being read. Items that
+the source has just sent stay in their split's buffer for a while; `just_sent` counts them, to correct for that.
+
+All this may run in another thread while the source works. So it copies each collection before it iterates over it.
+"""
 
 from __future__ import annotations
 
@@ -17,118 +31,161 @@ if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.split import Split
     from streamweave_lab.connector_base.splits.splits import Splits
 
-_TIES: dict[SplitState, int] = {"quiet": 0, "new": 1, "reading": 2, "ahead": 2, "unopened": 3}
-"""The states that count for event time. Of two splits that have come equally far, the first will stay there longer."""
-_PLACE = attrgetter("newest", "rank")
+    _Listing = list[tuple[Split, SplitState]]
+    _ByState = dict[SplitState, set[Split]]
+
+_HOLDING_STATES: dict[SplitState, int] = {"quiet": 0, "new": 1, "reading": 2, "ahead": 2, "unopened": 3}
+"""The states that hold event time back. Of two splits with the same key, the lower number will stay there longer."""
 
 
 def seen(
-    splits: Splits, lag: float, lately: Iterable[Split] = (), *, is_over: bool = False, wall: float | None = None
-) -> SplitsSeen:
-    """Return the facts of the splits that matter most. `lately` have just sent items. From any thread.
-
-    There may be thousands, so they are sorted into states as sets, and only the first few of each are looked at.
-    `wall` is the present time, if the splits may know their backlogs.
-    """
-    every, taken = splits.all.copy(), splits.merge.taken()
-    due = splits._is_due.intersection(every)
-    due -= {split for split, count in taken.items() if split.has_ended and count >= len(split.items)}
-    groups = _by_state(splits, every, due, taken, lately)
-    first_due = _first_due(splits, due)
-    keys = {split: _key(split, taken.get(split, 0)) for split in first_due}
-    for state in ("quiet", "reading"):
-        keys |= {split: split.key for split in nsmallest(MOST_LISTED, groups[state] - due, key=_PLACE)}
-    settling = min((time for _, time in tuple(splits._settling)), default=inf)
-    if every and not is_over and settling < min(keys.values(), default=inf):
-        new = next(reversed(every))
-        groups = {state: group - {new} for state, group in groups.items()} | {"new": {new}}
-        keys[new] = settling
-    counting = ((split, state) for state in _TIES for split in groups.get(state, set()).intersection(keys))
-    listed = nsmallest(MOST_LISTED, counting, key=lambda each: (keys[each[0]], _TIES[each[1]], each[0].rank))
-    holder = listed[0][0].name if listed and splits.timing is not None else None
-    listed += islice(_resting(every, groups), MOST_LISTED - len(listed))
-    lags = {} if wall is None else _lags(every.keys() - groups["ended"], taken, wall)
-    listed = _with_lagging(listed, lags, groups, first=0 if holder is None else 1)
-    facts = tuple(
-        _facts(split, state, taken.get(split, 0), keys.get(split, split.key) - lag, lags.get(split))
-        for split, state in listed
-    )
-    counts = Counter({state: len(group) for state, group in groups.items()})
-    return SplitsSeen(counts, facts, holder, tuple(lags.values()))
-
-
-def _lags(splits: Iterable[Split], taken: Mapping[Split, int], wall: float) -> dict[Split, Lag]:
-    found = {}
-    for split in splits:
-        count = taken.get(split, 0)
-        items, seconds = _backlog(split, count), split.behind(wall, count)
-        if items is not None or seconds is not None:
-            found[split] = split.name, items, seconds
-    return found
-
-
-def _with_lagging(
-    listed: list[tuple[Split, SplitState]],
-    lags: Mapping[Split, Lag],
-    groups: Mapping[SplitState, set[Split]],
+    splits: Splits,
+    lag: float,
+    recent_senders: Iterable[Split] = (),
     *,
-    first: int,
-) -> list[tuple[Split, SplitState]]:
-    """Put the splits that lag most behind the `first` of the list."""
-    behind = {split: (-(seconds or 0), -(items or 0), split.rank) for split, (_, items, seconds) in lags.items()}
-    most = nsmallest(MOST_LISTED, (split for split, size in behind.items() if any(size[:2])), key=behind.__getitem__)
-    lagging = [(split, state) for split in most for state, group in groups.items() if split in group]
-    return list(dict([*listed[:first], *lagging, *listed[first:]]).items())[:MOST_LISTED]
+    is_over: bool = False,
+    wall: float | None = None,
+) -> SplitsSeen:
+    """Return the description of a source's splits.
+
+    The watermark of each split is `lag` seconds behind its key. `recent_senders` have sent items in the last seconds.
+    `is_over` says that the source has ended. `wall` is the present wall time; None leaves out the ages of backlogs.
+    """
+    all_splits = splits.all.copy()
+    just_sent = splits.merge.taken_by_split()
+    due = splits._due.intersection(all_splits)
+    due -= {split for split, count in just_sent.items() if split.has_ended and count >= len(split.items)}
+    by_state = _group_by_state(splits, all_splits, due, just_sent, recent_senders)
+    keys = _keys_of_slowest(splits, due, by_state, just_sent)
+
+    # For a moment after a split has appeared, the source stays at an earlier time. Show that split as the reason.
+    grace_time = min((grace.event_time for grace in tuple(splits._graces)), default=inf)
+    if all_splits and not is_over and grace_time < min(keys.values(), default=inf):
+        newest_split = next(reversed(all_splits))
+        by_state = {state: group - {newest_split} for state, group in by_state.items()}
+        by_state["new"] = {newest_split}
+        keys[newest_split] = grace_time
+
+    listing = _slowest_first(by_state, keys)
+    holder = None
+    if listing and splits.timing is not None:
+        holder = listing[0][0].name
+    listing += islice(_idle_and_ended(all_splits, by_state), MOST_LISTED - len(listing))
+    backlogs = {} if wall is None else _known_backlogs(all_splits.keys() - by_state["ended"], just_sent, wall)
+    listing = _insert_at(0 if holder is None else 1, _largest_backlogs(backlogs, by_state), listing)
+
+    facts = tuple(
+        _facts_of(split, state, just_sent.get(split, 0), keys.get(split, split.key) - lag, backlogs.get(split))
+        for split, state in listing
+    )
+    counts = Counter({state: len(group) for state, group in by_state.items()})
+    return SplitsSeen(counts, facts, holder, tuple(backlogs.values()))
 
 
-def _by_state(
-    splits: Splits, every: Iterable[Split], due: set[Split], taken: Mapping[Split, int], lately: Iterable[Split]
-) -> dict[SplitState, set[Split]]:
-    rest = set(every) - due
-    ended = set(filter(attrgetter("has_ended"), rest))
-    rest -= ended
-    # Between two looks, a busy split has nothing either. One that is idle already must not seem to count.
-    flowing = (rest if splits.timing is None else rest & splits.quiet).intersection(lately)
-    flowing.update(filter(attrgetter("backlog"), rest))
-    rest -= flowing
-    quiet = rest & splits.quiet
+def _group_by_state(
+    splits: Splits,
+    all_splits: Iterable[Split],
+    due: set[Split],
+    just_sent: Mapping[Split, int],
+    recent_senders: Iterable[Split],
+) -> _ByState:
+    """Sort the splits into states. Set operations and `filter` keep this fast for thousands of splits."""
+    not_due = set(all_splits) - due
+    ended = set(filter(attrgetter("has_ended"), not_due))
+    empty = not_due - ended
+
+    # A busy split is empty between two reads, and should still be shown as reading, unless it has become idle.
+    not_idle = empty if splits.timing is None else empty & splits.quiet
+    between_reads = not_idle.intersection(recent_senders)
+    between_reads.update(filter(attrgetter("backlog"), empty))
+    silent = empty - between_reads
+    quiet = silent & splits.quiet
+
     ahead = due if splits.is_waiting else set()
-    begun = (
-        due.intersection(split for split, count in taken.items() if count) | set(filter(attrgetter("sent"), due))
-    ) - ahead
+    begun = due.intersection(split for split, count in just_sent.items() if count)
+    begun.update(filter(attrgetter("sent"), due))
     return {
-        "reading": begun | flowing,
+        "reading": (begun - ahead) | between_reads,
         "ahead": ahead,
         "unopened": due - begun - ahead,
         "quiet": quiet,
-        "idle": rest - quiet,
+        "idle": silent - quiet,
         "ended": ended,
     }
 
 
-def _first_due(splits: Splits, due: set[Split]) -> set[Split]:
-    """Return the due splits whose turn it is, and those whose turn comes next."""
-    queue, split_of = splits._due.copy(), itemgetter(-1)
-    return due.difference(map(split_of, queue)) | due.intersection(map(split_of, nsmallest(MOST_LISTED, queue)))
+def _keys_of_slowest(
+    splits: Splits, due: set[Split], by_state: _ByState, just_sent: Mapping[Split, int]
+) -> dict[Split, float]:
+    """Return the keys of the candidates for the listing: the slowest few of each state that holds event time back."""
+    heap, split_of_entry = splits._due_heap.copy(), itemgetter(-1)
+    being_merged = due.difference(map(split_of_entry, heap))
+    next_in_turn = due.intersection(map(split_of_entry, nsmallest(MOST_LISTED, heap)))
+    keys = {split: _key_after(split, just_sent.get(split, 0)) for split in being_merged | next_in_turn}
+    for state in ("quiet", "reading"):
+        slowest = nsmallest(MOST_LISTED, by_state[state] - due, key=attrgetter("newest", "rank"))
+        keys |= {split: split.key for split in slowest}
+    return keys
 
 
-def _resting(every: Iterable[Split], groups: Mapping[SplitState, set[Split]]) -> Iterator[tuple[Split, SplitState]]:
+def _key_after(split: Split, sent_count: int) -> float:
+    """Return the key that a split will have once the first `sent_count` items have left its buffer."""
+    last_sent_and_next = split.keys[max(0, sent_count - 1) : sent_count + 1]
+    return last_sent_and_next[-1] if last_sent_and_next else split.key
+
+
+def _slowest_first(by_state: _ByState, keys: Mapping[Split, float]) -> _Listing:
+    def sort_key(entry: tuple[Split, SplitState]) -> tuple[float, int, int]:
+        split, state = entry
+        return keys[split], _HOLDING_STATES[state], split.rank
+
+    entries = ((split, state) for state in _HOLDING_STATES for split in by_state.get(state, set()).intersection(keys))
+    return nsmallest(MOST_LISTED, entries, key=sort_key)
+
+
+def _idle_and_ended(all_splits: Iterable[Split], by_state: _ByState) -> Iterator[tuple[Split, SplitState]]:
     for state in ("idle", "ended"):
-        if group := groups[state]:
-            yield from ((split, state) for split in filter(group.__contains__, every))
+        if group := by_state[state]:
+            yield from ((split, state) for split in filter(group.__contains__, all_splits))
 
 
-def _key(split: Split, taken: int) -> float:
-    """Return the key that a split will have when the items that were taken from it have been removed."""
-    around = split.keys[max(0, taken - 1) : taken + 1]
-    return around[-1] if around else split.key
+def _known_backlogs(splits: Iterable[Split], just_sent: Mapping[Split, int], wall: float) -> dict[Split, Lag]:
+    """Return (name, items, seconds) for each split that knows how many items wait, or for how long."""
+    backlogs = {}
+    for split in splits:
+        sent_count = just_sent.get(split, 0)
+        items, seconds = _waiting_items(split, sent_count), split.seconds_behind(wall, sent_count)
+        if items is not None or seconds is not None:
+            backlogs[split] = split.name, items, seconds
+    return backlogs
 
 
-def _backlog(split: Split, taken: int) -> int | None:
-    return None if (behind := split.backlog) is None else behind + max(0, len(split.items) - taken)
+def _waiting_items(split: Split, sent_count: int) -> int | None:
+    """Return how many items wait on the server and in the buffer; None if that is not known."""
+    on_server = split.backlog
+    return None if on_server is None else on_server + max(0, len(split.items) - sent_count)
 
 
-def _facts(split: Split, state: SplitState, taken: int, watermark: float, lag: Lag | None) -> SplitFacts:
-    _, items, seconds = lag or (split.name, _backlog(split, taken), None)
-    time = float(watermark) if watermark > -inf else None
-    return SplitFacts(split.name, state, split.sent + taken, time, items, seconds)
+def _largest_backlogs(backlogs: Mapping[Split, Lag], by_state: _ByState) -> _Listing:
+    """Return the splits that are furthest behind, first by seconds and then by items."""
+    sort_keys = {}
+    for split, (_, items, seconds) in backlogs.items():
+        if items or seconds:
+            sort_keys[split] = (-(seconds or 0), -(items or 0), split.rank)
+    largest = nsmallest(MOST_LISTED, sort_keys, key=sort_keys.__getitem__)
+    return [(split, state) for split in largest for state, group in by_state.items() if split in group]
+
+
+def _insert_at(index: int, entries: _Listing, listing: _Listing) -> _Listing:
+    """Return the listing with `entries` at `index`, without duplicates, and cut to the maximum length."""
+    state_by_split = dict([*listing[:index], *entries, *listing[index:]])
+    return list(state_by_split.items())[:MOST_LISTED]
+
+
+def _facts_of(split: Split, state: SplitState, sent_count: int, watermark: float, backlog: Lag | None) -> SplitFacts:
+    if backlog is None:
+        items, seconds = _waiting_items(split, sent_count), None
+    else:
+        _, items, seconds = backlog
+    known_watermark = float(watermark) if watermark > -inf else None
+    return SplitFacts(split.name, state, split.sent + sent_count, known_watermark, items, seconds)

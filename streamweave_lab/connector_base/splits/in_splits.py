@@ -1,4 +1,12 @@
-"""InSplits: what all sources in splits share, those of files and those of users."""
+"""InSplits: the base of all sources that read several splits, both the file sources and `SplitSource`.
+
+A split is one timeline of a source, such as a file or a partition. When a subclass is opened, it sets up two things:
+
+- `_splits`, by calling `_new_splits`. This object buffers the items of all splits, and merges them by event time.
+- `_steps`, a generator that does the reading. Each short step yields how many seconds to wait before the next.
+
+The engine calls `poll` on the event loop, which runs steps until `_splits.merge` has items, and returns these.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +19,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from streamweave_lab.connector_base.splits.progress import UNKNOWN, Reach
 from streamweave_lab.connector_base.splits.split import Refused, Steps
-from streamweave_lab.connector_base.splits.splits import LEAD, Splits
+from streamweave_lab.connector_base.splits.splits import MAX_LEAD_SECONDS, Splits
 from streamweave_lab.graph.items.event_time import event_times
 from streamweave_lab.graph.on_columns import GivesColumns
 from streamweave_lab.graph.source import END, Poll, Source, Wait, ahead_of
@@ -23,36 +31,37 @@ T = TypeVar("T")
 
 STEPS_IN_A_POLL = 12
 """How many steps a poll may take while they bring no items."""
-_STEPS_OF_MERGED_COLUMNS = 4
-"""The same where a step may find the keys of thousands of rows."""
+_STEPS_IN_A_POLL_OF_COLUMNS = 4
+"""The same limit if columns are merged, where one step may handle thousands of items."""
 
 
-def part_of(name: str, number: int) -> int:
-    """Return which of `number` parts reads a split. Checkpoints rely on this, so it must never change."""
+def part_of(name: str, part_count: int) -> int:
+    """Return which part of a divided source reads the split `name`. Checkpoints rely on this, so never change it."""
     digest = sha256(name.encode("utf-8", "surrogateescape")).digest()
-    return int.from_bytes(digest[:8], "little") % number
+    return int.from_bytes(digest[:8], "little") % part_count
 
 
 class InSplits(Source[T]):
-    """A source whose `_steps` fill `_splits`. The engine asks it how far event time has come."""
+    """A source that sends the merged items of its splits. In a cluster, each shard runs one of its `parts`."""
 
     makes_lists = True
 
     _splits: Splits | None = None
     _steps: Steps[None] | None = None
+    """None while the source is not open."""
     _skip = 0
-    """How many items are read and not sent, after `seek`."""
+    """How many more items must be read and dropped, to reach the position that `seek` was given."""
     _part: tuple[int, int] | None = None
     """Which part of the splits this source reads, and how many parts there are; None if it reads all."""
     _other_shards: Callable[[], Reach] | None = None
+    """Returns how far the other parts have come; None unless the source is divided among shards."""
     _has_several = True
+    """Whether there can be more than one split. It is False for a single file."""
     _is_away = False
-    """Whether the system that it reads cannot be reached."""
-    _is_watched = False
-    """Whether the run calls `_watch`."""
+    """Whether the source's server cannot be reached at present."""
 
     def parts(self, number: int) -> Sequence[Source[T]]:
-        """Divide the splits by their names."""
+        """Return `number` copies of this source, each of which reads its own share of the splits."""
         if not self._has_several:
             return (self,)
         parts = [copy(self) for _ in range(number)]
@@ -65,34 +74,42 @@ class InSplits(Source[T]):
         splits, steps = self._splits, self._steps
         if splits is None or steps is None:
             return END
-        seconds: float | None = 0
+        wait_seconds: float | None = 0
         if self._skip or not splits.merge.left:
             try:
-                seconds = self._step(splits, steps)
+                wait_seconds = self._run_steps(splits, steps)
             finally:
                 self._report()
         if splits.merge.left:
             return self._take(splits, limit)
-        return END if seconds is None else Wait(seconds) if seconds else []
+        if wait_seconds is None:
+            return END
+        return Wait(wait_seconds) if wait_seconds else []
 
-    def _step(self, splits: Splits, steps: Steps[None]) -> float | None:
-        """Take steps until there are items. Return how many seconds to wait; None at the end."""
-        for _ in range(_STEPS_OF_MERGED_COLUMNS if splits.merges_columns else STEPS_IN_A_POLL):
-            seconds = 0 if splits.merge.left else next(steps, None)
+    def _run_steps(self, splits: Splits, steps: Steps[None]) -> float | None:
+        """Run a few steps, until there are items or a step must wait. Return the seconds to wait; None at the end."""
+        max_steps = _STEPS_IN_A_POLL_OF_COLUMNS if splits.merges_columns else STEPS_IN_A_POLL
+        for _ in range(max_steps):
+            wait_seconds = 0 if splits.merge.left else next(steps, None)
             while self._skip and splits.merge.left:
                 self._skip -= len(splits.take(self._skip))
-            if splits.merge.left or seconds != 0:
-                return seconds
+            if splits.merge.left or wait_seconds != 0:
+                return wait_seconds
         return 0
 
+    @property
+    def _is_watched(self) -> bool:
+        """Whether the run should call `_watch`."""
+        return False
+
     def _watch(self) -> None:
-        """Look after the system that it reads. Called several times a second, whether or not it is polled."""
+        """Check the backlog and the server. The run calls this several times a second, also while it does not poll."""
 
     def _report(self) -> None:
-        """Pass on what the last steps have found."""
+        """Publish what the last steps have found, such as events and the backlog. This is called after they ran."""
 
     def _take(self, splits: Splits, limit: int) -> list[T]:
-        """Return the next items, and reject what could not become one."""
+        """Return the next items. Input that could not be decoded (a `Refused`) goes to the port `error` instead."""
         taken = splits.take(limit)
         self.position += len(taken)
         if self.backlog:
@@ -104,13 +121,17 @@ class InSplits(Source[T]):
                 self.reject(each.raw, each.error)
         return [each for each in taken if type(each) is not Refused]
 
-    def _new_splits(self, lead: float = LEAD) -> Splits:
+    def _new_splits(self, max_lead_seconds: float = MAX_LEAD_SECONDS) -> Splits:
+        """Set `_splits` and return it. A fast split may be `max_lead_seconds` of event time ahead of a slow one."""
         is_merged = self.time is not None and self._has_several
         timing = partial(event_times, self.time, ahead_of(self)) if is_merged else None
-        self._splits = Splits(timing, inf if self.lag == inf else lead, self._other_shards, self._column_work())
+        if self.lag == inf:  # event time never advances, so it is no use to wait for a slow split
+            max_lead_seconds = inf
+        self._splits = Splits(timing, max_lead_seconds, self._other_shards, self._column_work())
         return self._splits
 
     def _column_work(self) -> ColumnWork | None:
+        """Return the helper that merges columns; None if this source sends only rows. Its module loads NumPy."""
         if not isinstance(self, GivesColumns) or self._columns_wanted is None:
             return None
         from streamweave_lab.connector_base.splits.on_columns import ColumnWork
@@ -118,6 +139,7 @@ class InSplits(Source[T]):
         return ColumnWork(self, self.time, ahead_of(self))
 
     def _stop_steps(self) -> None:
+        """Stop reading, and bring the splits up to date for a last snapshot."""
         steps, self._steps = self._steps, None
         if steps is not None:
             steps.close()
@@ -127,13 +149,13 @@ class InSplits(Source[T]):
 
     @property
     def _quiet_seconds(self) -> float:
-        """For how long a split that has nothing holds event time back."""
+        """For how long a split without new items holds back the event time of the source."""
         return inf if self.idle_after is None else self.idle_after
 
     def _has_backlog(self) -> bool:
         """Return whether items wait, or may wait, so that the source is not silent."""
-        return self._splits is None or self._splits.has_items or not self._splits.has_looked
+        return self._splits is None or self._splits.has_items or not self._splits.has_scanned
 
     def _reach(self) -> Reach:
-        """Return what the other shards need to know. From any thread."""
-        return UNKNOWN if self._splits is None else self._splits.reach(has_ended=False)
+        """Return how far this part has come, for the other shards. Any thread may call this."""
+        return UNKNOWN if self._splits is None else self._splits.report_for_peers(has_ended=False)

@@ -1,4 +1,12 @@
-"""Merge: the next items of several splits, in the order in which they are sent."""
+"""Merge: the next items of several splits, sorted into the order in which the source sends them.
+
+A split is one timeline of a source, such as a file. It buffers items, each with a sort *key*: the newest event time of
+the split up to that item. `Splits` decides how many items of each split may go next, and makes a Merge of them. The
+source then calls `take` until none are `left`. Items with equal keys keep the order of their splits.
+
+The items of all splits are concatenated, and only a list of indexes is sorted. In a source without event times there
+are no keys, and the concatenation is the order.
+"""
 
 from __future__ import annotations
 
@@ -11,90 +19,109 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from streamweave_lab.connector_base.splits.mixed_items import Pieces
+    from streamweave_lab.connector_base.splits.mixed_items import MixedItems
     from streamweave_lab.connector_base.splits.split import Split
 
 
 class Merge:
-    """The first `count` items of each split. They stay in their splits until `settle`."""
+    """The first items of some splits, in sending order. They also stay in their splits until `drop_sent`."""
 
     def __init__(self, parts: Sequence[tuple[Split, int]] = ()) -> None:
-        """`parts` are in the order of their ranks."""
+        """Each of `parts` is a split, and how many of its first items belong to this merge."""
         self.splits = [split for split, _ in parts]
         self.is_clean = all(split.is_clean for split in self.splits)
-        self._ends = [0, *accumulate(count for _, count in parts)]
-        self.left = self._ends[-1]
-        self._taken = 0
-        self._pick: Any = None
-        self._items = self._items_of(parts)
-        self._keys: list[float] = _joined([(split.keys, count) for split, count in parts])
+        """Whether no entry is undecodable input or lacks its event time."""
+        self._bounds = [0, *accumulate(count for _, count in parts)]
+        """The items of split number n have the indexes from `_bounds[n]` to before `_bounds[n + 1]`."""
+        self.left = self._bounds[-1]
+        """How many items were not taken yet."""
+        self._taken_count = 0
+        self._pick_last: Any = None
+        """A function that picks the entries of the last `take` from `_items` or `_times`."""
+        self._items = self._concatenate_items(parts)
+        self._keys: list[float] = _concatenate([(split.keys, count) for split, count in parts])
         self._times = self._keys
+        """The event times. They differ from the keys only if the items of some split are out of order."""
         if any(split.times is not None for split in self.splits):
-            self._times = _joined([(split.times or split.keys, count) for split, count in parts])
+            self._times = _concatenate([(split.times or split.keys, count) for split, count in parts])
         self._order: Sequence[int] = range(self.left)
-        if any(self._keys[end - 1] > self._keys[end] for end in self._ends if 0 < end < len(self._keys)):
-            self._order = self._sorted()
+        """The indexes in sending order."""
+        # The keys of each split are sorted already, so only the places where two splits meet can be out of order.
+        if any(self._keys[bound - 1] > self._keys[bound] for bound in self._bounds if 0 < bound < len(self._keys)):
+            self._order = self._indexes_by_key()
 
-    def _items_of(self, parts: Sequence[tuple[Split, int]]) -> list[Any]:
-        return _joined([(split.items, count) for split, count in parts])
+    # The subclasses for columns override these three methods.
 
-    def _sorted(self) -> Sequence[int]:
+    def _concatenate_items(self, parts: Sequence[tuple[Split, int]]) -> list[Any]:
+        return _concatenate([(split.items, count) for split, count in parts])
+
+    def _indexes_by_key(self) -> Sequence[int]:
         return sorted(self._order, key=self._keys.__getitem__)
 
-    def _taken_in_order(self) -> Sequence[int]:
-        taken = self._order[: self._taken]
-        return taken if isinstance(taken, range) else sorted(taken)
+    def _taken_indexes(self) -> Sequence[int]:
+        """Return the indexes of the items that were taken, in ascending order."""
+        indexes = self._order[: self._taken_count]
+        return indexes if isinstance(indexes, range) else sorted(indexes)
 
     @property
     def key(self) -> float:
-        """No item that is still to come from its splits has a lower key."""
-        return self._keys[self._order[self._taken if self.left else -1]] if self._keys else inf
+        """The key of the next item, or of the last if all were taken. No later item of these splits has a lower one."""
+        if not self._keys:
+            return inf
+        position = self._taken_count if self.left else -1
+        return self._keys[self._order[position]]
 
     @property
     def sent(self) -> int:
         """How many items were taken."""
-        return self._taken
+        return self._taken_count
 
     @property
     def last_key(self) -> float:
         """The key of the last item that was taken."""
-        return self._keys[self._order[self._taken - 1]]
+        return self._keys[self._order[self._taken_count - 1]]
 
     def take(self, limit: int) -> list[Any]:
-        """Return the next items."""
-        order = self._order[self._taken : self._taken + limit]
-        count = len(order)
-        self._taken, self.left = self._taken + count, self.left - count
-        if isinstance(order, range) or count < 2:
-            self._pick = itemgetter(slice(order[0], order[0] + count) if order else slice(0))
+        """Return the next items, at most `limit`."""
+        indexes = self._order[self._taken_count : self._taken_count + limit]
+        count = len(indexes)
+        self._taken_count += count
+        self.left -= count
+        # An itemgetter picks all entries in one call, which is much faster than a loop.
+        if not indexes:
+            self._pick_last = itemgetter(slice(0))
+        elif isinstance(indexes, range) or count == 1:
+            self._pick_last = itemgetter(slice(indexes[0], indexes[0] + count))
         else:
-            self._pick = itemgetter(*order)
-        items = self._pick(self._items)
+            self._pick_last = itemgetter(*indexes)
+        items = self._pick_last(self._items)
         return items if type(items) is list else list(items)
 
     def last_times(self) -> list[float] | None:
-        """Return the event times of the items that were taken last; None unless each has one."""
-        return list(self._pick(self._times)) if self.is_clean else None
+        """Return the event times of the items of the last `take`; None if some may have none."""
+        return list(self._pick_last(self._times)) if self.is_clean else None
 
-    def settle(self) -> None:
-        """Remove the items that were taken from their splits. The merge is useless afterwards."""
-        self._items.clear()  # so that the items are freed while their split touches them
-        for split, count in self.taken().items():
+    def drop_sent(self) -> None:
+        """Remove the items that were taken from their splits. The merge cannot be used afterwards."""
+        self._items.clear()  # so that each item is freed right when its split drops it
+        for split, count in self.taken_by_split().items():
             split.drop_sent(count)
 
-    def taken(self) -> dict[Split, int]:
-        """Return how many items of each split were taken. From any thread."""
-        ends = self._ends
+    def taken_by_split(self) -> dict[Split, int]:
+        """Return how many items of each split were taken. This may be called from any thread."""
+        bounds = self._bounds
         if self.left:
-            taken = self._taken_in_order()
-            ends = [bisect_left(taken, end) for end in ends]
-        return {split: end - start for split, (start, end) in zip(self.splits, pairwise(ends), strict=True)}
+            taken_indexes = self._taken_indexes()
+            bounds = [bisect_left(taken_indexes, bound) for bound in bounds]  # how many were taken below each bound
+        return {split: end - start for split, (start, end) in zip(self.splits, pairwise(bounds), strict=True)}
 
 
-def _joined(parts: Sequence[tuple[list[Any] | Pieces, int]]) -> list[Any]:
-    if len(parts) == 1:
-        return parts[0][0][: parts[0][1]]
-    joined: list[Any] = []
-    for values, count in parts:
-        joined += values if count == len(values) else values[:count]
-    return joined
+def _concatenate(prefixes: Sequence[tuple[list[Any] | MixedItems, int]]) -> list[Any]:
+    """Return a new list with the first `count` values of each (values, count)."""
+    if len(prefixes) == 1:
+        values, count = prefixes[0]
+        return values[:count]
+    result: list[Any] = []
+    for values, count in prefixes:
+        result += values if count == len(values) else values[:count]
+    return result

@@ -1,4 +1,8 @@
-"""Pieces: the items of a split that has been given columns."""
+"""MixedItems: the buffer of a split whose reader delivers columns as well as lists of rows.
+
+A `Columns` is a batch of items that is stored column by column. It is a sequence, but iterating over it builds a Python
+object (a row) for each item, which is slow. So this buffer keeps each batch as it came, as one *piece*.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +11,11 @@ from itertools import chain
 from typing import Any
 
 
-class Pieces:
-    """Lists and Columns that follow each other. It does as much as a split needs of a list."""
+class MixedItems:
+    """A queue of items that consists of lists and Columns. It replaces the plain list in `Split.items`.
+
+    It has only the list operations that a split needs, and only slices from the start: `items[:n]`, `del items[:n]`.
+    """
 
     def __init__(self, rows: list[Any]) -> None:
         self._pieces: list[Sequence[Any]] = [rows] if rows else []
@@ -20,11 +27,11 @@ class Pieces:
     def __iter__(self) -> Iterator[Any]:
         return chain.from_iterable(self._pieces)
 
-    def __getitem__(self, first: slice) -> list[Any]:
-        return list(chain.from_iterable(self.first(first.stop)))
+    def __getitem__(self, prefix: slice) -> list[Any]:
+        return list(chain.from_iterable(self.first_pieces(prefix.stop)))
 
-    def __delitem__(self, first: slice) -> None:
-        count, pieces = first.stop, self._pieces
+    def __delitem__(self, prefix: slice) -> None:
+        count, pieces = prefix.stop, self._pieces
         self._length -= count
         while pieces and count >= len(pieces[0]):
             count -= len(pieces.pop(0))
@@ -36,23 +43,27 @@ class Pieces:
         self._pieces.append(items[:])
         self._length += len(items)
 
-    def first(self, count: int) -> list[Sequence[Any]]:
-        """Return the pieces of the first `count` items."""
-        found = []
+    def first_pieces(self, count: int) -> list[Sequence[Any]]:
+        """Return the pieces that hold the first `count` items. The last one is shortened to fit."""
+        pieces = []
         for piece in self._pieces:
             if count <= 0:
                 break
-            found.append(piece if len(piece) <= count else piece[:count])
+            pieces.append(piece if len(piece) <= count else piece[:count])
             count -= len(piece)
-        return found
+        return pieces
 
-    def make_rows(self, count: int, step: int, most: int) -> bool:
-        """Turn up to `step` more of the first `most` items into rows. Return False if the first `count` are rows."""
-        before = 0
+    def convert_some_to_rows(self, needed: int, step_size: int, limit: int) -> bool:
+        """Do one step of turning the first `needed` items into rows. Return False if they were all rows already.
+
+        A step converts at most `step_size` items. It may go beyond the first `needed` items, but not beyond `limit`.
+        """
+        offset = 0
         for index, piece in enumerate(self._pieces):
-            if before < count and not isinstance(piece, list):
-                step = min(step, most - before)
-                self._pieces[index : index + 1] = filter(len, (list(piece[:step]), piece[step:]))
+            if offset < needed and not isinstance(piece, list):
+                count = min(step_size, limit - offset)
+                rows, remaining_columns = list(piece[:count]), piece[count:]
+                self._pieces[index : index + 1] = [part for part in (rows, remaining_columns) if len(part)]
                 return True
-            before += len(piece)
+            offset += len(piece)
         return False

@@ -1,4 +1,15 @@
-"""How columns pass through the splits of a source. Only a source that gives columns imports this module."""
+"""Merge the splits of a source by event time without turning their columns into rows.
+
+A split is one timeline of a source; here it is a file. Readers of formats such as Parquet deliver `Columns`: batches
+that are stored column by column. Building a Python object (a row) for each item is slow, so `Split` and `Splits` leave
+two jobs to `ColumnWork`, which does them with NumPy:
+
+- Find the sort *key* of each item, which is the newest event time of its split up to that item.
+- Make a `Merge`, the next items of several splits in the order of their keys. Splits that do not overlap in time are
+  sent piece by piece. Splits that overlap are interleaved as columns if that pays, and as rows otherwise.
+
+Only a source that gives columns imports this module, because it needs NumPy.
+"""
 
 from __future__ import annotations
 
@@ -15,125 +26,153 @@ from streamweave_lab.columns.joined import JoinedBlock
 from streamweave_lab.columns.times import keep_event_seconds
 from streamweave_lab.columns.vector import EXACT
 from streamweave_lab.connector_base.splits.merge import Merge
-from streamweave_lab.connector_base.splits.mixed_items import Pieces
+from streamweave_lab.connector_base.splits.mixed_items import MixedItems
 from streamweave_lab.connector_base.splits.split import Split, Steps
 from streamweave_lab.graph.on_columns import GivesColumns, NeedsRows
 
-_MOST_JOINED = 32
-"""The columns of up to so many splits are interleaved. With more, each has too few rows in a merge."""
-_MOST_JOINED_FOR_ROWS = 4
-"""The same if some node needs rows, which are slow to collect from many splits."""
-_ROWS_BYTES = 256 * 1024
-"""How much memory the rows take that are made in one step."""
-_FEWEST_ROWS, _ENOUGH_ROWS = 16, 128
-"""How many rows a step may always make, and from how many on the fixed cost of making them is small."""
+_MAX_INTERLEAVED = 32
+"""The columns of up to this many splits are interleaved. With more, each has too few items in a merge."""
+_MAX_INTERLEAVED_IF_ROWS_NEEDED = 4
+"""The same limit if some later node needs rows, which are slow to collect from the columns of many splits."""
+_STEP_BYTES = 256 * 1024
+"""Columns become rows in short steps, so that the event loop stays responsive. The rows of a step take this much."""
+_MIN_STEP_ROWS = 16
+_EFFICIENT_STEP_ROWS = 128
+"""From this many rows on, the fixed cost of a step is small."""
 
 _Parts = Sequence[tuple[Split, int]]
+"""Splits, each with the number of its first items that go into a merge."""
 
 
 class ColumnWork:
-    """What the splits of a source do differently with columns. `time` and `ahead` are those of the source."""
+    """Finds keys and makes merges for the splits of one source.
 
-    merged = BLOCK_ROWS
+    `time` is the source's function for event times, and `ahead` says how many seconds they may lie in the future.
+    Whenever rows are needed after all, the reason is put into the source's `_columns_problem`, for the user to see.
+    """
+
+    merge_size = BLOCK_ROWS
     """About how many items a merge of a few splits has."""
 
     def __init__(self, source: GivesColumns, time: Any, ahead: float | None) -> None:
-        self._source, self._time, self._ahead = source, time, ahead
-        self._joined = self._asked = 0
-        """How many rows were interleaved as columns, and how many of those were needed as rows after all."""
+        self._source = source
+        self._time = time
+        self._ahead = ahead
+        self._interleaved_count = 0
+        """How many items were interleaved as columns."""
+        self._needed_as_rows_count = 0
+        """How many of those a later node has turned into rows anyway."""
 
-    def keys_and_times(self, columns: Any, before: float) -> tuple[list[float], list[float]] | None:
-        """Return the keys and times of columns after the key `before`, as one list if they are equal.
+    def keys_and_times(self, columns: Any, previous_key: float) -> tuple[list[float], list[float]] | None:
+        """Return the keys and the event times of a split's next items; the same list twice if they are equal.
 
-        Return None if only rows can tell.
+        Return None if the event times can only be found from rows.
         """
         try:
             times = keep_event_seconds(columns, self._time, self._ahead)
-            if before >= EXACT:
+            if previous_key >= EXACT:
                 raise NeedsRows("an event time is too large for a float")
         except NeedsRows as problem:
             self._source._columns_problem = str(problem)
             return None
-        listed = times.tolist()
-        if listed[0] >= before and (times[1:] >= times[:-1]).all():
-            return listed, listed
-        highest = np.maximum.accumulate(times)
-        behind = int(highest.searchsorted(before))
-        keys = highest.tolist()
-        keys[:behind] = [before] * behind
-        return keys, listed
+        time_list = times.tolist()
+        if time_list[0] >= previous_key and (times[1:] >= times[:-1]).all():
+            return time_list, time_list
+        running_max = np.maximum.accumulate(times)
+        older_count = int(running_max.searchsorted(previous_key))
+        keys = running_max.tolist()
+        keys[:older_count] = [previous_key] * older_count
+        return keys, time_list
 
     def merge(self, parts: _Parts) -> Steps[Merge]:
-        """Return the merge of these parts. If it cannot have columns, they become rows first, in steps."""
-        filled = [(split, count) for split, count in parts if count]
-        pieces = [piece for split, count in filled for piece in _pieces_of(split, count)]
+        """Return the merge of these parts. This is a generator, because it may first turn columns into rows."""
+        nonempty = [(split, count) for split, count in parts if count]
+        pieces = [piece for split, count in nonempty for piece in _first_pieces(split, count)]
         if all(isinstance(piece, list) for piece in pieces):
             return Merge(parts)
-        if not any(one.keys[count - 1] > other.keys[0] for (one, count), (other, _) in pairwise(filled)):
-            return _InOrder(parts, pieces)
+        if not _overlap_in_time(nonempty):
+            return _PieceByPiece(parts, pieces)
         columns = [piece for piece in pieces if isinstance(piece, Columns)]
-        if len(filled) > _MOST_JOINED:
-            self._source._columns_problem = f"more than {_MOST_JOINED} files overlap in time"
-        elif self._are_rows_needed(len(filled)):
+        if len(nonempty) > _MAX_INTERLEAVED:
+            self._source._columns_problem = f"more than {_MAX_INTERLEAVED} files overlap in time"
+        elif self._are_rows_needed(len(nonempty)):
             self._source._columns_problem = "the files overlap in time, and many of their items are needed as rows"
-        elif len(columns) == len(pieces) and all(split.keys[count - 1] < EXACT for split, count in filled):
-            self._joined += sum(map(len, columns))
-            return _Interleaved(parts, JoinedBlock(columns, self._note_asked))
-        for split, count in filled:
-            # Rows that are left over would turn the next merge into rows too, so only a crowd makes more than needed.
-            most = max(count, _ENOUGH_ROWS) if len(filled) > _MOST_JOINED else count
-            step = max(_FEWEST_ROWS, min(most, _ROWS_BYTES // split.item_bytes))
-            while isinstance(split.items, Pieces) and split.items.make_rows(count, step, most):
-                yield 0
+        elif len(columns) == len(pieces) and _keys_fit_floats(nonempty):
+            self._interleaved_count += sum(map(len, columns))
+            return _Interleaved(parts, JoinedBlock(columns, self._count_needed_rows))
+        yield from _convert_to_rows(nonempty)
         return Merge(parts)
 
-    def _are_rows_needed(self, splits: int) -> bool:
+    def _are_rows_needed(self, split_count: int) -> bool:
+        """Return whether later nodes need so many rows that interleaving columns would be slower than merging rows."""
         wanted = self._source._columns_wanted
-        is_planned = wanted is not None and wanted.becomes_rows and splits > _MOST_JOINED_FOR_ROWS
-        return is_planned or self._asked > BLOCK_ROWS + self._joined // 4
+        if wanted is not None and wanted.becomes_rows and split_count > _MAX_INTERLEAVED_IF_ROWS_NEEDED:
+            return True
+        return self._needed_as_rows_count > BLOCK_ROWS + self._interleaved_count // 4
 
-    def _note_asked(self, rows: int) -> None:
-        self._asked += rows
-
-
-def _pieces_of(split: Split, count: int) -> list[Sequence[Any]]:
-    return split.items.first(count) if isinstance(split.items, Pieces) else [split.items[:count]]
+    def _count_needed_rows(self, rows: int) -> None:
+        self._needed_as_rows_count += rows
 
 
-class _InOrder(Merge):
-    """A merge whose pieces follow each other. `take` never goes beyond the end of a piece."""
+def _first_pieces(split: Split, count: int) -> list[Sequence[Any]]:
+    """Return the lists and Columns that hold the first `count` items of a split."""
+    return split.items.first_pieces(count) if isinstance(split.items, MixedItems) else [split.items[:count]]
+
+
+def _overlap_in_time(parts: _Parts) -> bool:
+    return any(split.keys[count - 1] > following.keys[0] for (split, count), (following, _) in pairwise(parts))
+
+
+def _keys_fit_floats(parts: _Parts) -> bool:
+    """Return whether NumPy can sort the keys as floats, without rounding whole numbers."""
+    return all(split.keys[count - 1] < EXACT for split, count in parts)
+
+
+def _convert_to_rows(parts: _Parts) -> Steps[None]:
+    """Turn the items of these parts into rows, in their splits."""
+    for split, count in parts:
+        # Rows that are left over force the next merge to use rows too. With very many splits it does so anyway.
+        limit = max(count, _EFFICIENT_STEP_ROWS) if len(parts) > _MAX_INTERLEAVED else count
+        step_size = max(_MIN_STEP_ROWS, min(limit, _STEP_BYTES // split.item_bytes))
+        while isinstance(split.items, MixedItems) and split.items.convert_some_to_rows(count, step_size, limit):
+            yield 0
+
+
+class _PieceByPiece(Merge):
+    """A merge of lists and Columns that are in the right order already. `take` returns a slice of one of them."""
 
     def __init__(self, parts: _Parts, pieces: Sequence[Sequence[Any]]) -> None:
         super().__init__(parts)
         self._pieces = deque(pieces)
 
-    def _items_of(self, parts: _Parts) -> list[Any]:
-        return []
+    def _concatenate_items(self, parts: _Parts) -> list[Any]:
+        return []  # a list of all items would turn the columns into rows
 
     def take(self, limit: int) -> Any:
         if not self.left:
             return []
-        piece, start = self._pieces.popleft(), self._taken
+        piece = self._pieces.popleft()
         if len(piece) > limit:
             self._pieces.appendleft(piece[limit:])
-        count = min(limit, len(piece))
-        self._taken, self.left = start + count, self.left - count
-        self._pick = itemgetter(slice(start, start + count))
+        start, count = self._taken_count, min(limit, len(piece))
+        self._taken_count = start + count
+        self.left -= count
+        self._pick_last = itemgetter(slice(start, start + count))
         return piece[:count]
 
 
-class _Interleaved(_InOrder):
-    """A merge of columns that overlap in time."""
+class _Interleaved(_PieceByPiece):
+    """A merge of columns that overlap in time. Its only piece is a view of all of them, sorted by key."""
 
     def __init__(self, parts: _Parts, block: JoinedBlock) -> None:
         super().__init__(parts, ())
         self._pieces.append(Columns(block, np.asarray(self._order)))
 
-    def _sorted(self) -> Any:
+    def _indexes_by_key(self) -> Any:
         return np.fromiter(self._keys, float, len(self._keys)).argsort(kind="stable")
 
-    def _taken_in_order(self) -> Any:
-        return np.sort(self._order[: self._taken])
+    def _taken_indexes(self) -> Any:
+        return np.sort(self._order[: self._taken_count])
 
     def last_times(self) -> None:
-        return None
+        return None  # the engine takes them from the columns

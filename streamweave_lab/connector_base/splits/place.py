@@ -1,4 +1,9 @@
-"""Place: where a split of a SplitSource continues, in this run and after a checkpoint."""
+"""Place: the read position of one split of a `SplitSource`, in memory and in a checkpoint.
+
+A split is one timeline of a source, such as a partition. The user's reader returns its items in chunks, each with the
+position after it, such as an offset. The items then wait in the split's buffer until the source sends them. So a
+checkpoint may fall in the middle of a chunk. It then saves the position before that chunk, and how many items to skip.
+"""
 
 from __future__ import annotations
 
@@ -12,48 +17,60 @@ from streamweave_lab.connector_base.splits.split import Refused, Split
 
 @dataclass(eq=False)
 class Place:
-    """Where one split continues after the items that it has got."""
+    """Where the reader continues with one split."""
 
     split: Split
+    """The buffer of items that were read and not sent."""
     position: Any = None
+    """The reader's position after the last chunk; None at the beginning."""
     skip: int = 0
-    """How many items after `position` were sent before."""
+    """How many items after `position` were sent by an earlier run, and must be dropped when they are read again."""
     is_over: bool = False
+    """Whether the reader has said that the split will never have more items."""
     is_listed: bool = False
+    """Whether the last answer of `SplitSource.splits` had this split."""
     taken: int = 0
-    """How many items the reader has given since the split began, or was last listed again."""
+    """How many items the reader has returned since the split began, or was last listed again."""
 
-    def saved(self) -> list[Any]:
-        """Return what a checkpoint keeps: the place after the items that were sent."""
-        position, skip = self.position, self.skip
-        if (unsent := self.split.unsent()) is not None:
-            (position, skip, position_after), sent = unsent
-            skip += sent
-            if skip and position_after is not None:
-                position, skip = position_after(skip), 0
-        return [position, skip, self.is_over and unsent is None, self.split.marks()]
+    def snapshot(self) -> list[Any]:
+        """Return the place after the items that were sent, as [position, skip, is_over, the split's own state]."""
+        unsent = self.split.unsent()
+        if unsent is None:
+            return [self.position, self.skip, self.is_over, self.split.marks()]
+        chunk_start, sent_of_chunk = unsent
+        position, skipped, position_after = chunk_start  # as `add_chunk` has made it
+        skip = skipped + sent_of_chunk
+        if skip and position_after is not None:  # the reader can name the exact position inside the chunk
+            position, skip = position_after(skip), 0
+        return [position, skip, False, self.split.marks()]
 
-    def take(self, chunk: Chunk, *, may_refuse: bool) -> None:
-        """Give the items of a chunk to the split, without those that were sent before."""
+    def add_chunk(self, chunk: Chunk, *, may_refuse: bool) -> None:
+        """Put the items of a chunk into the split's buffer, except those to skip, and advance the position.
+
+        `may_refuse` says whether the chunk may contain `Refused` entries, which stand for undecodable input.
+        """
         split, items = self.split, chunk.items
-        if chunk.gap is not None:
+        if chunk.gap is not None:  # the items to skip are among those that are missing
             self.skip = 0
         skipped = min(self.skip, len(items))
+        chunk_start = (self.position, skipped, chunk.position_after)
         split.put(
             items[skipped:] if skipped else items,
-            (self.position, skipped, chunk.position_after),
+            chunk_start,
             has_refused=may_refuse and Refused in set(map(type, items)),
             written_at=chunk.written_at,
         )
         self.taken += len(items)
         if chunk.position is not None:
-            self.position, self.skip = chunk.position, self.skip - skipped
+            self.position = chunk.position
+            self.skip -= skipped
         if chunk.written_at is not None:
-            split.caught_up_at = chunk.written_at[1]
-        self.is_over = split.has_ended = self.is_over or chunk.ended
+            _, split.caught_up_at = chunk.written_at
+        self.is_over = self.is_over or chunk.ended
+        split.has_ended = self.is_over
 
     def note_backlog(self, backlog: int | None) -> None:
-        """Note how many items wait behind those that were taken."""
+        """Record how many items wait on the server, behind those that were read; None if that is not known."""
         split = self.split
         split.backlog = 0 if split.has_ended else backlog
         if split.backlog == 0:

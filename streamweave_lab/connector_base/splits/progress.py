@@ -1,4 +1,13 @@
-"""How far the splits of a source have come in event time, and how far some may run ahead of others."""
+"""Keep the splits of a source close to each other in event time, also across shards.
+
+A split is one timeline of a source, such as a file or a partition. In a cluster, each shard (a copy of the graph) reads
+some of the splits. If one split ran far ahead of the others, open windows would fill the memory. Two things prevent it:
+
+- `Reach` is the report that each shard sends to the others, about once a second.
+- `LeadLimit` tells `Splits` when the fast splits must wait for the slowest.
+
+All event times are in seconds.
+"""
 
 from __future__ import annotations
 
@@ -9,43 +18,57 @@ from typing import NamedTuple
 
 
 class Reach(NamedTuple):
-    """What one shard tells the others about its splits of a source."""
+    """How far one shard has come with its splits of a source. The defaults describe a shard without splits."""
 
     low: float = inf
-    """The event time at which its slowest split stands; infinity if none holds event time back."""
+    """The event time of the shard's slowest split; infinity if no split holds event time back."""
     high: float = -inf
-    """The newest event time that it has sent."""
-    first: float = -inf
-    """The latest event time at which one of its splits begins."""
+    """The newest event time that the shard has sent."""
+    latest_start: float = -inf
+    """Each split starts at the event time of its first item. This is the latest of those times."""
     has_ended: bool = True
-    """Whether all its splits have ended."""
+    """Whether all splits of the shard have ended."""
 
 
 UNKNOWN = Reach(low=-inf, has_ended=False)
-"""Stands for a shard that has not begun."""
+"""Stands for a shard that has not reported yet. It may still send items of any event time."""
 
 
-def together(reaches: Iterable[Reach]) -> Reach:
-    """Return the reach of several shards."""
-    low, high, first, has_ended = zip(Reach(), *reaches, strict=True)
-    return Reach(min(low), max(high), max(first), all(has_ended))
+def together(reports: Iterable[Reach]) -> Reach:
+    """Combine the reports of several shards, as if one shard had all their splits."""
+    reports = [Reach(), *reports]  # the defaults are the result if there is no report
+    return Reach(
+        low=min(report.low for report in reports),
+        high=max(report.high for report in reports),
+        latest_start=max(report.latest_start for report in reports),
+        has_ended=all(report.has_ended for report in reports),
+    )
 
 
-class Lead:
-    """Counts the items that were sent ahead of a slower split. `most` of them are allowed, whatever their times."""
+class LeadLimit:
+    """Limits how far a source runs ahead of its slowest split.
 
-    def __init__(self, most: int) -> None:
-        self._most, self._items = most, 0
-        self._batches: list[tuple[float, int]] = []
+    The source must wait only if it is far ahead in both ways: by `max_items` items, and by some seconds of event time.
+    """
 
-    def note(self, key: float, items: int, slowest: float) -> None:
-        """Note that items up to this key were sent."""
-        if key > slowest and self._items < self._most:
-            heappush(self._batches, (key, items))
-            self._items += items
+    def __init__(self, max_items: int) -> None:
+        self._max_items = max_items
+        self._batches_ahead: list[tuple[float, int]] = []
+        """A heap of (newest event time, number of items), for the batches that were sent ahead of the slowest split."""
+        self._items_ahead = 0
+        """The number of items in those batches."""
 
-    def ceiling(self, slowest: float, seconds: float) -> float:
-        """Return up to which key items may be sent, if any number may be `seconds` ahead."""
-        while self._batches and self._batches[0][0] <= slowest:
-            self._items -= heappop(self._batches)[1]
-        return inf if self._items < self._most or seconds == inf else slowest + seconds
+    def count_batch(self, newest_time: float, item_count: int, slowest_time: float) -> None:
+        """Count a batch that was just sent, if it is ahead of the slowest split. Counting stops at the limit."""
+        if newest_time > slowest_time and self._items_ahead < self._max_items:
+            heappush(self._batches_ahead, (newest_time, item_count))
+            self._items_ahead += item_count
+
+    def latest_allowed_time(self, slowest_time: float, max_seconds: float) -> float:
+        """Return the event time up to which items may be sent now; infinity if there is no limit yet."""
+        while self._batches_ahead and self._batches_ahead[0][0] <= slowest_time:  # the slowest split has caught up
+            _, item_count = heappop(self._batches_ahead)
+            self._items_ahead -= item_count
+        if self._items_ahead < self._max_items or max_seconds == inf:
+            return inf
+        return slowest_time + max_seconds

@@ -1,4 +1,9 @@
-"""HoldingWatch: notices a split without items that keeps all results of its source back."""
+"""Warn when one split without new items keeps back all results of its source.
+
+A split is one timeline of a source, such as a partition. The source's event time is that of its slowest split. Without
+`idle_after=`, a split that gets no items therefore keeps all later windows open, and the user sees no output and no
+error. `SplitSource` calls `QuietSplitWatch.warning` after each read, and reports the text as an event.
+"""
 
 from __future__ import annotations
 
@@ -12,44 +17,53 @@ if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.split import Split
     from streamweave_lab.connector_base.splits.splits import Splits
 
-PATIENCE = 30.0
-"""Seconds for which a split must have nothing, and seconds of event time that it must be behind."""
+WARN_AFTER_SECONDS = 30.0
+"""A warning needs both: the split has had no item for this long, and it is this far behind in event time."""
 _USUAL_GAPS = 10
-"""A split whose items are rare may be behind by so many of its usual gaps."""
+"""A split whose items are rare may be behind by this many times the mean gap between its items."""
 
 
-class HoldingWatch:
-    """For a source whose splits never become idle. `lag` is the source's."""
+class QuietSplitWatch:
+    """Watches the slowest split of one source. `lag` is how many seconds the source's items may be out of order."""
 
     def __init__(self, lag: float) -> None:
-        self._lag, self._has_warned = lag, False
-        self._holder: tuple[Split, int] | None = None
-        """The split that is far behind, and how many items it has sent."""
-        self._since = 0.0
+        self._lag = lag
+        self._has_warned = False
+        self._suspect: tuple[Split, int] | None = None
+        """The split that is far behind, and how many items it has sent. So a new item makes it a new suspect."""
+        self._suspect_since = 0.0
 
     def warning(self, splits: Splits, now: float) -> str | None:
-        """Return a sentence, once, when one split has been the reason for long enough."""
-        split = None if self._has_warned else self._far_behind(splits)
-        holder = None if split is None else (split, split.sent)
-        if holder != self._holder:
-            self._holder, self._since = holder, now
-        if split is None or now - self._since < PATIENCE:
+        """Return the warning if one split has been far behind, without an item, for long enough. Warn only once."""
+        if self._has_warned:
+            return None
+        split = self._split_far_behind(splits)
+        suspect = None if split is None else (split, split.sent)
+        if suspect != self._suspect:
+            self._suspect = suspect
+            self._suspect_since = now
+        if split is None or now - self._suspect_since < WARN_AFTER_SECONDS:
             return None
         self._has_warned = True
         had = "has had no item" if split.newest == -inf else f"has had no item since that of {instant(split.newest)}"
+        reached = instant(_newest_time(splits))
         return (
-            f"the split {show(split.name)} {had}, while others have reached {instant(_newest(splits))}; it holds back "
+            f"the split {show(split.name)} {had}, while others have reached {reached}; it holds back "
             f"event time, so no later window closes; give idle_after= to go on without a split that is quiet"
         )
 
-    def _far_behind(self, splits: Splits) -> Split | None:
+    def _split_far_behind(self, splits: Splits) -> Split | None:
+        """Return the slowest of the splits that have nothing to read, if it is unusually far behind the newest item."""
         split = min(splits.quiet, key=attrgetter("newest", "rank"), default=None)
-        if split is None or split.backlog or split.newest > splits.others.low:  # another shard may have the slowest
+        if split is None or split.backlog:
             return None
-        gap = 0.0 if split.first is None else (split.newest - split.first) / max(1, split.sent - 1)
-        allowed = max(PATIENCE, self._lag, _USUAL_GAPS * gap)
-        return split if _newest(splits) - allowed > split.newest else None
+        if split.newest > splits.peers.low:  # another shard has a slower split, and warns about that one
+            return None
+        mean_gap = 0.0 if split.first is None else (split.newest - split.first) / max(1, split.sent - 1)
+        allowed_seconds = max(WARN_AFTER_SECONDS, self._lag, _USUAL_GAPS * mean_gap)
+        return split if _newest_time(splits) - allowed_seconds > split.newest else None
 
 
-def _newest(splits: Splits) -> float:
-    return max(splits.high, splits.others.high)
+def _newest_time(splits: Splits) -> float:
+    """Return the newest event time that the source has sent, on this shard or another."""
+    return max(splits.high, splits.peers.high)

@@ -1,4 +1,9 @@
-"""ReaderCalls: makes the calls of a user's SplitReader in one thread, and checks its answers."""
+"""ReaderCalls: makes all calls of a user's `SplitReader` in one thread, and checks its answers.
+
+A `SplitSource` reads several splits, such as the partitions of a topic. It runs on the event loop, where nothing may
+block. So it calls its reader through this class, and gets a future for each call. The reader is made when it is first
+needed. After any error it is closed, and the next call makes a new one that continues at the same positions.
+"""
 
 from __future__ import annotations
 
@@ -23,46 +28,49 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-MOST_SPLITS = 10_000
+MAX_SPLITS = 10_000
 """How many splits a source may list. A checkpoint has the positions of all of them."""
-_MANY_ITEMS = 256
+_LARGE_READ_ITEMS = 256
+"""After a read of this many items, the garbage collector runs less often during the next, to save time."""
 
 
 class ReaderCalls:
-    """The reader is made when it is first needed, and again after an error. `is_direct` makes the calls at once."""
+    """The calls of one source. With `is_direct`, as in virtual time, there is no thread: each call is made at once."""
 
     def __init__(self, source: SplitSource[Any], *, is_direct: bool) -> None:
         self._source = source
         self._thread = None if is_direct else OwnThread(f"splits of {source.name}")
         self._reader: SplitReader | None = None
-        self._added: set[str] = set()
+        self._known_to_reader: set[str] = set()
+        """The splits that were added to the present reader."""
         self.acknowledges = False
         """Whether a reader was made, and defines `acknowledge`."""
         self.knows_backlogs = False
         """Whether a reader was made, and defines `backlogs`."""
         self.busy_since = inf
-        """When the call that is under way began."""
+        """When the call that is under way began; infinity if there is none."""
         self._positions: dict[str, Any] = {}
         """Where each split continues after the chunks that were returned."""
-        self._returned = Counter[str]()
-        self._is_busy = False
-        """Whether the last read has returned many items."""
+        self._items_returned = Counter[str]()
+        """By the name of the split."""
+        self._was_last_read_large = False
 
     def names(self) -> Future[list[str]]:
         """Ask for the names of all splits."""
-        return self._call(self._names)
+        return self._call(self._list_names)
 
     def read(self, positions: Mapping[str, Any], wanted: list[str], limit: int, timeout: float) -> Future[list[Chunk]]:
-        """Read the `wanted` splits. `positions` has all that the reader should know."""
+        """Read up to `limit` items of each `wanted` split. `positions` has all unfinished splits, wanted or not."""
+        # A direct call blocks the event loop. That is only right if a real server needs the time to answer.
         may_wait = self._thread is not None or self._source._lives_in_real_time
         return self._call(partial(self._read, positions, wanted, limit, timeout if may_wait else 0.0))
 
     def totals(self) -> Future[dict[str, int]]:
         """Ask how many items each split has: those that were read through these calls, and its backlog."""
-        return self._call(self._totals)
+        return self._call(self._count_totals)
 
     def acknowledge(self, positions: Mapping[str, Any]) -> Future[None]:
-        """Pass the positions of a durable checkpoint on."""
+        """Give the positions of a durable checkpoint to the reader."""
         return self._call(lambda: self.reader().acknowledge(positions))
 
     def close(self) -> Future[None]:
@@ -74,6 +82,8 @@ class ReaderCalls:
         return closing
 
     def _call(self, call: Callable[[], T]) -> Future[T]:
+        """Make a call in the reader's thread. If it fails, close the reader."""
+
         def guarded() -> T:
             self.busy_since = SYSTEM_CLOCK.now()
             try:
@@ -87,70 +97,73 @@ class ReaderCalls:
 
         return outcome_of(guarded) if self._thread is None else self._thread.submit(guarded)
 
-    def _names(self) -> list[str]:
-        found, kind = self._source.splits(), self._source.kind
-        if isinstance(found, str) or not isinstance(found, Iterable):
-            raise TypeError(f"{kind}.splits must return a list of names, not {show(found)}")
+    def _list_names(self) -> list[str]:
+        answer, kind = self._source.splits(), self._source.kind
+        if isinstance(answer, str) or not isinstance(answer, Iterable):
+            raise TypeError(f"{kind}.splits must return a list of names, not {show(answer)}")
         names: dict[str, None] = {}
-        for name in found:
+        for name in answer:
             if not isinstance(name, str):
                 raise TypeError(f"{kind}.splits must return texts, not {show(name)}; use str(…) of it")
             if name in names:
                 raise ValueError(f"{kind}.splits has returned {name!r} twice; give each split a name of its own")
-            if len(names) == MOST_SPLITS:
-                raise ValueError(f"{kind}.splits has returned more than {MOST_SPLITS:,} names; join small splits")
+            if len(names) == MAX_SPLITS:
+                raise ValueError(f"{kind}.splits has returned more than {MAX_SPLITS:,} names; join small splits")
             names[name] = None
         return list(names)
 
     def reader(self) -> SplitReader:
-        """Return the reader; a new one if there is none. Only in its thread."""
+        """Return the reader; a new one if there is none. Call this only in the reader's thread."""
         if self._reader is None:
             reader = self._source.reader()
             if not isinstance(reader, SplitReader):
                 raise TypeError(f"{self._source.kind}.reader must return a sw.SplitReader, not {show(reader)}")
-            self._reader, self._added = reader, set()
+            self._reader = reader
+            self._known_to_reader = set()
             self.acknowledges = type(reader).acknowledge is not SplitReader.acknowledge
             self.knows_backlogs = type(reader).backlogs is not SplitReader.backlogs
         return self._reader
 
-    def _reading(self) -> SplitReader:
-        """Return the reader, once it knows the splits."""
+    def _reader_with_splits(self) -> SplitReader:
+        """Return the reader, after adding and removing splits so that it has those of `_positions`."""
         reader, positions = self.reader(), self._positions
-        for name in sorted(self._added - positions.keys()):
-            self._added.remove(name)
+        for name in sorted(self._known_to_reader - positions.keys()):
+            self._known_to_reader.remove(name)
             reader.remove(name)
         for name, position in positions.items():
-            if name not in self._added:
-                self._added.add(name)
+            if name not in self._known_to_reader:
+                self._known_to_reader.add(name)
                 reader.add(name, position)
         return reader
 
-    def _totals(self) -> dict[str, int]:
-        return {name: self._returned[name] + backlog for name, backlog in self._reading().backlogs().items()}
+    def _count_totals(self) -> dict[str, int]:
+        backlogs = self._reader_with_splits().backlogs()
+        return {name: self._items_returned[name] + backlog for name, backlog in backlogs.items()}
 
     def _read(self, positions: Mapping[str, Any], wanted: list[str], limit: int, timeout: float) -> list[Chunk]:
         for name in self._positions.keys() - positions.keys():
-            del self._returned[name]
+            del self._items_returned[name]
         self._positions = dict(positions)
-        reader = self._reading()
-        with collecting_less_often() if self._is_busy else nullcontext():
-            chunks = self._chunks_of(reader.read(wanted, limit, timeout) if wanted else (), type(reader).__name__)
-        self._is_busy = sum(len(chunk.items) for chunk in chunks) >= _MANY_ITEMS
+        reader = self._reader_with_splits()
+        with collecting_less_often() if self._was_last_read_large else nullcontext():
+            answer = reader.read(wanted, limit, timeout) if wanted else ()
+            chunks = self._checked_chunks(answer, type(reader).__name__)
+        self._was_last_read_large = sum(len(chunk.items) for chunk in chunks) >= _LARGE_READ_ITEMS
         for chunk in chunks:
-            self._returned[chunk.split] += len(chunk.items)
+            self._items_returned[chunk.split] += len(chunk.items)
             if chunk.position is not None:
                 self._positions[chunk.split] = chunk.position
         return chunks
 
-    def _chunks_of(self, answer: Iterable[Chunk], kind: str) -> list[Chunk]:
+    def _checked_chunks(self, answer: Iterable[Chunk], kind: str) -> list[Chunk]:
         if isinstance(answer, Chunk) or not isinstance(answer, Iterable):
             raise TypeError(f"{kind}.read must yield chunks or return a list, not {show(answer)}")
-        return [self._checked(chunk, kind) for chunk in answer]
+        return [self._checked_chunk(chunk, kind) for chunk in answer]
 
-    def _checked(self, chunk: Chunk, kind: str) -> Chunk:
+    def _checked_chunk(self, chunk: Chunk, kind: str) -> Chunk:
         if not isinstance(chunk, Chunk) or not isinstance(chunk.items, list):
             raise TypeError(f"{kind}.read must give sw.Chunk(split, a list of items, position), not {show(chunk)}")
-        if chunk.split not in self._added:
+        if chunk.split not in self._known_to_reader:
             raise ValueError(f"{kind}.read has given a chunk of {show(chunk.split)}, which is not one of its splits")
         if chunk.position is None and chunk.items:
             raise ValueError(f"{kind}.read has given items of {chunk.split!r} without the position after them")

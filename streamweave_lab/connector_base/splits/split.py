@@ -1,4 +1,15 @@
-"""Split: one timeline of a source, with the items that were read from it and not sent."""
+"""Split: one timeline of a source, such as a file or a partition, with the items that were read and not sent yet.
+
+A reader calls `put` with each chunk of items. `Splits` merges the buffers of all splits, and `drop_sent` then removes
+what was sent. For a checkpoint, `unsent` tells the reader where it would have to continue.
+
+The merge sorts by *key*. An item's key is the newest event time of its split up to that item:
+
+    event times   3  5  4  8
+    keys          3  5  5  8
+
+So the items of a split keep their order, and merging makes no item late that would be on time with its split alone.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +21,7 @@ from math import inf
 from sys import getsizeof
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from streamweave_lab.connector_base.splits.mixed_items import Pieces
+from streamweave_lab.connector_base.splits.mixed_items import MixedItems
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.on_columns import ColumnWork
@@ -21,89 +32,109 @@ Steps = Generator[float, None, T]
 """Work in short steps, between which the event loop can run. Each yields how many seconds to wait; mostly 0."""
 
 Timing = Callable[[list[Any]], tuple[list[Any], Mapping[int, BaseException]]]
-"""Returns the event time of each item, and the errors of those whose time is None."""
+"""A function that returns the event time of each item, and by index the errors of those whose time is None."""
 
-_IN_TURNS_BYTES, _FEWEST = 72 * 2**20, 8
-"""How much memory one step of each split may fill, and how many items it may always read."""
+_BUFFER_BYTES = 72 * 2**20
+"""How much memory all splits of a source may fill together, if each reads one chunk."""
+_MIN_CHUNK_ITEMS = 8
 
 
 class Refused:
-    """Stands in a list of items for input that could not become one. It leaves by the port `error`."""
+    """Stands in a list of items for input that could not be decoded. It leaves the source by the port `error`."""
 
     __slots__ = ("error", "raw")
 
     def __init__(self, raw: Any, error: Exception) -> None:
-        self.raw, self.error = raw, error
+        self.raw = raw
+        self.error = error
 
 
 class Split:
-    """A reader puts items in, and `Splits` takes them out.
+    """The buffer and the progress of one split.
 
-    The key of an item is the newest event time of its split up to that item. Items are sent in the order of their keys,
-    so an item is behind the source's watermark exactly if it would be with its split alone.
+    `timing` is None if the splits are not merged by event time; then there are no keys. `columns` is None unless the
+    reader may deliver a `Columns`, which is a batch that is stored column by column.
     """
 
     def __init__(self, name: str, rank: int, timing: Timing | None, columns: ColumnWork | None = None) -> None:
         self.name = name
         self.rank = rank
-        """Of two items with the same key, that of the lower rank is sent first."""
+        """Of two items with the same key, that of the split with the lower rank is sent first."""
+        self._timing = timing
+        self._columns = columns
+
+        # The reader sets these.
         self.steps: Steps[None] | None = None
-        """Reads on and calls `put`. It ends when the split has no more for now. The other splits wait for it."""
-        self.portion = 1.0
-        """Its share of the memory for items: 1 / the splits that are read in turns; 0 if one item is enough."""
+        """A generator that reads on and calls `put`. `Splits` runs it. It ends when the split has no more for now."""
         self.put_aside: Callable[[], None] | None = None
-        """Called when the first event time is known and lies ahead. It may free memory, and then calls `forget`."""
+        """Called once the first event time is known. The reader may free memory until its turn, and call `forget`."""
         self.has_ended = False
+        """Whether nothing more will be put in."""
         self.is_sequel = False
-        """Whether it continues a certain split, so that its beginning says nothing about the others."""
+        """Whether this split continues another one, as the next file of a rotated log does."""
         self.idle_at = inf
-        """From when on it does not hold event time back while it has nothing."""
+        """From this clock time on, the split does not hold back the source's event time while it is empty."""
         self.backlog: int | None = None
+        """How many items wait on the server; None if that is not known."""
         self.caught_up_at: float | None = None
-        """The wall time up to which all that its system had was read."""
-        self.sent = 0
+        """Everything that the server had received by this wall time was read; None if that is not known."""
+
+        # How much the reader should read at a time.
+        self.portion = 1.0
+        """This split's share of the memory: 1 / the number of splits that are read in turns; 0 if one item will do."""
         self.item_bytes = 500
+        """About how much memory one item takes. This is a guess until an item is measured."""
+
+        # What was sent.
+        self.sent = 0
+        """The number of items."""
         self.first: float | None = None
+        """The split's first event time; None until it is read."""
         self.newest = -inf
         """The key of the last item that was sent."""
-        self.items: list[Any] | Pieces = []
+
+        # The buffer. `items`, `keys` and `times` are parallel lists.
+        self.items: list[Any] | MixedItems = []
         self.keys: list[float] = []
         self.times: list[float] | None = None
-        """None while they are the same as the keys."""
+        """The event times; None while they are the same as the keys."""
         self.is_clean = True
-        """Whether all `items` are items, and have event times if the source needs them."""
-        self._timing, self._columns = timing, columns
+        """Whether no entry of `items` is a `Refused`, or lacks an event time that the source needs."""
         self._chunks: deque[tuple[Any, int, tuple[float, float] | None]] = deque()
-        self._sent_of_first = 0
-        self._forgotten = -inf
+        """(start, number of items, written_at) for each `put` that still has items in the buffer."""
+        self._sent_of_oldest_chunk = 0
+        self._key_before_forget = -inf
 
     @property
     def key(self) -> float:
-        """No item to come has a lower key."""
-        first = self.keys[:1]  # a slice, because the Status asks from another thread
-        return first[0] if first else max(self.newest, self._forgotten)
+        """The key of the next item if it is known, or else a lower bound for it."""
+        next_keys = self.keys[:1]  # a slice, because another thread may ask while the list is emptied
+        return next_keys[0] if next_keys else max(self.newest, self._key_before_forget)
 
     @property
     def room(self) -> int:
         """How many items the next step should read, so that those of all splits fit in memory."""
-        return max(_FEWEST, int(self.portion * _IN_TURNS_BYTES / self.item_bytes))
+        return max(_MIN_CHUNK_ITEMS, int(self.portion * _BUFFER_BYTES / self.item_bytes))
 
-    def behind(self, now: float, taken: int = 0) -> float | None:
-        """Return for how many seconds the oldest item that is not sent has waited; None if unknown. From any thread.
+    def seconds_behind(self, wall_time: float, also_sent: int = 0) -> float | None:
+        """Return how long ago the oldest unsent item reached the server; None if unknown. Any thread may call this.
 
-        `now` is wall time, and `taken` more of its items count as sent.
+        The first `also_sent` items of the buffer count as sent.
         """
-        place = self._sent_of_first + taken
-        for _, count, written_at in tuple(self._chunks):
-            if place < count:
+        index = self._sent_of_oldest_chunk + also_sent
+        for _, size, written_at in tuple(self._chunks):
+            if index < size:
                 if written_at is None:
                     return None
                 first, last = written_at
-                return max(0.0, now - first - (last - first) * place / max(1, count - 1))
-            place -= count
+                after_first = (last - first) * index / max(1, size - 1)  # as if they had come evenly
+                return max(0.0, wall_time - first - after_first)
+            index -= size
         if self.backlog == 0:
             return 0.0
-        return None if self.backlog is None or self.caught_up_at is None else max(0.0, now - self.caught_up_at)
+        if self.backlog is None or self.caught_up_at is None:
+            return None
+        return max(0.0, wall_time - self.caught_up_at)
 
     def put(
         self,
@@ -113,53 +144,69 @@ class Split:
         has_refused: bool = False,
         written_at: tuple[float, float] | None = None,
     ) -> None:
-        """Add the next items, as a list or a Columns. `start` is the reader's position before them.
+        """Add the next items, as a list or a Columns.
 
-        If splits are merged by time, columns whose event times only rows can tell become rows at once.
+        `start` is the reader's position before them, in any form. `has_refused` says whether some are a `Refused`.
+        `written_at` has the wall times at which the first and the last of them reached the server.
         """
         if not items:
             return
         if not self.items:
-            self.items, self.times, self.is_clean = [], None, True
-        self.is_clean &= not has_refused
-        if isinstance(items, list) or not self._admit_columns(items):
+            self.items = []
+            self.times = None
+            self.is_clean = True
+        if has_refused:
+            self.is_clean = False
+        stays_columns = not isinstance(items, list) and self._prepare_for_columns(items)
+        if not stays_columns:
             items = items if isinstance(items, list) else list(items)
             if self._timing is not None:
-                self.item_bytes = _bytes_of(items[-1]) if self.first is None or not self.keys else self.item_bytes
-                self._add_times(self._timing, items, has_refused=has_refused)
+                if self.first is None or not self.keys:
+                    self.item_bytes = _estimate_bytes(items[-1])
+                self._add_keys_of_rows(self._timing, items, has_refused=has_refused)
         self._chunks.append((start, len(items), written_at))
         self.items.extend(items)
 
-    def _admit_columns(self, columns: Sequence[Any]) -> bool:
-        """Prepare `items` for columns, and add their keys. Return False if they must become rows."""
+    def _prepare_for_columns(self, columns: Sequence[Any]) -> bool:
+        """Add the keys of a Columns, and let `items` hold it. Return False if it must become a list of rows."""
         if self._columns is None:
             return False
         if self._timing is not None:
-            if (found := self._columns.keys_and_times(columns, self.keys[-1] if self.keys else self.newest)) is None:
+            previous_key = self.keys[-1] if self.keys else self.newest
+            keys_and_times = self._columns.keys_and_times(columns, previous_key)
+            if keys_and_times is None:
                 return False
-            self.item_bytes = _bytes_of(columns[-1]) if self.first is None else self.item_bytes
-            self._add_keys(*found)
+            if self.first is None:
+                self.item_bytes = _estimate_bytes(columns[-1])
+            self._add_keys(*keys_and_times)
         if isinstance(self.items, list):
-            self.items = Pieces(self.items)
+            self.items = MixedItems(self.items)
         return True
 
-    def _add_times(self, timing: Timing, items: list[Any], *, has_refused: bool) -> None:
-        times, errors = timing([item for item in items if type(item) is not Refused] if has_refused else items)
+    def _add_keys_of_rows(self, timing: Timing, items: list[Any], *, has_refused: bool) -> None:
         if has_refused:
-            found = iter(times)
-            times = [None if type(item) is Refused else next(found) for item in items]
-        if errors or has_refused:  # the engine rejects an item without a time, unless a subclass's `poll` mends it
-            times, self.is_clean = [-inf if time is None else time for time in times], False
-        before, keys = self.keys[-1] if self.keys else self.newest, times
-        if before == times[0] == -inf:  # items without a time wait for the first that has one
-            before = next((time for time in times if time > -inf), -inf)
-        if times[0] < before or sorted(times) != times:
-            keys = list(accumulate(times, max, initial=before))[1:]
+            times_of_valid, errors = timing([item for item in items if type(item) is not Refused])
+            remaining = iter(times_of_valid)
+            times: list[Any] = [None if type(item) is Refused else next(remaining) for item in items]
+        else:
+            times, errors = timing(items)
+        if errors or has_refused:
+            # An item without a time keeps its place. The engine rejects it later, unless a subclass's `poll` mends it.
+            times = [-inf if time is None else time for time in times]
+            self.is_clean = False
+        previous_key = self.keys[-1] if self.keys else self.newest
+        if previous_key == times[0] == -inf:  # at the split's beginning, they go with the first item that has a time
+            previous_key = next((time for time in times if time > -inf), -inf)
+        if times[0] < previous_key or sorted(times) != times:
+            keys = list(accumulate(times, max, initial=previous_key))[1:]
+        else:
+            keys = times
         self._add_keys(keys, times)
 
     def _add_keys(self, keys: list[float], times: list[float]) -> None:
-        if keys is not times:
-            self.times = self.keys[:] if self.times is None else self.times
+        """Extend `keys` and `times`. Pass the same list twice if they are equal."""
+        if keys is not times and self.times is None:
+            self.times = self.keys[:]
         if self.first is None and keys[-1] > -inf:
             self.first = next(key for key in keys if key > -inf)
         self.keys += keys
@@ -167,7 +214,7 @@ class Split:
             self.times += times
 
     def drop_sent(self, count: int) -> None:
-        """Note that the first `count` items were sent."""
+        """Remove the first `count` items from the buffer, because they were sent."""
         if count and self.keys:
             self.newest = self.keys[count - 1]
             del self.keys[:count]
@@ -175,42 +222,52 @@ class Split:
                 del self.times[:count]
         del self.items[:count]
         self.sent += count
-        self._sent_of_first += count
-        while self._chunks and self._sent_of_first >= self._chunks[0][1]:
-            self._sent_of_first -= self._chunks.popleft()[1]
+        self._sent_of_oldest_chunk += count
+        while self._chunks:
+            _, size, _ = self._chunks[0]
+            if self._sent_of_oldest_chunk < size:
+                break
+            self._chunks.popleft()
+            self._sent_of_oldest_chunk -= size
 
     def unsent(self) -> tuple[Any, int] | None:
-        """Return a `start` and how many items were sent since; None if all that was put in was sent."""
-        return (self._chunks[0][0], self._sent_of_first) if self._chunks else None
+        """Return the `start` of the oldest chunk in the buffer, and how many of its items were sent; None if empty."""
+        if not self._chunks:
+            return None
+        start, _, _ = self._chunks[0]
+        return start, self._sent_of_oldest_chunk
 
     def forget(self) -> None:
-        """Drop the items that were not sent, because the reader will put them in again."""
-        self._forgotten, self._sent_of_first = self.key, 0
-        self.items, self.keys = [], []
+        """Empty the buffer to free memory. The reader will put the same items in again."""
+        self._key_before_forget = self.key
+        self._sent_of_oldest_chunk = 0
+        self.items = []
+        self.keys = []
         self._chunks.clear()
 
     def stop(self) -> None:
-        """End `steps`."""
+        """Close the generator `steps`."""
         steps, self.steps = self.steps, None
         if steps is not None:
             steps.close()
 
     def marks(self) -> list[Any]:
-        """Return what a checkpoint keeps beside the reader's position."""
+        """Return this split's progress for a checkpoint: [sent], or with event times [sent, first, newest]."""
         if self.newest == -inf or self.first is None:
             return [self.sent]
         return [self.sent, float(self.first), float(self.newest)]
 
     def restore(self, marks: Sequence[Any]) -> None:
-        """Continue from `marks`."""
-        self.sent = marks[0]
-        if marks[1:]:
-            self.first, self.newest = marks[1:]
+        """Continue from a result of `marks`."""
+        self.sent, *event_times = marks
+        if event_times:
+            self.first, self.newest = event_times
 
 
-def _bytes_of(item: Any) -> int:
-    """Return about how much memory an item takes, with its event time."""
-    size, level = 48, [item]
+def _estimate_bytes(item: Any) -> int:
+    """Return about how much memory an item takes, with the objects in it down to two levels below."""
+    size = 48  # its event time, and its entries in the buffer's lists
+    level = [item]
     for _ in range(3):
         size += sum(map(getsizeof, level))
         level = [each for each in get_referents(*level[:1000]) if not isinstance(each, type)]

@@ -1,4 +1,20 @@
-"""Splits: decides which split of a source is read next, which items are sent, and how far event time has come."""
+"""Splits: decides which split of a source is read next, which items are sent, and how far event time has come.
+
+A split is one timeline of a source, such as a file or a partition. It buffers items, each with a sort *key*: the newest
+event time of the split up to that item. The source sends the items of all splits in the order of their keys. Without
+event times, it sends one split after the other, by their ranks. An unfinished split is in one of three states:
+
+- *due*: it has items, or a generator (`steps`) that reads some. Later items of other splits wait for it.
+- *quiet*: it has nothing now, but may get more. It holds event time back, and the others go on until far ahead.
+- *idle*: it has been quiet until its `idle_at`, and holds nothing back.
+
+In a cluster, each shard (a copy of the graph) has its own Splits; the other shards are its *peers*. A reader repeats:
+
+    peers = splits.hear()
+    ...  # the scan: look for new splits and new data, and call `add` and `wake`
+    splits.looked(peers, now)
+    yield from splits.merged()  # after each of these steps, the source calls `take`
+"""
 
 from __future__ import annotations
 
@@ -8,88 +24,108 @@ from heapq import heappop, heappush
 from itertools import count
 from math import inf
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.connector_base.splits.merge import Merge
-from streamweave_lab.connector_base.splits.progress import Lead, Reach
+from streamweave_lab.connector_base.splits.progress import LeadLimit, Reach
 from streamweave_lab.connector_base.splits.split import Split, Steps, Timing
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.on_columns import ColumnWork
 
-MOST_AHEAD = 10_000
-"""How many items may be sent ahead of a quiet split, whatever their event times."""
-MOST_AHEAD_OF_SHARDS = 250_000
-"""The same for the splits of other shards. News of those takes about a second."""
-LEAD = 300.0
-"""How many seconds of event time any number of items may be ahead."""
+MAX_LEAD_SECONDS = 300.0
+"""Any number of items may be sent that are up to this many seconds of event time ahead of a quiet split."""
+MAX_LEAD_ITEMS = 10_000
+"""This many items may be sent ahead of a quiet split, whatever their event times."""
+MAX_LEAD_ITEMS_OVER_PEERS = 250_000
+"""The same for the splits of other shards. It is higher because their reports take about a second."""
 SETTLE = 1.0
-"""For how many seconds a new split keeps event time where it was, because others of its period may be on their way."""
+"""After a split has appeared, event time stands still for this long, because more of the same period may follow."""
 
-_MERGED = 4096
+_MERGE_SIZE = 4096
 """About how many items a merge of a few splits has."""
-_OF_EACH = 160
-"""Each of many splits gives so many, memory permitting, or the work for each would outweigh that for the items."""
-_LIKELY_CROWD = 512
-"""Up to so many splits are taken to begin together, until merges show otherwise."""
+_MIN_ITEMS_PER_SPLIT = 160
+"""Each split gives this many items to a merge, memory permitting. With fewer, the overhead per split would dominate."""
+_MAX_ASSUMED_OVERLAP = 512
+"""Up to this many splits that have not begun are assumed to overlap in time, until merges show otherwise."""
 
-_NOTHING = Merge()
-_ALONE = Reach()
+_EMPTY_MERGE = Merge()
+_NO_PEERS = Reach()
+
+_DueEntry = tuple[float, int, int, Split]
+"""A split in the heap of due splits, as (key, rank, serial number, split). The serial number breaks ties."""
+
+
+class _Grace(NamedTuple):
+    """Because a split has appeared, the source stays at `event_time` until the clock shows `until`."""
+
+    until: float
+    event_time: float
 
 
 class Splits:
-    """The splits of one source on one loop or shard.
-
-    A split that has items or `steps` is *due*: later items of other splits wait for it. A split that has neither is
-    *quiet* until its `idle_at`: it holds event time back, and the others go on until they are far ahead. Without
-    `timing`, the due splits are sent one after the other, by their ranks.
-    """
+    """The splits of one source on one event loop or shard."""
 
     def __init__(
         self,
         timing: Timing | None,
-        lead: float = LEAD,
-        others: Callable[[], Reach] | None = None,
+        max_lead_seconds: float = MAX_LEAD_SECONDS,
+        ask_peers: Callable[[], Reach] | None = None,
         columns: ColumnWork | None = None,
     ) -> None:
-        """`columns` is needed if readers put columns in."""
-        self.timing, self._lead, self._ask_others, self._columns = timing, lead, others, columns
+        """`timing` finds event times; None if there is no merging by time. `columns` is for readers of columns."""
+        self.timing = timing
+        self._max_lead_seconds = max_lead_seconds
+        self._ask_peers = ask_peers
+        self._columns = columns
         self.merges_columns = timing is not None and columns is not None
-        self._merged = _MERGED if columns is None else columns.merged
+        self._merge_size = _MERGE_SIZE if columns is None else columns.merge_size
+
+        # The splits by state.
         self.all: dict[Split, None] = {}
-        self.merge = _NOTHING
+        """An ordered set."""
         self.quiet: set[Split] = set()
+        self._due: set[Split] = set()
+        self._due_heap: list[_DueEntry] = []
+        """The due splits, except those that are being read or merged right now."""
+        self._serial_numbers = count()
+
+        # The merge.
+        self.merge = _EMPTY_MERGE
+        """The items that are being sent."""
+        self.is_waiting = False
+        """Whether there are items, but all are too far ahead to be sent."""
+        self._overlap = 1
+        """How many splits of the last merge have more items to come, and so are read in turns."""
+
+        # The last scan.
+        self.has_scanned = False
+        self._scanned_at = -inf
+        self.peers = _NO_PEERS
+        """The progress of the other shards just before the last scan."""
+
+        # Event times. A lower bound is infinity while there is no such split.
         self.high = -inf
         """The newest event time that was sent."""
-        self.is_waiting = False
-        """Whether there are items that are too far ahead to be sent."""
-        self.has_looked = False
-        self.others = _ALONE
-        """The other shards, as they were before the last look."""
-        self._due: list[tuple[float, int, int, Split]] = []
-        self._is_due: set[Split] = set()
-        self._turns = count()
-        self._floor = inf
-        """The lowest key of the splits that are being chosen for a merge."""
-        self._crowd = 1
-        """How many splits took turns in the last merge."""
-        self._first = self._looked_at = -inf
-        self._quiet_at = inf
-        """The lowest key of the quiet splits."""
-        self._settling: list[tuple[float, float]] = []
-        """Until when new splits keep event time where."""
-        self._leads = Lead(MOST_AHEAD), Lead(MOST_AHEAD_OF_SHARDS)
-        self._others_at = inf
+        self._latest_start = -inf
+        """The latest first event time of the splits that continue no other split."""
+        self._lowest_chosen_key = inf
+        """The lowest key of the splits that were taken from the heap for a merge that is not made yet."""
+        self._lowest_quiet_key = inf
+        self._lowest_peer_key = inf
+        self._graces: list[_Grace] = []
+        self._lead_over_quiet = LeadLimit(MAX_LEAD_ITEMS)
+        self._lead_over_peers = LeadLimit(MAX_LEAD_ITEMS_OVER_PEERS)
 
     # --- For the reader ---
 
     def add(self, name: str, rank: int = 0, marks: Any = None, *, is_sequel: bool = False) -> Split:
-        """Return a new split. `marks` are from a checkpoint."""
+        """Add a split and return it. `marks` is what `Split.marks` has returned for a checkpoint."""
         split = Split(name, rank, self.timing, self._columns)
         split.is_sequel = is_sequel
         if marks:
             split.restore(marks)
-            self._note(split)
+            self._record_times(split)
         self.all[split] = None
         return split
 
@@ -101,52 +137,62 @@ class Splits:
         self.all.pop(split, None)
 
     def wake(self, split: Split) -> None:
-        """Note that a split has got items or `steps`."""
+        """Make a split due, because it has got items or `steps`."""
         if split in self.quiet:
             self.quiet.remove(split)
-            self._quiet_at = -inf  # until the next look
-        if split not in self._is_due:
-            self._is_due.add(split)
-            heappush(self._due, (split.key, split.rank, next(self._turns), split))
+            self._lowest_quiet_key = -inf  # unknown until the scan ends
+        if split not in self._due:
+            self._due.add(split)
+            heappush(self._due_heap, (split.key, split.rank, next(self._serial_numbers), split))
 
     def hear(self) -> Reach:
-        """Return the reach of the other shards. Ask before you look for new splits and items."""
-        return _ALONE if self._ask_others is None else self._ask_others()
+        """Return how far the other shards have come. Call this before a scan."""
+        return _NO_PEERS if self._ask_peers is None else self._ask_peers()
 
-    def looked(self, heard: Reach, now: float, *, has_arrivals: bool = False) -> None:
-        """Note that all splits that have something were woken, and the `idle_at` of the others is up to date.
+    def looked(self, peers: Reach, now: float, *, has_arrivals: bool = False) -> None:
+        """End a scan, and work out which splits hold event time back. `has_arrivals` says that splits have appeared.
 
-        The other shards have sent only what was there before this look, so this shard may promise as much as they have.
+        All splits with data must have been woken, and the `idle_at` of the others must be up to date. `peers` must be
+        from before the scan. Then the other shards have sent only input that is older than the scan, so a shard whose
+        scan has found nothing may advance as far as they have.
         """
-        self._settling = [each for each in self._settling if each[0] > now]
+        self._graces = [grace for grace in self._graces if grace.until > now]
         if has_arrivals and self.timing is not None:
-            self._settling.append((now + SETTLE, max(self.high, self.others.high)))
-        self.others, self.has_looked, self._looked_at = heard, True, now
+            self._graces.append(_Grace(now + SETTLE, max(self.high, self.peers.high)))
+        self.peers = peers
+        self.has_scanned = True
+        self._scanned_at = now
         if self.timing is not None:
-            resting = (split for split in self.all if not split.has_ended and split not in self._is_due)
-            self.quiet = {split for split in resting if split.idle_at > now}
-            self._quiet_at = min((split.newest for split in self.quiet), default=inf)
+            empty = (split for split in self.all if not split.has_ended and split not in self._due)
+            self.quiet = {split for split in empty if split.idle_at > now}
+            self._lowest_quiet_key = min((split.newest for split in self.quiet), default=inf)
 
-    def is_succeeded(self, split: Split, sequel_begins: float) -> bool:
-        """Return whether its own sequel, or a split that is nobody's, begins where this one ends, or later."""
-        latest = max(sequel_begins, self._first, self.others.first)
-        return split.first is not None and latest >= split.newest and latest > split.first
+    def is_succeeded(self, split: Split, continuation_start: float) -> bool:
+        """Return whether another split starts where this one ends, or later, so that this one is probably complete.
+
+        Two kinds count: its own continuation, which starts at `continuation_start`, and splits that continue no other.
+        """
+        latest_start = max(continuation_start, self._latest_start, self.peers.latest_start)
+        return split.first is not None and latest_start >= split.newest and latest_start > split.first
 
     def merged(self) -> Steps[None]:
         """Read and merge until no split is due, or all that are must wait. Take all of `merge` after each step."""
         while True:
             self.settle()
-            yield from (self._choose_in_order() if self.timing is None else self._choose_by_time())
+            if self.timing is None:
+                yield from self._make_merge_by_rank()
+            else:
+                yield from self._make_merge_by_time()
             if not self.merge.left:
                 return
             yield 0
 
     def settle(self) -> None:
-        """Bring the splits up to date with what was sent. Call this before a snapshot."""
-        merge, self.merge = self.merge, _NOTHING
-        if merge is _NOTHING:
+        """End the current merge, and remove the items that were sent from their splits. Call this before a snapshot."""
+        merge, self.merge = self.merge, _EMPTY_MERGE
+        if merge is _EMPTY_MERGE:
             return
-        merge.settle()
+        merge.drop_sent()
         for split in merge.splits:
             self._put_back(split)
 
@@ -163,123 +209,162 @@ class Splits:
         if self.timing is not None and items:
             key = self.merge.last_key
             self.high = max(self.high, key)
-            self._leads[0].note(key, len(items), self.held_at)
-            self._leads[1].note(key, len(items), self._others_at)
+            self._lead_over_quiet.count_batch(key, len(items), self.held_at)
+            self._lead_over_peers.count_batch(key, len(items), self._lowest_peer_key)
         return items
 
     @property
     def held_at(self) -> float:
-        """The event time at which quiet and new splits keep the source."""
-        settling = self._settling[:1]
-        return min(self._quiet_at, settling[0][1]) if settling else self._quiet_at
+        """The event time at which quiet and new splits hold the source; infinity if none does."""
+        oldest = self._graces[:1]
+        return min(self._lowest_quiet_key, oldest[0].event_time) if oldest else self._lowest_quiet_key
 
     @property
     def low(self) -> float:
-        """The key of the slowest split that counts. From any thread."""
-        if not self.has_looked:
+        """The key of the slowest split that is due or quiet. Any thread may read this."""
+        if not self.has_scanned:
             return -inf
-        first = self._due[:1]
-        return min(self._floor, self.merge.key, self.held_at, first[0][0] if first else inf)
+        top = self._due_heap[:1]  # a slice, because the heap may be emptied meanwhile
+        lowest_due_key = top[0][0] if top else inf
+        return min(self._lowest_chosen_key, self.merge.key, self.held_at, lowest_due_key)
 
     @property
     def progress(self) -> float:
-        """The event time that all splits have reached. The watermark is `lag` behind it."""
-        return min(self.low, max(self.high, min(self.others.low, self.others.high)))
+        """The event time that all splits of this shard have reached. The source's watermark is `lag` behind it."""
+        reached_by_peers = min(self.peers.low, self.peers.high)
+        return min(self.low, max(self.high, reached_by_peers))
 
     @property
     def has_nothing(self) -> bool:
-        """Whether no split has items, or holds event time back."""
-        return self.has_looked and not self._is_due and self.held_at == inf
+        """Whether no split has items, and none holds event time back."""
+        return self.has_scanned and not self._due and self.held_at == inf
 
     @property
     def has_items(self) -> bool:
         """Whether some split has items, or is being read."""
-        return bool(self._is_due)
+        return bool(self._due)
 
-    def reach(self, *, has_ended: bool) -> Reach:
-        """Return what the other shards need to know. From any thread."""
-        return Reach(float(self.low), float(self.high), float(self._first), has_ended)
+    def report_for_peers(self, *, has_ended: bool) -> Reach:
+        """Return how far this shard has come. Any thread may call this."""
+        return Reach(float(self.low), float(self.high), float(self._latest_start), has_ended)
 
     def is_due(self, split: Split) -> bool:
         """Return whether a split has items, or is to be read."""
-        return split in self._is_due
+        return split in self._due
 
-    # --- Choosing ---
+    # --- Making the next merge ---
 
-    def _choose_in_order(self) -> Steps[None]:
-        while self._due:
-            split = heappop(self._due)[-1]
-            yield from self._fill(split, 1)
+    def _make_merge_by_rank(self) -> Steps[None]:
+        """Set `merge` to the items of the first due split that has some."""
+        while self._due_heap:
+            split = heappop(self._due_heap)[-1]
+            yield from self._read_until(split, 1)
             if split.items:
-                self.merge = yield from self._merge_of([(split, len(split.items))])
+                self.merge = yield from self._new_merge([(split, len(split.items))])
                 return
             self._put_back(split)
 
-    def _choose_by_time(self) -> Steps[None]:
-        """Merge the items up to the highest key before which no other item can come."""
-        self._others_at = self.hear().low
-        ceilings = map(Lead.ceiling, self._leads, (self.held_at, self._others_at), (self._lead, self._lead))
-        horizon, due, chosen = (min(ceilings), inf), self._due, list[Split]()
-        items = crowd = 0
-        while due and due[0][:2] <= horizon:
-            key, rank, _, split = heappop(due)
-            self._floor = self._floor if chosen else key
-            if not split.items:
-                yield from self._find_key(split, crowd)
+    def _make_merge_by_time(self) -> Steps[None]:
+        """Set `merge` to all items up to a *horizon*: a (key, rank) before which no other item can come.
+
+        Splits are chosen in the order of their next keys, and each offers some of its items. If a split has more to
+        come, the horizon drops to its last offered item. The choice ends at the first split beyond the horizon.
+        """
+        horizon = (self._latest_allowed_key(), inf)
+        heap = self._due_heap
+        chosen: list[Split] = []
+        total_offered = 0
+        overlap = 0  # how many of the chosen splits have more to come
+        while heap and heap[0][:2] <= horizon:
+            key, rank, _, split = heappop(heap)
+            if not chosen:
+                self._lowest_chosen_key = key
+            if not split.items:  # then `key` is only a lower bound
+                yield from self._read_next_key(split, overlap)
                 if not split.items or split.key > key:
                     self._put_back(split)
                     continue
             chosen.append(split)
-            split.portion = self._portion_of(split, crowd)
-            fewest = min(_OF_EACH, split.room // 2)
-            if len(split.items) < fewest and key > -inf:
-                yield from self._fill(split, len(split.items) + 1)
-            # A first merge of whole blocks of columns would hold the loop. With rows, a small one needs more memory.
-            sharing = self._crowd if self._columns is None else max(self._crowd, crowd)
-            count = min(max(fewest, self._merged // sharing), len(split.keys))
-            items, is_whole = items + count, split.has_ended and count == len(split.keys)
-            crowd += not is_whole
-            if not is_whole or items >= self._merged:  # small files that follow each other go into one merge
-                horizon = min(horizon, (split.keys[count - 1], rank))
-        self._crowd, self.is_waiting = crowd or 1, bool(due) and not chosen
-        chosen.sort(key=attrgetter("rank"))
-        last, tie = horizon
-        parts = [(each, (bisect_right if each.rank <= tie else bisect_left)(each.keys, last)) for each in chosen]
-        self.merge = (yield from self._merge_of(parts)) if parts else _NOTHING
-        self._floor = inf
+            split.portion = self._memory_share(split, overlap)
+            min_items = min(_MIN_ITEMS_PER_SPLIT, split.room // 2)
+            if len(split.items) < min_items and key > -inf:
+                yield from self._read_until(split, len(split.items) + 1)
+            # Columns come in large blocks. If each of many splits offered a whole one, the merge would block the loop.
+            sharers = self._overlap if self._columns is None else max(self._overlap, overlap)
+            offered = min(max(min_items, self._merge_size // sharers), len(split.keys))
+            total_offered += offered
+            has_more = not split.has_ended or offered < len(split.keys)
+            if has_more:
+                overlap += 1
+            if has_more or total_offered >= self._merge_size:  # else the next small file joins the same merge
+                horizon = min(horizon, (split.keys[offered - 1], rank))
+        self._overlap = max(1, overlap)
+        self.is_waiting = bool(heap) and not chosen
+        if chosen:
+            self.merge = yield from self._new_merge(_parts_up_to(horizon, chosen))
+        else:
+            self.merge = _EMPTY_MERGE
+        self._lowest_chosen_key = inf
 
-    def _merge_of(self, parts: list[tuple[Split, int]]) -> Steps[Merge]:
-        return Merge(parts) if self._columns is None else (yield from self._columns.merge(parts))
+    def _latest_allowed_key(self) -> float:
+        """Return the key beyond which items would be too far ahead of quiet splits or of other shards."""
+        self._lowest_peer_key = self.hear().low
+        return min(
+            self._lead_over_quiet.latest_allowed_time(self.held_at, self._max_lead_seconds),
+            self._lead_over_peers.latest_allowed_time(self._lowest_peer_key, self._max_lead_seconds),
+        )
 
-    def _portion_of(self, split: Split, crowd: int) -> float:
-        """When a split begins, all that are due may be about to begin with it."""
-        return 1 / max(self._crowd, crowd, 0 if split.sent else min(len(self._is_due), _LIKELY_CROWD))
+    def _new_merge(self, parts: list[tuple[Split, int]]) -> Steps[Merge]:
+        if self._columns is None:
+            return Merge(parts)
+        return (yield from self._columns.merge(parts))
 
-    def _find_key(self, split: Split, crowd: int) -> Steps[None]:
-        """Read up to the next item. Before a split has begun, read no more than that."""
-        is_glance = split.key == -inf and split.sent < _OF_EACH and len(self.all) > 1
-        split.portion = 0.0 if is_glance else self._portion_of(split, crowd)
-        yield from self._fill(split, 1)
-        self._note(split)
-        if is_glance and split.key > -inf and split.put_aside is not None:
+    def _memory_share(self, split: Split, overlap: int) -> float:
+        """Return 1 / the number of splits that are expected to be read in turns with this one."""
+        # When a split begins, all that are due may be about to begin with it.
+        may_begin_too = 0 if split.sent else min(len(self._due), _MAX_ASSUMED_OVERLAP)
+        return 1 / max(self._overlap, overlap, may_begin_too)
+
+    def _read_next_key(self, split: Split, overlap: int) -> Steps[None]:
+        """Read until a split has an item. Of one that has not begun, read no more: its turn may come much later."""
+        only_peek = split.key == -inf and split.sent < _MIN_ITEMS_PER_SPLIT and len(self.all) > 1
+        split.portion = 0.0 if only_peek else self._memory_share(split, overlap)
+        yield from self._read_until(split, 1)
+        self._record_times(split)
+        if only_peek and split.key > -inf and split.put_aside is not None:
             split.put_aside()
 
-    def _fill(self, split: Split, items: int) -> Steps[None]:
-        while split.steps is not None and len(split.items) < items:
-            if (seconds := next(split.steps, None)) is None:
+    def _read_until(self, split: Split, item_count: int) -> Steps[None]:
+        """Run the steps of a split until it has this many items, or they end."""
+        while split.steps is not None and len(split.items) < item_count:
+            wait_seconds = next(split.steps, None)
+            if wait_seconds is None:
                 split.steps = None
-            yield seconds if seconds and len(split.items) < items else 0
+            yield wait_seconds if wait_seconds and len(split.items) < item_count else 0
 
     def _put_back(self, split: Split) -> None:
+        """Return a split to the heap. If it has nothing more, it becomes quiet or idle instead."""
         if split.items or split.steps is not None:
-            heappush(self._due, (split.key, split.rank, next(self._turns), split))
+            heappush(self._due_heap, (split.key, split.rank, next(self._serial_numbers), split))
             return
-        if not split.has_ended and split.idle_at > self._looked_at and self.timing is not None:
+        if not split.has_ended and split.idle_at > self._scanned_at and self.timing is not None:
             self.quiet.add(split)
-            self._quiet_at = min(self._quiet_at, split.newest)
-        self._is_due.discard(split)
+            self._lowest_quiet_key = min(self._lowest_quiet_key, split.newest)
+        self._due.discard(split)
 
-    def _note(self, split: Split) -> None:
+    def _record_times(self, split: Split) -> None:
         self.high = max(self.high, split.newest)
         if split.first is not None and not split.is_sequel:
-            self._first = max(self._first, split.first)
+            self._latest_start = max(self._latest_start, split.first)
+
+
+def _parts_up_to(horizon: tuple[float, float], splits: list[Split]) -> list[tuple[Split, int]]:
+    """Return the splits by rank, each with the number of its items whose (key, rank) is at most `horizon`."""
+    last_key, last_rank = horizon
+    parts = []
+    for split in sorted(splits, key=attrgetter("rank")):
+        if split.rank <= last_rank:
+            parts.append((split, bisect_right(split.keys, last_key)))
+        else:
+            parts.append((split, bisect_left(split.keys, last_key)))
+    return parts

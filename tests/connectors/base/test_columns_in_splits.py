@@ -74,7 +74,7 @@ def test_a_split_knows_how_much_of_its_columns_was_sent():
     source = mixed()
     assert [len(source.poll(limit)) for limit in (50, 50, 3)] == [10, 2, 3]
     first = next(iter(source._splits.all))
-    assert source._splits.merge.taken() == {first: 15}
+    assert source._splits.merge.taken_by_split() == {first: 15}
     assert seen(source._splits, 0).counts["reading"] == 1
     source._splits.settle()
     assert (first.unsent(), first.sent, len(first.items), source.made) == ((12, 3), 15, 5, 0)

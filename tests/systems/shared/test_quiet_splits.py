@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.connector_base.splits import quiet_warning as holding
+from streamweave_lab.connector_base.splits import quiet_warning
 from streamweave_lab.testing.loop import run_virtual
 from tests.connectors.base.test_split_source import Broker, Topic, started, windowed
 
@@ -16,7 +16,7 @@ BUSY = range(0, 3600, 10)
 
 @pytest.fixture(autouse=True)
 def _little_patience(monkeypatch):
-    monkeypatch.setattr(holding, "PATIENCE", 3.0)
+    monkeypatch.setattr(quiet_warning, "WARN_AFTER_SECONDS", 3.0)
 
 
 class Partitions(sw.SplitSource):

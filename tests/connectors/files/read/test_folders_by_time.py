@@ -65,8 +65,8 @@ def folder_of(files, form, *, is_tight=False):
             }
             limits[record_reader] = {"_MOST_WAITING": 2, "_GLANCED": 5, "_MOST_KEPT": 500, "_RECORDS": 2}
             limits |= {
-                splits: {"_MERGED": 7, "MOST_AHEAD": 3, "MOST_AHEAD_OF_SHARDS": 3},
-                split: {"_IN_TURNS_BYTES": 1},
+                splits: {"_MERGE_SIZE": 7, "MAX_LEAD_ITEMS": 3, "MAX_LEAD_ITEMS_OVER_PEERS": 3},
+                split: {"_BUFFER_BYTES": 1},
             }
             for module, values in limits.items():
                 for limit, value in values.items():
@@ -329,7 +329,7 @@ def test_a_log_that_ended_long_ago_holds_nothing_back(tmp_path):
 @pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("shards", [None, 3])
 def test_a_log_with_a_long_backlog_waits_for_a_quiet_one_and_then_goes_on(tmp_path, monkeypatch, shards):
-    monkeypatch.setattr(splits, "MOST_AHEAD_OF_SHARDS", splits.MOST_AHEAD)
+    monkeypatch.setattr(splits, "MAX_LEAD_ITEMS_OVER_PEERS", splits.MAX_LEAD_ITEMS)
 
     async def main():
         (tmp_path / "busy.log").write_text(lines(0, 30_000))
