@@ -1,6 +1,10 @@
-"""Sources and sinks of the world outside: a folder for each outside system, each behind its own extra.
+"""The sources and sinks that connect a graph to outside systems, with a folder for each system.
 
-They are loaded when they are first asked for, so that `import streamweave_lab` stays quick.
+This module exports their public classes. It imports each class only when it is first used, so that `import
+streamweave_lab` stays quick and needs none of the optional packages. To add a connector, list it three times below: for
+type checkers, in `__all__`, and in `_NAMES_BY_MODULE`.
+
+Read `files/read/text_sources.py` first.
 """
 
 from __future__ import annotations
@@ -81,7 +85,7 @@ __all__ = [
     "parse_flight",
 ]
 
-_FILES = {
+_NAMES_BY_MODULE = {
     "files.write.spooled.columnar": ("ArrowFile", "ParquetFile"),
     "files.read.columnar.sources": ("Arrow", "Parquet"),
     "files.write.spooled.csv_file": ("CSVFile",),
@@ -114,9 +118,9 @@ _FILES = {
 
 
 def __getattr__(name: str) -> Any:
-    for file, names in _FILES.items():
+    for module, names in _NAMES_BY_MODULE.items():
         if name in names:
-            return getattr(import_module(f"{__name__}.{file}"), name)
+            return getattr(import_module(f"{__name__}.{module}"), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 

@@ -47,7 +47,7 @@ def brought(drive, most, limit=3, piece=7):
     """At most `most` outcomes, read from the file `piece` bytes at a time."""
     came = []
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(text_file, "PIECE", piece)
+        patch.setattr(text_file, "CHUNK_BYTES", piece)
         while len(came) < most:
             before = len(drive.failures)
             answer = drive.node.poll(min(limit, most - len(came)))

@@ -1,1 +1,5 @@
-"""Files as sources and sinks. The modules here find files and unpack their bytes."""
+"""Sources and sinks for files. The modules here find a source's files and unpack their bytes.
+
+`read/` has the sources, `follow/` tracks growing and rotated files, `web/` downloads, and `write/` has the sinks. Read
+`file_set.py` first.
+"""

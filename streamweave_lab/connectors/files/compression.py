@@ -1,4 +1,8 @@
-"""Recognise gzip, bz2, xz, zstd and zip by their first bytes, and unpack them piece by piece."""
+"""Recognise gzip, bz2, xz, zstd and zip by their first bytes, and unpack them in chunks.
+
+The file sources use this for all input, whatever its name. No function holds a whole file in memory. The `name`
+arguments only name the file in error messages.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +15,8 @@ from typing import IO, Any
 from streamweave_lab.extras import needing
 
 PIECE = 64 * 1024
-"""How many bytes a piece has at most."""
-HEAD = 10
+"""The largest size of a chunk, in bytes."""
+SIGNATURE_BYTES = 10
 """How many bytes `compression_of` needs."""
 
 _SIGNATURES = {
@@ -34,46 +38,59 @@ def compression_of(head: bytes) -> str | None:
     return next((kind for kind, signatures in _SIGNATURES.items() if head.startswith(signatures)), None)
 
 
-def recognise(pieces: Iterator[bytes]) -> tuple[str | None, Iterator[bytes]]:
-    """Return the compression and all pieces. This reads no more than it must, because a pipe may have no more yet."""
+def recognise(chunks: Iterator[bytes]) -> tuple[str | None, Iterator[bytes]]:
+    """Detect the compression of a stream. Return it, and an iterator over all chunks, from the first one on.
+
+    This reads no more than it must, because a pipe may have no more yet.
+    """
     head = b""
-    for piece in pieces:
-        head += piece
+    for chunk in chunks:
+        head += chunk
         if not any(signature.startswith(head) for signature in chain(*_SIGNATURES.values())):
             break
-    return compression_of(head), chain([head] if head else [], pieces)
+    return compression_of(head), chain([head] if head else [], chunks)
 
 
-def unpack(pieces: Iterator[bytes], kind: str, name: object) -> Iterator[bytes]:
-    """Yield the content of all members of a gzip, bz2, xz or zstd file, or of HTTP's deflate.
+def unpack(chunks: Iterator[bytes], kind: str, name: object) -> Iterator[bytes]:
+    """Yield the unpacked bytes of a gzip, bz2, xz or zstd file, or of HTTP's deflate.
 
-    Raises: OSError if the file is damaged or cut off, after the content before that place.
+    A file may consist of several compressed streams (members), with zeros between them. All are unpacked.
+
+    Raises: OSError if the file is damaged or cut off, after yielding the bytes before the damage.
     """
-    failed = f"{name} cannot be {'gunzipped' if kind == 'gzip' else f'unpacked as {kind}'}"
-    member, padding = None, b"" if kind == "deflate" else b"\0"
-    for data in pieces:
-        while member is not None or (data := data.lstrip(padding)):
-            member = member or _decompressor(kind, name, data)
+    action = "gunzipped" if kind == "gzip" else f"unpacked as {kind}"
+    failure = f"{name} cannot be {action}"
+    padding = b"" if kind == "deflate" else b"\0"
+    member = None  # the decompressor of the current member; None between two members
+    for data in chunks:
+        while True:
+            if member is None:
+                data = data.lstrip(padding)
+                if not data:
+                    break
+                member = _decompressor(kind, name, data)
             try:
                 content = member.decompress(data, PIECE)
             except Exception as error:  # each library has its own class
-                raise OSError(f"{failed}: it is damaged ({error}); {_REMEDY}") from error
+                raise OSError(f"{failure}: it is damaged ({error}); {_REMEDY}") from error
             if content:
                 yield content
-            data = getattr(member, "unconsumed_tail", b"")
+            data = getattr(member, "unconsumed_tail", b"")  # only zlib hands input back; the others buffer it
             if member.eof:
                 data, member = member.unused_data, None
             elif not content and not data:
-                break
+                break  # it needs the next chunk
     if member is not None:
-        raise CutOffError(f"{failed}: it is cut off before its end; wait until it is written, or {_REMEDY}")
+        raise CutOffError(f"{failure}: it is cut off before its end; wait until it is written, or {_REMEDY}")
 
 
 def _decompressor(kind: str, name: object, head: bytes) -> Any:
+    """Return a new decompressor for a member that begins with `head`."""
     if kind == "deflate":  # some servers leave out zlib's header
-        return zlib.decompressobj(zlib.MAX_WBITS if head[0] & 0xF == zlib.DEFLATED else -zlib.MAX_WBITS)
+        has_header = head[0] & 0xF == zlib.DEFLATED
+        return zlib.decompressobj(zlib.MAX_WBITS if has_header else -zlib.MAX_WBITS)
     if kind == "gzip":
-        return zlib.decompressobj(16 + zlib.MAX_WBITS)
+        return zlib.decompressobj(16 + zlib.MAX_WBITS)  # 16 selects the gzip header
     if kind == "bz2":
         import bz2
 
@@ -123,7 +140,7 @@ def unzip(file: IO[bytes], name: object) -> Iterator[bytes]:
             if "mimetype" in names or "xl/workbook.bin" in names:
                 raise ValueError(f"{name} is an OpenDocument or .xlsb file; save it as .xlsx or .csv")
             if len(names) > 1:
-                listed = ", ".join(names[:5]) + (", …" if names[5:] else "")
+                listed = ", ".join(names[:5]) + (", …" if len(names) > 5 else "")
                 raise ValueError(
                     f'{name} has {len(names)} files ({listed}); read one with the path "zip://{names[0]}::{name}", '
                     f'or all with "zip://**::{name}"'
@@ -138,4 +155,14 @@ def unzip(file: IO[bytes], name: object) -> Iterator[bytes]:
         raise OSError(f"{name} cannot be unzipped: {error}; unpack it with another program first") from error
 
 
-__all__ = ["HEAD", "PIECE", "CutOffError", "compression_of", "is_hidden", "is_workbook", "recognise", "unpack", "unzip"]
+__all__ = [
+    "PIECE",
+    "SIGNATURE_BYTES",
+    "CutOffError",
+    "compression_of",
+    "is_hidden",
+    "is_workbook",
+    "recognise",
+    "unpack",
+    "unzip",
+]

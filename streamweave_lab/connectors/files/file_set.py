@@ -1,4 +1,12 @@
-"""FileSet: lists, filters and assigns the files of a source, whatever their format and place."""
+"""FileSet: turns the `path` argument of a file source into a list of files, whatever their format.
+
+A *place* is one entry of that argument: a file, a folder or a glob pattern, either local (a Path) or remote (a Url).
+Files that are not data, such as backups, are left out and reported. A source that runs on several shards is divided
+into *parts*, and a hash of each file's name decides which part reads it.
+
+The source's reader calls `find` for a complete listing. The reader that follows local text files lists them many times
+a second, and uses the cheaper `names_from_root` instead.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +22,7 @@ from typing import Any, NamedTuple
 from streamweave_lab.connector_base.checks import check_file, check_folder
 from streamweave_lab.connector_base.splits.in_splits import InSplits, part_of
 from streamweave_lab.connectors.files.follow.rotated_names import log_of, name_before_rotation, uncompressed_name
-from streamweave_lab.connectors.files.left_out import PASSING, Notices, described
+from streamweave_lab.connectors.files.left_out import TRANSIENT, Notices, describe_left_out
 from streamweave_lab.connectors.files.not_data import FolderRule, LeftOut, reason_by_name
 from streamweave_lab.connectors.files.partitions import PartitionTypes, as_text, texts_of_folders
 from streamweave_lab.connectors.files.places import is_pipe
@@ -22,19 +30,20 @@ from streamweave_lab.connectors.files.subfolders import Found, walk
 from streamweave_lab.connectors.files.urls import Url, warn_nobody
 from streamweave_lab.errors import GraphError
 
-MOST_FILES = 10_000
+MAX_FILES = 10_000
 """How many files one source reads. A checkpoint has the names of all of them."""
 
 Paths = str | os.PathLike[str] | Sequence[str | os.PathLike[str]]
 """A file, folder, pattern or URL, or a list of them."""
 Warn = Callable[[str, str], None]
+"""Reports a warning, given the name of its event and its message."""
 
 
 class File(NamedTuple):
     """One file of a source."""
 
     name: str
-    """Checkpoints know it by this: its path inside the folder, or as a list has it."""
+    """Identifies it in checkpoints: its path inside the folder, or its path as the user's list spells it."""
     place: Path | Url
     folders: str = ""
     """The part of its path whose folders may stand for columns."""
@@ -46,45 +55,50 @@ class Listing(NamedTuple):
     files: dict[str, File]
     """By name, in the order in which a source without event times reads them."""
     left_out: dict[LeftOut, list[str]]
+    """The names of the files that are not read, by reason."""
     empty: list[Path | Url]
     """The folders and patterns that have no file."""
 
     def leave_out(self, name: str, why: LeftOut) -> None:
-        """Note a file that is not read, unless nobody would take it for data."""
+        """Note a file that is not read. Bookkeeping files, such as hidden ones, are not worth a report."""
         if why is not LeftOut.BOOKKEEPING:
             self.left_out.setdefault(why, []).append(as_text(name))
 
 
 @dataclass(frozen=True)
 class FileSet:
-    """The files that the places of a source mean."""
+    """The places of one source, and the options that decide which files they stand for."""
 
     node: InSplits[Any]
+    """The source, which reports events and is named in errors."""
     places: tuple[Path | Url, ...]
     is_list: bool = False
+    """Whether the user gave a list of paths, even a list of one."""
     base: Path = Path()
     """A relative path begins here."""
     rule: FolderRule = field(default_factory=FolderRule)
     partitions: bool | None = None
+    """Which folders such as `year=2024` add columns: all in the path, none, or (None) those of `File.folders`."""
     file_column: str | None = None
     part: tuple[int, int] | None = None
-    """Which part of the files is this source's, and how many parts there are."""
+    """The index of this part, and the number of parts; None if the source is not divided."""
     follow: bool = False
     keeps_logs_together: bool = False
+    """Whether a log and its rotated files (app.log, app.log.1) go to the same part."""
     notices: Notices | None = None
-    """Set in a run."""
+    """Reports the files that are left out; None outside a run."""
     types: PartitionTypes | None = None
-    """None if the columns of folders are text."""
+    """Converts the values of folder columns; None if they stay text."""
 
     def __str__(self) -> str:
         first = self.places[0]
         shown = str(first if isinstance(first, Url) else (self.base / first).absolute())
-        return f"{shown} and {len(self.places) - 1:,} more" if self.places[1:] else shown
+        return f"{shown} and {len(self.places) - 1:,} more" if len(self.places) > 1 else shown
 
     @property
-    def means_several(self) -> bool:
+    def is_multi_file(self) -> bool:
         """Whether this is a folder, a pattern or a list."""
-        return self.is_list or self._is_several(self.places[0])
+        return self.is_list or self._is_folder_or_pattern(self.places[0])
 
     @property
     def is_local(self) -> bool:
@@ -94,38 +108,46 @@ class FileSet:
     @property
     def is_pipe(self) -> bool:
         """Whether this is standard input or a named pipe."""
-        return not self.is_list and isinstance(place := self.places[0], Path) and is_pipe(self.base / place)
+        place = self.places[0]
+        return not self.is_list and isinstance(place, Path) and is_pipe(self.base / place)
 
     def is_mine(self, name: str) -> bool:
-        """Return whether this part of the source reads a file. That stays the same when files are added."""
-        return self.part is None or self.reader_of(name, self.part[1]) == self.part[0]
+        """Return whether this part of the source reads a file. The answer does not depend on the other files."""
+        if self.part is None:
+            return True
+        index, parts = self.part
+        return self.part_for(name, parts) == index
 
-    def reader_of(self, name: str, parts: int) -> int:
-        """Return which of so many parts reads a file."""
+    def part_for(self, name: str, parts: int) -> int:
+        """Return the index of the part that reads a file, if the source is divided into `parts` parts."""
         return part_of(Path(log_of(name) if self.keeps_logs_together else name).as_posix(), parts)
 
-    def may_mean(self, name: str) -> bool:
-        """Return False for a file that is not data. A checkpoint of an earlier version may name such files."""
+    def could_include(self, name: str) -> bool:
+        """Return whether a listing could include this name; False for a backup or another file that is not data.
+
+        A checkpoint of an earlier release may name such files.
+        """
         patterns = (str(place).replace(os.sep, "/") for place in self.places)
         if reason_by_name(name) and all(reason_by_name(name, pattern) for pattern in patterns):
             return False
         is_folder = not self.is_list and not glob.has_magic(str(self.places[0]))
-        return not (is_folder and self.rule.reason(name) is LeftOut.BACKUP and self.means_several)
+        return not (is_folder and self.rule.reason(name) is LeftOut.BACKUP and self.is_multi_file)
 
     def find(self, stop: Event | None = None, warn: Warn = warn_nobody) -> Listing:
-        """Return the files of all parts. `stop` and `warn` are for the waits of a URL.
+        """List the files of all parts. For a URL, `stop` ends a wait for the network, and `warn` reports retries.
 
         Raises: OSError; ValueError for a Delta table; GraphError for too many files.
         """
         listing = Listing({}, {}, [])
         for place in self.places:
-            if not (files := [*self._files_of(place, listing, stop, warn)]):
+            files = list(self._files_of(place, listing, stop, warn))
+            if not files:
                 listing.empty.append(place)
             for file in files:
                 listing.files.setdefault(file.name, file)  # two patterns of a list may mean the same file
         self.check_count(len(listing.files))
         if self.types is not None:
-            self.types.learn(map(self._folders_of, listing.files.values()))
+            self.types.learn(map(self._partition_path, listing.files.values()))
         return listing
 
     def check(self) -> None:
@@ -133,152 +155,173 @@ class FileSet:
         for place in self.places:
             if isinstance(place, Url) or (self.is_pipe and place != Path(os.devnull)):
                 continue
-            if not self._is_several(place):
+            if not self._is_folder_or_pattern(place):
                 check_file(self.node, self.base / place)
             elif self.follow:
-                check_folder(self.node, self._divided(place)[0] / "*")
+                check_folder(self.node, self._folder_and_pattern(place)[0] / "*")
 
     def check_count(self, number: int) -> None:
-        """Raise GraphError if so many files are too many."""
-        if number > MOST_FILES:
+        """Raise GraphError if `number` files are more than a source may read."""
+        if number > MAX_FILES:
             remedy = "move away files that have been read" if self.follow else "join small files"
-            raise GraphError(f"{self.node!r}: {self} means {number:,} files, and the limit is {MOST_FILES:,}; {remedy}")
+            raise GraphError(f"{self.node!r}: {self} means {number:,} files, and the limit is {MAX_FILES:,}; {remedy}")
 
     def check_found(self, listing: Listing) -> None:
         """Raise FileNotFoundError if a folder or pattern has no file."""
         for place in listing.empty:
-            folder = self.base / place if isinstance(place, Path) and (self.base / place).is_dir() else None
-            left_out = f", except {described(listing.left_out)}" if listing.left_out else ""
+            is_folder = isinstance(place, Path) and (self.base / place).is_dir()
+            left_out = f", except {describe_left_out(listing.left_out)}" if listing.left_out else ""
             remedy = "; to wait for files, give follow=True" if isinstance(place, Path) else ""
-            if listing.left_out.keys() - PASSING:
+            if listing.left_out.keys() - TRANSIENT:
                 remedy = "; to read those, give a pattern that spells out their suffix"
             shown = place if isinstance(place, Url) else (self.base / place).absolute()
             raise FileNotFoundError(
-                f"{self.node!r}: no file {'is in' if folder else 'matches'} {shown}{left_out}{remedy}"
+                f"{self.node!r}: no file {'is in' if is_folder else 'matches'} {shown}{left_out}{remedy}"
             )
 
     def columns_of(self, file: File) -> dict[str, Any]:
         """Return the columns that the rows of a file get: those of folders such as `year=2024`, and its name."""
-        texts = texts_of_folders(self._folders_of(file))
+        texts = texts_of_folders(self._partition_path(file))
         columns = texts if self.types is None else self.types.values(texts)
         return columns if self.file_column is None else columns | {self.file_column: as_text(file.name)}
 
-    def _folders_of(self, file: File) -> str:
+    def _partition_path(self, file: File) -> str:
+        """Return the part of a file's path in which folders such as `year=2024` add columns."""
         if self.partitions is None:
             return file.folders
         return str(file.place) if self.partitions else ""
 
-    def tell_of_removed(self, names: Sequence[str]) -> None:
+    def report_removed(self, names: Sequence[str]) -> None:
         """Report files that are gone although they were not read to their ends."""
-        if names := [name for name in names if self.may_mean(name)]:
-            more = f" and {len(names) - 1} more" if names[1:] else ""
-            text = f"files were removed before they were read to their ends: {self._shown(names[0])}{more}"
+        if names := [name for name in names if self.could_include(name)]:
+            more = f" and {len(names) - 1} more" if len(names) > 1 else ""
+            text = f"files were removed before they were read to their ends: {self._display_path(names[0])}{more}"
             self.node.tell("source.file_removed", f"{text}; the run continues with the others", "warning")
 
-    def tell_of_renamed(self, begun: Collection[str], new: Iterable[str], there: Collection[str]) -> None:
-        """Warn if a new file has the name that a rotation, or a move into a subfolder, gives to one that was begun."""
-        for name in new:
-            earlier = [name_before_rotation(name), uncompressed_name(name)]
-            if (in_parent := name.rpartition("/")[2]) not in there:
-                earlier.append(in_parent)
-            if before := next((each for each in earlier if each in begun), None):
-                text = f"{self._shown(name)} is new and is read in full; if it was {before}, those rows come twice"
+    def report_renamed(
+        self, started_names: Collection[str], new_names: Iterable[str], listed_names: Collection[str]
+    ) -> None:
+        """Warn if a new file seems to be a started one that was rotated, compressed or moved into a subfolder."""
+        for name in new_names:
+            former_names = [name_before_rotation(name), uncompressed_name(name)]
+            if (in_parent := name.rpartition("/")[2]) not in listed_names:
+                former_names.append(in_parent)
+            former_name = next((each for each in former_names if each in started_names), None)
+            if former_name:
+                path = self._display_path(name)
+                text = f"{path} is new and is read in full; if it was {former_name}, those rows come twice"
                 self.node.tell("source.file_renamed", f"{text}; move rotated files away before a resume", "warning")
                 return
 
-    def tell_of_listing(self, listing: Listing) -> None:
-        """Name once what is left out, and what seems to be there twice. The first part speaks for all."""
+    def report_listing(self, listing: Listing) -> None:
+        """Report the files that are left out or look like copies. Only the first part does, to avoid repeats."""
         if self.notices is None or (self.part is not None and self.part[0] != 0):
             return
-        lasting = {why: names for why, names in listing.left_out.items() if not (self.follow and why in PASSING)}
-        self.notices.tell_of_left_out(self, lasting)
+        left_out = listing.left_out
+        if self.follow:
+            left_out = {why: names for why, names in left_out.items() if why not in TRANSIENT}
+        self.notices.report_left_out(self, left_out)
         if not self.is_list and not self.follow:
-            self.notices.tell_of_copies(self, listing.files)
+            self.notices.report_copies(self, listing.files)
 
     # --- For a source that follows local files ---
 
     @property
     def root(self) -> Path:
         """The folder that has all local files."""
-        roots = [self._divided(place)[0].absolute() for place in self.places if isinstance(place, Path)]
+        roots = [self._folder_and_pattern(place)[0].absolute() for place in self.places if isinstance(place, Path)]
         return Path(os.path.commonpath(roots))
 
     def names_from_root(self) -> Iterator[str]:
         """Yield the paths from `root` of all parts, as they are found. Some may be folders."""
-        top, listing = self.root, Listing({}, {}, [])
+        common_root, listing = self.root, Listing({}, {}, [])
         for place in self.places:
             if isinstance(place, Path):
-                root, pattern = self._divided(place)
-                before = "".join(f"{part}/" for part in root.absolute().relative_to(top).parts)
-                names = self._names(root, pattern) if self._is_several(place) else [(pattern, None)]
+                root, pattern = self._folder_and_pattern(place)
+                prefix = "".join(f"{part}/" for part in root.absolute().relative_to(common_root).parts)
+                names = self._matching_names(root, pattern) if self._is_folder_or_pattern(place) else [(pattern, None)]
                 for name, why in names:
                     if why is None:
-                        yield before + name
+                        yield prefix + name
                     else:
-                        listing.leave_out(before + name, why)
-        self.tell_of_listing(listing)
+                        listing.leave_out(prefix + name, why)
+        self.report_listing(listing)
 
-    def followed(self, root: Path, name: str) -> File:
-        """Return the file that has this path from `root`."""
-        is_folder = "=" in name and all(isinstance(each, Path) and (self.base / each).is_dir() for each in self.places)
-        file = File(name, root / name, name if is_folder else "")
-        if self.types is not None and self.types.has_new_column(self._folders_of(file)):
-            others = (File(each, root / each, each if is_folder else "") for each in self.names_from_root())
-            self.types.learn(map(self._folders_of, [file, *others]))
+    def followed_file(self, root: Path, name: str) -> File:
+        """Return the File for `name`, a path relative to `root`, and learn the types of its new folder columns."""
+        adds_columns = "=" in name and all(
+            isinstance(each, Path) and (self.base / each).is_dir() for each in self.places
+        )
+        file = File(name, root / name, name if adds_columns else "")
+        if self.types is not None and self.types.has_new_column(self._partition_path(file)):
+            others = (File(each, root / each, each if adds_columns else "") for each in self.names_from_root())
+            self.types.learn(map(self._partition_path, [file, *others]))
         return file
 
     # --- Finding them ---
 
-    def _is_several(self, place: Path | Url) -> bool:
+    def _is_folder_or_pattern(self, place: Path | Url) -> bool:
         """Return whether a place is a folder or a pattern. A file whose own name has a `*` is a file."""
         if isinstance(place, Url):
-            return place.means_several
+            return place.is_multi_file
         path = self.base / place
         return path.is_dir() or (glob.has_magic(str(place)) and not path.exists())
 
-    def _divided(self, place: Path) -> tuple[Path, str]:
-        """Return the folder that has all files of a place, and the pattern inside it; "" for the whole folder."""
+    def _folder_and_pattern(self, place: Path) -> tuple[Path, str]:
+        """Split a place into the folder that has all its files, and the pattern inside it ("" for everything)."""
         root, parts = self.base, list(place.parts)
-        if not self._is_several(place):
+        if not self._is_folder_or_pattern(place):
             return (root / place).parent, place.name
         while parts and (not glob.has_magic(parts[0]) or (root / parts[0]).is_dir()):  # a folder may be "data [old]"
             root /= parts.pop(0)
         return root, "/".join(parts)
 
-    def _names(self, root: Path, pattern: str) -> Iterator[Found]:
+    def _matching_names(self, root: Path, pattern: str) -> Iterator[Found]:
+        """Yield each path in `root` that matches, with the reason why it is left out, or None."""
         if not pattern:
             return walk(root, self.rule)
-        found = glob.iglob(pattern, root_dir=root, recursive=True)  # noqa: PTH207 - skips hidden files
+        found = glob.iglob(pattern, root_dir=root, recursive=True)  # noqa: PTH207 - Path.glob finds hidden files
         names = (name.replace(os.sep, "/") for name in found)
         return ((name, reason_by_name(name, pattern)) for name in names)
 
     def _files_of(self, place: Path | Url, listing: Listing, stop: Event | None, warn: Warn) -> Iterator[File]:
-        if not self._is_several(place):
-            name = (place.as_posix() if isinstance(place, Path) else str(place)) if self.is_list else place.name
-            yield File(name, place if isinstance(place, Url) else self.base / place)
+        """Yield the files of one place, and note in `listing` those that are left out."""
+        if not self._is_folder_or_pattern(place):
+            yield self._single_file(place)
             return
-        found: list[tuple[str, LeftOut | None, Path | Url]]
+        candidates: list[tuple[str, LeftOut | None, Path | Url]]  # the path inside the folder, the reason, the place
+        prefix = ""  # in a list, a name includes its folder, because two folders may have files of the same name
         if isinstance(place, Url):
-            before, pattern = "", "" if str(place).partition("::")[0].endswith("/") else str(place)
+            is_folder = str(place).partition("::")[0].endswith("/")
+            pattern = "" if is_folder else str(place)
             reason = partial(reason_by_name, pattern=pattern) if pattern else self.rule.reason
-            found = [(url.name, reason(url.name), url) for url in place.find(deep=True, stop=stop, warn=warn)]
+            candidates = [(url.name, reason(url.name), url) for url in place.find(deep=True, stop=stop, warn=warn)]
         else:
-            root, pattern = self._divided(place)
-            folder = Path(*place.parts[: len(place.parts) - len(Path(pattern).parts)])
-            before = f"{folder.as_posix()}/".removeprefix("./") if self.is_list else ""
-            names = sorted(set(self._names(root, pattern)), key=lambda each: each[0].split("/"))
-            found = [(name, why, root / name) for name, why in names if why or (root / name).is_file()]
-        for inside, why, file in found:
-            if inside.startswith("_delta_log/") and not pattern and self.rule.is_columnar:
+            root, pattern = self._folder_and_pattern(place)
+            if self.is_list:
+                folder = Path(*place.parts[: len(place.parts) - len(Path(pattern).parts)])
+                prefix = f"{folder.as_posix()}/".removeprefix("./")
+            names = sorted(set(self._matching_names(root, pattern)), key=lambda each: each[0].split("/"))
+            candidates = [(name, why, root / name) for name, why in names if why or (root / name).is_file()]
+        for inner_path, why, file in candidates:
+            if inner_path.startswith("_delta_log/") and not pattern and self.rule.is_columnar:
                 raise ValueError(f"{place} is a Delta table, whose files also hold deleted rows; export it to Parquet")
-            name = before + inside if isinstance(file, Path) or not self.is_list else str(file)
+            name = str(file) if self.is_list and isinstance(file, Url) else prefix + inner_path
             if why is None:
-                yield File(name, file, inside if self.rule.is_columnar or not pattern else "")
+                adds_columns = self.rule.is_columnar or not pattern
+                yield File(name, file, inner_path if adds_columns else "")
             else:
                 listing.leave_out(name, why)
 
-    def _shown(self, name: str) -> str:
+    def _single_file(self, place: Path | Url) -> File:
+        if isinstance(place, Url):
+            return File(str(place) if self.is_list else place.name, place)
+        return File(place.as_posix() if self.is_list else place.name, self.base / place)
+
+    def _display_path(self, name: str) -> str:
+        """Return the full path of a file, for a message."""
         if self.is_list:
             return name
         place = self.places[0]
-        return f"{str(place).rpartition('/')[0] if isinstance(place, Url) else self._divided(place)[0]}/{name}"
+        folder = str(place).rpartition("/")[0] if isinstance(place, Url) else self._folder_and_pattern(place)[0]
+        return f"{folder}/{name}"

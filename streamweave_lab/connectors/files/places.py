@@ -1,4 +1,9 @@
-"""Read the unpacked bytes of a local file, a URL, a named pipe or standard input."""
+"""Read the unpacked bytes of a *place*: a local file, a URL, a named pipe or standard input.
+
+`locate` turns the user's path into a place, which is a Path or a Url. `Content` gives its bytes, either as a stream of
+chunks or as a file that can seek. Reading may block, so the readers of file sources do it in a background thread, and
+set the event `stop` to end it with InterruptedError.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +28,7 @@ from streamweave_lab.state.system_files import open_to_read
 
 STDIN = Path("-")
 
-_LOOK_FOR_STOP = 20
+_POLL_MILLISECONDS = 20
 """After how many milliseconds the reader of a silent pipe checks whether it should stop."""
 
 
@@ -47,7 +52,7 @@ def is_pipe(place: Path | Url) -> bool:
 
 
 class Content:
-    """The unpacked bytes of one place. Reading may wait for long, so do it in a ReadAhead, which gives `stop`."""
+    """The unpacked bytes of one place. Its attributes carry options to the code that parses them, and findings back."""
 
     def __init__(self, place: Path | Url) -> None:
         self.place = place
@@ -55,93 +60,102 @@ class Content:
         """The name for messages and checkpoints. It has no credentials."""
         self.compression: str | None = None
         """The compression that was found, once reading has begun."""
-        self.records: float | None = None
+        self.estimated_records: float | None = None
         """About how many records it has, once its reader can tell."""
-        self.added: Mapping[str, Any] = {}
+        self.added_columns: Mapping[str, Any] = {}
         """Columns that each row gets unless it has them: the partitions of its folders, and its name."""
         self.warn: Callable[[str, str], None] = warn_nobody
         """Gets the event and the message of each warning, such as a retry, in the thread that reads."""
         self.wants_data = False
-        """Whether each web page is refused. Otherwise only a login page, or one whose address names a file of data."""
+        """Whether every HTML page is refused. If False, only a login page or a page at an address like a.csv is."""
         self.guesses_encoding = False
         """Whether the reader guesses the encoding of this text. Then the charset of a web server is obeyed."""
         self.is_pooled = False
-        """Whether it is one of many files, which cannot all stay open."""
-        self.room = sys.maxsize
+        """Whether it is one of many files, which cannot all stay open, and so is read through a PooledFile."""
+        self.max_records_at_once = sys.maxsize
         """How many records its reader should make at once, at most, so that many open files fit in memory."""
         self._size: FileSize | None = None
 
     def estimate_records(self, records: int, offset: int) -> None:
-        """Set `records` of a local file, whose first `offset` unpacked bytes have so many."""
+        """Extrapolate `estimated_records` of a local file from the `records` in its first `offset` unpacked bytes."""
         if self._size is None and isinstance(self.place, Path) and not is_pipe(self.place):
             self._size = FileSize(self.place)
         if self._size is not None and offset and (size := self._size.unpacked):
-            self.records = records * max(1.0, size / offset)
+            self.estimated_records = records * max(1.0, size / offset)
 
     def pieces(self, stop: Event) -> Generator[bytes, None, None]:
-        """Yield the bytes from the beginning, as they come. No piece is empty. Raises: OSError; ValueError."""
+        """Yield the bytes from the beginning, as they come. No chunk is empty. Raises: OSError; ValueError."""
         with ExitStack() as stack:
-            file, pieces = self._open(stack, stop)
+            file, chunks = self._open(stack, stop)
             if self.compression == "zip":
-                pieces = unzip(file or stack.enter_context(spooled(pieces, stop)), self.name)
-            yield from pieces
+                chunks = unzip(file or stack.enter_context(temporary_copy(chunks, stop)), self.name)
+            yield from chunks
 
     @contextmanager
     def seekable(self, stop: Event) -> Iterator[IO[bytes]]:
         """Give the bytes as a file that can seek; a temporary one if need be. A workbook is not unzipped."""
         with ExitStack() as stack:
-            file, pieces = self._open(stack, stop)
-            file = file or stack.enter_context(spooled(pieces, stop))
+            file, chunks = self._open(stack, stop)
+            file = file or stack.enter_context(temporary_copy(chunks, stop))
             if self.compression == "zip" and is_workbook(file):
                 self.compression = None
             elif self.compression == "zip":
-                file = stack.enter_context(spooled(unzip(file, self.name), stop))
+                file = stack.enter_context(temporary_copy(unzip(file, self.name), stop))
             file.seek(0)
             yield file
 
     def _open(self, stack: ExitStack, stop: Event) -> tuple[IO[bytes] | None, Iterator[bytes]]:
-        """Return a file with the bytes of the pieces if one can seek, and the pieces, unpacked except for zip."""
-        place, waits = self.place, is_pipe(self.place)
+        """Open the place, and detect its compression. `stack` closes what is opened.
+
+        Return a file and an iterator of chunks, which are two ways to the same bytes. The file is None unless it can
+        seek. The bytes are unpacked, except for zip, which needs a file that can seek.
+        """
+        place = self.place
+        may_block = is_pipe(place)
         if isinstance(place, Url) and place.is_web:
             return None, self._download(place, stack, stop)
         if isinstance(place, Url):
             file, can_seek = stack.enter_context(place.open(stop, self.warn))
         else:
             with self._explain_errors():
-                file, can_seek = stack.enter_context(_open_local(place, is_pooled=self.is_pooled)), not waits
-        self.compression, pieces = recognise(self._read(file, stop, waits=waits))
+                file = stack.enter_context(_open_local(place, is_pooled=self.is_pooled))
+            can_seek = not may_block
+        self.compression, chunks = recognise(self._read(file, stop, may_block=may_block))
         if self.compression is not None and self.compression != "zip":
-            return None, unpack(pieces, self.compression, self.name)
+            return None, unpack(chunks, self.compression, self.name)
         if isinstance(place, Url):
             file = _ExplainedFile(file, place)  # type: ignore[assignment]  # it passes every method on
-        return file if can_seek else None, pieces
+        return (file if can_seek else None), chunks
 
     def _download(self, url: Url, stack: ExitStack, stop: Event) -> Iterator[bytes]:
-        def read() -> Generator[bytes, None, None]:
-            with url.explain_errors(), closing(download.pieces()) as pieces:
-                for piece in pieces:
-                    _check_stop(stop)
-                    yield piece
-
+        """Return the chunks of a web address, unpacked except for zip. An unwanted HTML page raises an error."""
         download = stack.enter_context(url.download(stop, self.warn))
-        pieces = unless_page(download, stack.enter_context(closing(read())), self.name, wants_data=self.wants_data)
-        self.compression, pieces = recognise(pieces)
+
+        def read() -> Generator[bytes, None, None]:
+            with url.explain_errors(), closing(download.pieces()) as chunks:
+                for chunk in chunks:
+                    _check_stop(stop)
+                    yield chunk
+
+        chunks = unless_page(download, stack.enter_context(closing(read())), self.name, wants_data=self.wants_data)
+        self.compression, chunks = recognise(chunks)
         if self.compression is None and self.guesses_encoding:
             content_type = download.headers.get("Content-Type", "")
-            return in_charset(pieces, content_type, self.name, lambda said: self.warn("source.charset", said))
+            return in_charset(chunks, content_type, self.name, lambda message: self.warn("source.charset", message))
         if self.compression is None or self.compression == "zip":
-            return pieces
-        return unpack(pieces, self.compression, self.name)
+            return chunks
+        return unpack(chunks, self.compression, self.name)
 
-    def _read(self, file: IO[bytes], stop: Event, *, waits: bool) -> Iterator[bytes]:
+    def _read(self, file: IO[bytes], stop: Event, *, may_block: bool) -> Iterator[bytes]:
+        """Yield the raw chunks of a file. A pipe (`may_block`) is polled first, so that `stop` is noticed."""
         with self._explain_errors():
             while True:
                 _check_stop(stop)
-                piece = None if waits and not _is_readable(file) else file.read(PIECE)
-                if piece == b"":
+                chunk = _read_if_ready(file, may_block=may_block)
+                if chunk == b"":
                     return
-                if piece is not None:
-                    yield piece
+                if chunk is not None:
+                    yield chunk
 
     def _explain_errors(self) -> AbstractContextManager[None]:
         return self.place.explain_errors() if isinstance(self.place, Url) else explain_errors(self.name, "read")
@@ -158,21 +172,24 @@ class Pipe(Content):
         self.was_emptied = False
         """Whether the pipe was found empty after `finish`."""
 
-    def _read(self, file: IO[bytes], stop: Event, *, waits: bool) -> Iterator[bytes]:
-        last_reads = 2  # one empties the system's buffer, and the next shows whether the writer has more
-        while last_reads and not self.was_emptied:
+    def _read(self, file: IO[bytes], stop: Event, *, may_block: bool) -> Iterator[bytes]:
+        final_reads_left = 2  # one empties the system's buffer, and the next shows whether the writer has more
+        while final_reads_left and not self.was_emptied:
             _check_stop(stop)
             is_finishing = self.finish.is_set()
             with self._explain_errors():
-                piece = None if waits and not _is_readable(file) else file.read(PIECE)
+                chunk = _read_if_ready(file, may_block=may_block)
             if is_finishing:
-                last_reads, self.was_emptied = last_reads - 1, not piece
-            if piece:
-                yield piece
-            elif piece == b"":
+                final_reads_left -= 1
+                self.was_emptied = not chunk
+            if chunk:
+                yield chunk
+            elif chunk == b"":
                 if is_finishing or not self._follow:
                     return
-                stop.wait(_LOOK_FOR_STOP / 1000)  # the pipe stays open, because a writer fails while it has no reader
+                stop.wait(
+                    _POLL_MILLISECONDS / 1000
+                )  # the pipe stays open, because a writer fails while it has no reader
         raise InterruptedError("the run takes in nothing new")
 
 
@@ -191,13 +208,13 @@ class _ExplainedFile:
 
 
 @contextmanager
-def spooled(pieces: Iterator[bytes], stop: Event) -> Iterator[IO[bytes]]:
-    """Give a temporary file with all pieces, for a format that has its index at its end."""
+def temporary_copy(chunks: Iterator[bytes], stop: Event) -> Iterator[IO[bytes]]:
+    """Give a temporary file with all chunks, for a format that has its index at its end."""
     with TemporaryFile() as file:
-        for piece in pieces:
+        for chunk in chunks:
             _check_stop(stop)
             with explain_errors(f"a temporary copy in {gettempdir()}", "written", what="a TMPDIR"):
-                file.write(piece)
+                file.write(chunk)
         file.seek(0)
         yield file
 
@@ -217,12 +234,20 @@ def _open_local(path: Path, *, is_pooled: bool) -> IO[bytes]:
     return open_to_read(path)
 
 
+def _read_if_ready(file: IO[bytes], *, may_block: bool) -> bytes | None:
+    """Return the next chunk; b"" at the end; None if a pipe has nothing yet."""
+    if may_block and not _is_readable(file):
+        return None
+    return file.read(PIECE)
+
+
 def _is_readable(file: IO[bytes]) -> bool:
+    """Wait briefly for a pipe, and return whether a read would not block."""
     if not hasattr(select, "poll"):  # on Windows the read itself waits
         return True
-    waiting = select.poll()
-    waiting.register(file, select.POLLIN)
-    return bool(waiting.poll(_LOOK_FOR_STOP))
+    poller = select.poll()
+    poller.register(file, select.POLLIN)
+    return bool(poller.poll(_POLL_MILLISECONDS))
 
 
-__all__ = ["STDIN", "Content", "Pipe", "is_pipe", "locate", "spooled"]
+__all__ = ["STDIN", "Content", "Pipe", "is_pipe", "locate", "temporary_copy"]

@@ -1,4 +1,12 @@
-"""Url: a file, folder or pattern on the web or where fsspec reads. Its text and errors have no credentials."""
+"""Url: a remote file, folder or glob pattern that a file source reads.
+
+A web address (http, https) is fetched by this package's own client, with retries. All other schemes, such as s3, go
+through the library fsspec, which also chains URLs with "::": "zip://a.csv::s3://bucket/b.zip" is a file inside an
+archive inside a bucket. Each part of such a chain is a *layer*.
+
+A URL and its options may have credentials. They must never appear in `str(url)` or in an error, so all network access
+runs inside `explain_errors`.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +24,7 @@ from urllib.parse import unquote
 from pydantic import SecretStr
 
 from streamweave_lab.config.secrets import MASK
-from streamweave_lab.connectors.files.compression import HEAD, compression_of, is_hidden
+from streamweave_lab.connectors.files.compression import SIGNATURE_BYTES, compression_of, is_hidden
 from streamweave_lab.connectors.files.web.errors import DownloadError
 from streamweave_lab.connectors.files.web.pages import linked_files, unless_page
 from streamweave_lab.connectors.files.web.retries import RETRY_SECONDS, Retries
@@ -27,14 +35,16 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.files.web.download import Download
 
 _SCHEME = re.compile(r"(?:\w+::)*[A-Za-z][A-Za-z0-9+.-]+://")
-_USER = re.compile(r"(?<=://)(?:[^/?#:@\[]*:(?!:|\d+(?:[/?#]|$))[^@]*@(?:[^/?#]*@)?|[^/?#]*@)")
+_USER_INFO = re.compile(r"(?<=://)(?:[^/?#:@\[]*:(?!:|\d+(?:[/?#]|$))[^@]*@(?:[^/?#]*@)?|[^/?#]*@)")
 """The user and password of a URL, also if the password has a "/", "?" or "@" that is not escaped."""
 _QUERY = re.compile(r"(https?://[^?#\s]*|://[^?\s]*(?=\?[^/\s]*=))([?#]\S*)")
 """The query of a URL. Outside HTTP, a "?" without a "=" after it belongs to a pattern."""
 _PACKAGES = {"s3": "s3fs", "s3a": "s3fs", "gs": "gcsfs", "gcs": "gcsfs", "az": "adlfs", "abfs": "adlfs"}
+"""The package that fsspec needs for each scheme."""
 _WEB_ARCHIVE = re.compile(r"((?:zip|tar)://(?:(?!::).)*)::((https?)://.*)")
-_LONGEST_PAGE = 64 * 2**20
-_BLOCK = 4 * 2**20
+"""An archive on the web. The groups are the layer inside the archive, the web address, and its scheme."""
+_MAX_PAGE_BYTES = 64 * 2**20
+_BLOCK_BYTES = 4 * 2**20
 _SHORTEST_SECRET = 4
 """Masking shorter texts would garble every message."""
 
@@ -45,11 +55,11 @@ def is_url(path: object) -> bool:
 
 
 def warn_nobody(event: str, message: str) -> None:
-    """Drop a warning."""
+    """Ignore a warning. This is the default wherever a `warn` function may be given."""
 
 
-class _Reader(NamedTuple):
-    """Who waits for the network: `stop` ends the wait, and `warn(event, message)` hears of each retry."""
+class _Hooks(NamedTuple):
+    """The caller's hooks for network access: `stop` ends a wait, and `warn(event, message)` reports each retry."""
 
     stop: Event
     warn: Callable[[str, str], None]
@@ -62,10 +72,15 @@ class Url:
         inside, chained, archive = text.rpartition("::")
         if chained and text.startswith(("zip://", "tar://")) and not is_url(archive):
             text = f"{inside}::{Path(archive).expanduser().absolute()}"  # a worker has another working directory
-        self._text, self._options = text, dict(options or {})
-        self._shown = _QUERY.sub(r"\1", _USER.sub("", text).replace(" ", "\0")).replace("\0", " ")
+        self._text = text
+        """The full URL, with its credentials."""
+        self._options = dict(options or {})
+        # A query ends at white space, so spaces are replaced by NUL while it is removed.
+        self._shown = _QUERY.sub(r"\1", _USER_INFO.sub("", text).replace(" ", "\0")).replace("\0", " ")
+        """The URL without user, password and query."""
         self.is_web = text.startswith(("http://", "https://"))
-        self._found: str | None = None
+        self._listed_path: str | None = None
+        """For a result of `find`, its path in the file system, or its web address."""
         self.name = self._shown.rpartition("/")[2]
         """The name of the file; for a result of `find`, from the folder that has all results."""
         self.size: int | None = None
@@ -80,9 +95,9 @@ class Url:
         return f"Url({self._shown!r})"
 
     @property
-    def means_several(self) -> bool:
+    def is_multi_file(self) -> bool:
         """Whether this is a pattern, or a folder, which ends in "/". A web address is a pattern only with a "*"."""
-        if self._found is not None:
+        if self._listed_path is not None:
             return False
         path = next(part for part in self._shown.split("::") if "://" in part)
         return "*" in path if self.is_web else path.endswith("/") or glob.has_magic(path)
@@ -114,29 +129,32 @@ class Url:
         With `deep`, a folder also means the files of its subfolders. A part of the path that exists under its very
         name, such as "data [old]", is not a pattern. `stop` and `warn` are as for `download`. Raises: OSError.
         """
-        if not self.means_several:
+        if not self.is_multi_file:
             return [self]
-        reader = _Reader(stop or Event(), warn)
+        hooks = _Hooks(stop or Event(), warn)
         with self.explain_errors(), ExitStack() as stack:
             if self.is_web:
-                root, pattern, listed = self._list_links(reader)
+                root, pattern, listed = self._list_links(hooks)
             else:
-                root, pattern, listed = _list(*self._connect(stack, reader), deep=deep)
-        found = sorted((path, facts) for path, facts in listed.items() if facts["type"] == "file")
-        files = [self._file(path, root, pattern, facts) for path, facts in found]
+                root, pattern, listed = _list_path(*self._connect(stack, hooks), deep=deep)
+        found = sorted((path, details) for path, details in listed.items() if details["type"] == "file")
+        files = [self._listed_file(path, root, pattern, details) for path, details in found]
         return [file for file in files if not is_hidden(file.name)]
 
-    def _list_links(self, reader: _Reader) -> tuple[str, str, dict[str, Any]]:
+    def _list_links(self, hooks: _Hooks) -> tuple[str, str, dict[str, Any]]:
+        """List the files of a web pattern by following the links of index pages. The result is as for `_list_path`."""
+
         def read(address: str) -> bytes:
             page = bytearray()
-            with self._download(address, reader) as download, closing(download.pieces()) as pieces:
-                for piece in pieces:
-                    page += piece
-                    if len(page) > _LONGEST_PAGE:
-                        raise DownloadError(f"the page of a folder has more than {_LONGEST_PAGE >> 20} MiB")
+            with self._download(address, hooks) as download, closing(download.pieces()) as chunks:
+                for chunk in chunks:
+                    page += chunk
+                    if len(page) > _MAX_PAGE_BYTES:
+                        raise DownloadError(f"the page of a folder has more than {_MAX_PAGE_BYTES >> 20} MiB")
             return bytes(page)
 
-        star = self._text.index("*", user.end() if (user := _USER.search(self._text)) else 0)
+        user = _USER_INFO.search(self._text)
+        star = self._text.index("*", user.end() if user else 0)  # a password may have a "*" too
         root = self._text[: self._text.rindex("/", 0, star) + 1]
         pattern = self._text.removeprefix(root)
         matches = _matcher(pattern)
@@ -144,15 +162,20 @@ class Url:
         paths = [link for link in links if matches(link) or matches(link.partition("?")[0])]
         return root, pattern, {root + path: {"type": "file", "size": None} for path in paths}
 
-    def _file(self, path: str, root: str, pattern: str, facts: Mapping[str, Any]) -> Url:
+    def _listed_file(self, path: str, root: str, pattern: str, details: Mapping[str, Any]) -> Url:
+        """Return the Url of one listed file. `details` is its entry in the listing, with its size and more."""
         file = copy(self)
-        file._found, file.size, file.name = path, facts.get("size"), path.removeprefix(root)
-        file.version = ":".join(str(facts[fact]) for fact in ("size", "ETag", "etag", "mtime", "CRC") if fact in facts)
+        file._listed_path = path
+        file.size = details.get("size")
+        file.name = path.removeprefix(root)
+        file.version = ":".join(str(details[key]) for key in ("size", "ETag", "etag", "mtime", "CRC") if key in details)
         if self.is_web:
             file.name, pattern = file.name.partition("?")[0], pattern.partition("?")[0]
         layers = self._shown.split("::")
-        at = next(at for at, layer in enumerate(layers) if "://" in layer)
-        layers[at] = (layers[at].rstrip("/") if pattern else layers[at]).removesuffix(pattern) + file.name
+        index = next(index for index, layer in enumerate(layers) if "://" in layer)
+        if pattern:
+            layers[index] = layers[index].rstrip("/").removesuffix(pattern)
+        layers[index] += file.name
         file._shown = "::".join(layers)
         return file
 
@@ -164,19 +187,19 @@ class Url:
         """
         with ExitStack() as stack:
             with self.explain_errors():
-                download = stack.enter_context(self._download(self._found or self._text, _Reader(stop, warn)))
+                download = stack.enter_context(self._download(self._listed_path or self._text, _Hooks(stop, warn)))
             yield download
 
     @contextmanager
-    def _download(self, address: str, reader: _Reader) -> Iterator[Download]:
+    def _download(self, address: str, hooks: _Hooks) -> Iterator[Download]:
         from streamweave_lab.connectors.files.web.client import Client
         from streamweave_lab.connectors.files.web.download import Download
 
         options = _revealed(self._options)
         seconds = options.pop("retry_seconds", RETRY_SECONDS)
-        retries = Retries(seconds, reader.stop, lambda said: reader.warn("source.retrying", f"{self}: {said}"))
+        retries = Retries(seconds, hooks.stop, lambda message: hooks.warn("source.retrying", f"{self}: {message}"))
         with (
-            closing(Client(self._text, options, reader.stop)) as client,
+            closing(Client(self._text, options, hooks.stop)) as client,
             closing(Download(client, address, retries)) as download,
         ):
             yield download
@@ -186,27 +209,33 @@ class Url:
         """Give an open file that is not on the web, and whether it can seek. Otherwise as `download`."""
         with ExitStack() as stack:
             with self.explain_errors():
-                system, path = self._connect(stack, _Reader(stop, warn))
-                if self._found is None and system.info(path)["type"] == "directory":
+                system, path = self._connect(stack, _Hooks(stop, warn))
+                if self._listed_path is None and system.info(path)["type"] == "directory":
                     raise IsADirectoryError('it is a folder; end its URL with "/" to read all its files')
-                file = stack.enter_context(system.open(self._found or path, "rb", block_size=_BLOCK))
-            yield file, "::" not in self._shown  # `system` must live as long, because an archive closes with it
+                file = stack.enter_context(system.open(self._listed_path or path, "rb", block_size=_BLOCK_BYTES))
+            can_seek = "::" not in self._shown
+            yield file, can_seek  # `system` must live as long as the file, because an archive closes with it
 
-    def _connect(self, stack: ExitStack, reader: _Reader) -> tuple[Any, str]:
-        """Return fsspec's file system, which remembers no earlier listing, and the path in it."""
+    def _connect(self, stack: ExitStack, hooks: _Hooks) -> tuple[Any, str]:
+        """Return fsspec's file system, with its cached listings cleared, and the path in it."""
         import fsspec
 
         text, options = self._text, _revealed(self._options)
-        retrying = {"retry_seconds": options.pop("retry_seconds", RETRY_SECONDS)}
+        retry_options = {"retry_seconds": options.pop("retry_seconds", RETRY_SECONDS)}
         if on_web := _WEB_ARCHIVE.fullmatch(text):
-            archive = Url(on_web[2], retrying | options.pop(on_web[3], {}))
-            text, options["fo"] = on_web[1], archive._as_archive(stack, reader)
+            text, address, scheme = on_web.groups()
+            archive = Url(address, retry_options | options.pop(scheme, {}))
+            options["fo"] = archive._open_archive(stack, hooks)  # "fo" is fsspec's name for the archive's file object
             if text.startswith("tar://"):  # fsspec would look at the name of the file
-                options["tar"] = {"compression": compression_of(options["fo"].read(HEAD)), **options.get("tar", {})}
+                options["tar"] = {
+                    "compression": compression_of(options["fo"].read(SIGNATURE_BYTES)),
+                    **options.get("tar", {}),
+                }
                 options["fo"].seek(0)
         elif is_url(last := text.rpartition("::")[2]):
             scheme = last.partition("://")[0]
-            # A session with a cloud is slow to make, so it is kept, unless it is out of reach behind another layer.
+            # fsspec caches file systems, with their listings. Allow that only for a cloud, whose session is slow to
+            # make, and only if it is the outermost layer, whose listings can be cleared below.
             if last != text or not fsspec.get_filesystem_class(scheme).async_impl:
                 options[scheme] = {"skip_instance_cache": True, **options.get(scheme, {})}
         system, path = fsspec.core.url_to_fs(text, **options)
@@ -217,13 +246,14 @@ class Url:
             layer = vars(layer).get("fs")
         return system, path
 
-    def _as_archive(self, stack: ExitStack, reader: _Reader) -> IO[bytes]:
-        download = stack.enter_context(self._download(self._text, reader))
+    def _open_archive(self, stack: ExitStack, hooks: _Hooks) -> IO[bytes]:
+        """Open this web address as a file that can seek: by range requests if possible, or else as a temporary copy."""
+        download = stack.enter_context(self._download(self._text, hooks))
         if download.can_seek and "html" not in download.headers.get("Content-Type", ""):
             return stack.enter_context(download.as_file())
         file = stack.enter_context(NamedTemporaryFile())  # noqa: SIM115 - fsspec needs the name of a tar file
-        with closing(download.pieces()) as pieces:
-            file.writelines(unless_page(download, pieces, str(self), wants_data=True))
+        with closing(download.pieces()) as chunks:
+            file.writelines(unless_page(download, chunks, str(self), wants_data=True))
         file.seek(0)
         return file
 
@@ -236,34 +266,43 @@ class Url:
             # zipfile takes each OSError for a damaged archive.
             is_masked = not isinstance(raised, OSError) and isinstance(raised.__context__, DownloadError)
             error = raised.__context__ if is_masked else raised
-            status, is_ours = getattr(error, "status", None), isinstance(error, DownloadError)
+            status = getattr(error, "status", None)
+            is_ours = isinstance(error, DownloadError)  # its message has no credentials
             if status in (404, 410) or isinstance(error, FileNotFoundError):
                 remedy = "; check the address, and the credentials if the file is private" if status else ""
                 raise FileNotFoundError(f"there is no file {self}{remedy}") from None
             if is_ours:
                 reason = str(error)
+            elif status:
+                reason = f"the server answered {status}"
             else:
-                reason = f"the server answered {status}" if status else self._hide(str(error)) or type(error).__name__
+                reason = self._mask_secrets(str(error)) or type(error).__name__
             if status in (401, 403) or isinstance(error, PermissionError) or "Credentials" in type(error).__name__:
                 remedy = "check the credentials in the URL or in storage_options="
                 expired = ", and whether a signed address has expired" if is_ours and "?" in self._text else ""
                 raise PermissionError(f"{self} cannot be read: {reason}; {remedy}{expired}") from None
             raise OSError(f"{self} cannot be read: {reason}") from None
 
-    def _hide(self, message: str) -> str:
-        message = _QUERY.sub(r"\1", _USER.sub("", message.replace(self._text, self._shown)))
-        in_url = [part for user in _USER.findall(self._text) for part in re.split("[:/@?#]", user)]
+    def _mask_secrets(self, message: str) -> str:
+        """Return a library's error message with the credentials of this URL and its options masked."""
+        message = _QUERY.sub(r"\1", _USER_INFO.sub("", message.replace(self._text, self._shown)))
+        in_url = [part for user in _USER_INFO.findall(self._text) for part in re.split("[:/@?#]", user)]
         in_url += [pair.split("=", 1)[-1] for _, query in _QUERY.findall(self._text) for pair in query[1:].split("&")]
-        secrets = {*in_url, *map(unquote, in_url), *_texts(_revealed(self._options))}
+        secrets = {*in_url, *map(unquote, in_url), *_strings_in(_revealed(self._options))}
         for secret in sorted(secrets, key=len, reverse=True):
             if len(secret) >= _SHORTEST_SECRET:
                 message = message.replace(secret, MASK)
         return message
 
 
-def _list(system: Any, path: str, *, deep: bool) -> tuple[str, str, dict[str, Any]]:
-    """Return the folder that has all results, the pattern from there ("" for all), and the facts of each result."""
-    root, parts = "", path.rstrip("/").split("/") if path else []
+def _list_path(system: Any, path: str, *, deep: bool) -> tuple[str, str, dict[str, Any]]:
+    """List the files at `path` in an fsspec file system. With `deep`, a folder includes its subfolders.
+
+    Return the folder that has all results, the pattern from there ("" for all), and fsspec's details of each path.
+    """
+    root = ""
+    parts = path.rstrip("/").split("/") if path else []
+    # Move parts to the root up to the first real wildcard. An existing folder such as "data [old]" is none.
     while parts and (not glob.has_magic(parts[0]) or ("*" not in parts[0] and system.isdir(root + parts[0]))):
         root += f"{parts.pop(0)}/"
     pattern = "/".join(parts)
@@ -272,8 +311,10 @@ def _list(system: Any, path: str, *, deep: bool) -> tuple[str, str, dict[str, An
     wanted = pattern or ("**" if deep else "*")
     if not glob.has_magic(root):
         return root, pattern, system.glob(root + wanted, detail=True)
-    matches, listed = _matcher(wanted), system.find(root, maxdepth=_depth(wanted), detail=True)
-    return root, pattern, {path: facts for path, facts in listed.items() if matches(path.removeprefix(root))}
+    # The root has characters that fsspec's glob would take for wildcards, so list everything and match it here.
+    matches = _matcher(wanted)
+    listed = system.find(root, maxdepth=_depth(wanted), detail=True)
+    return root, pattern, {path: details for path, details in listed.items() if matches(path.removeprefix(root))}
 
 
 def _matcher(pattern: str) -> Callable[[str], object]:
@@ -283,21 +324,26 @@ def _matcher(pattern: str) -> Callable[[str], object]:
 
 
 def _depth(pattern: str) -> int | None:
+    """Return how many levels of folders a pattern reaches; None for any number."""
     return None if "**" in pattern else pattern.count("/") + 1
 
 
 def _revealed(value: Any) -> Any:
+    """Return options with each SecretStr replaced by its plain text."""
     if isinstance(value, Mapping):
         return {name: _revealed(each) for name, each in value.items()}
     return value.get_secret_value() if isinstance(value, SecretStr) else value
 
 
-def _texts(value: Any) -> Iterator[str]:
+def _strings_in(value: Any) -> Iterator[str]:
+    """Yield all strings in nested options. Each of them may be a secret."""
     if isinstance(value, str):
         yield from (value, *value.split()[-1:])  # also the token of "Bearer …"
-    elif isinstance(value, dict | list | tuple):
-        for each in value.values() if isinstance(value, dict) else value:
-            yield from _texts(each)
+    elif isinstance(value, dict):
+        yield from _strings_in(list(value.values()))
+    elif isinstance(value, list | tuple):
+        for each in value:
+            yield from _strings_in(each)
 
 
 __all__ = ["Url", "is_hidden", "is_url", "warn_nobody"]

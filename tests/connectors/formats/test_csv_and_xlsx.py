@@ -473,7 +473,7 @@ ADDED = {"month": "07", "rate": "1.250", "region": None, "amount": "0", "file": 
 
 class AddingXLSX(XLSX):
     def _records(self, content, *rest):
-        content.added = ADDED
+        content.added_columns = ADDED
         return super()._records(content, *rest)
 
 

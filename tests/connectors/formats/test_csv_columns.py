@@ -60,7 +60,7 @@ class Reader:
         parser = source._new_parser()
         parser.added = added or {}
         self.text, self.path, self.reasons = text_file.TextFile("rows.csv", parser, source.encoding), path, []
-        self.text.on_rows = self.reasons.append
+        self.text.on_row_fallback = self.reasons.append
         if state is not None:
             self.text.restore(state)
 
@@ -72,7 +72,7 @@ class Reader:
             while True:
                 if text.ready:
                     yield text.snapshot(), text.take()
-                if text.is_behind:
+                if text.has_lines_left:
                     text.parse_whole_lines()
                 elif piece := file.read(text.next_size):
                     text.feed(piece, file)
@@ -107,7 +107,7 @@ def check_columns(columns, names):
 
 @pytest.fixture
 def small_blocks(monkeypatch):
-    monkeypatch.setattr(text_file, "PIECE", 100)
+    monkeypatch.setattr(text_file, "CHUNK_BYTES", 100)
     monkeypatch.setattr(text_file, "_GRACE", 0)
     monkeypatch.setattr(text_file, "_SAMPLE", 600)
     monkeypatch.setattr(text_file, "_LONGEST_PAUSE", 0)
@@ -265,8 +265,8 @@ def test_the_reason_for_rows_names_the_place_and_no_value(tmp_path, line, reason
 
 
 def test_a_file_that_keeps_failing_is_tried_less_often_and_comes_back_to_columns(tmp_path, monkeypatch):
-    monkeypatch.setattr(text_file, "PIECE", 1024)
-    monkeypatch.setattr(text_file, "PIECES_IN_COLUMNS", 4)  # so that a block has enough lines for columns
+    monkeypatch.setattr(text_file, "CHUNK_BYTES", 1024)
+    monkeypatch.setattr(text_file, "CHUNKS_AS_COLUMNS", 4)  # so that a block has enough lines for columns
     monkeypatch.setattr(text_file, "_GRACE", 0)
     (path := tmp_path / "rows.csv").write_text("a,b\n" + "1234567, 1234567\n" * 20_000 + "1234567,1234567\n" * 20_000)
     reader = Reader(path, ["a"], types="guess", skip_spaces=False)

@@ -1,1 +1,1 @@
-"""Follow files while other programs write and rotate them."""
+"""Follow text files while other programs write and rotate them. Read `follower.py` first."""

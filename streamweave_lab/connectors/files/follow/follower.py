@@ -1,4 +1,15 @@
-"""Follower: reads files while others write, add and rotate them."""
+"""Follower: the reader of a text source with `follow=True`. It reads files while others write, add and rotate them.
+
+It polls. Each poll lists the files, matches them to the known content (`prepare`), and reads what is new.
+
+- An `Entry` is a file in a listing. Its `log` names its family: app.log for app.log and app.log.1.gz.
+- A `Track` is one file's content, wherever rotation moves it. `track.text` parses it; it is None if it is not to be
+  read.
+- A `Split` queues the items of one track. `Splits` merges all of them by event time, and runs a split's `steps` when it
+  needs more items from there.
+
+Everything runs on the event loop. Methods that return `Steps` are generators that yield the seconds to wait.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.splits import SETTLE, Splits
 from streamweave_lab.connectors.files.follow.followed_files import (
-    NAMES_IN_A_STEP,
+    FILES_PER_STEP,
     Entry,
     MovedMeanwhileError,
     Track,
@@ -22,7 +33,7 @@ from streamweave_lab.connectors.files.follow.rotation import Matching
 from streamweave_lab.connectors.files.follow.unread import unread_items
 from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.connectors.files.read.reader import other_file_error
-from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, place_of
+from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, state_at_last_sent
 from streamweave_lab.errors import StateError
 
 if TYPE_CHECKING:
@@ -35,64 +46,81 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.formats.findings import Findings
     from streamweave_lab.graph.node import Node
 
-MOST_OPEN = 64
+MAX_OPEN = 64
 """How many files stay open: those that were written last. The shards of a source share them."""
 
-_LOOK_AGAIN = 0.2
-"""After how many seconds to look again if nothing was new."""
+_POLL_SECONDS = 0.2
+"""Seconds until the next poll, if this one found nothing new."""
 _WAIT_PER_FILE = 0.0005
-"""Seconds. A look at many files takes long, so it is made less often."""
-_LISTING_LASTS = 0.5
-"""For how many seconds the listing of a round is good enough for the backlog."""
+"""Seconds between polls, for each file. Listing many files takes long, so it is done less often."""
+_MAX_LISTING_AGE = 0.5
+"""For how many seconds the listing of a poll is good enough for the backlog."""
 _FINISHED_AFTER = 5.0
-"""After how many seconds without a change the last line of a rotated or delivered file needs no line end."""
+"""After how many seconds without a change a file counts as complete, if it was rotated or never seen growing."""
 _GIVEN_UP_AFTER = 60.0
 """After how many seconds without a change a deleted file is closed, and an unfinished line is reported."""
 
 
 class Follower(TextReader):
-    """Works in rounds: it lists the files, finds out what has moved, and reads what is new.
-
-    Each text is a split. Without event times, the old files of a log are read first.
-    """
+    """Follows the local files of a FileSet. Without event times, the older files of a log are read first."""
 
     def __init__(self, files: FileSet, splits: Splits, findings: Findings, new_text: NewText) -> None:
         super().__init__(files, splits, findings, new_text)
         self._root = files.root
-        self._single = None if self._are_several else files.places[0].name
-        self._most_open = max(1, MOST_OPEN // (files.part or (0, 1))[1])
+        self._single_name = None if self._is_multi_file else files.places[0].name
+        """The name of the only file; None for a folder, a pattern or a list."""
+        shards = files.part[1] if files.part else 1
+        self._max_open = max(1, MAX_OPEN // shards)
         self._tracks: list[Track] = []
-        self._is_first = True
+        self._is_first_listing = True
         """Whether rotated files that are found now are older than the run."""
-        self._is_resuming = self._has_listed = self._has_arrivals = False
-        self._postponed: set[str] = set()
-        """The logs whose files have moved during this round."""
+        self._is_resuming = False
+        """Whether the tracks come from a checkpoint, and have not been matched to the disk yet."""
+        self._has_listed = False
+        self._listed_at = -inf
+        """When the last listing began, by the run's clock."""
+        self._has_arrivals = False
+        """Whether this poll has found a file that has only just appeared. Others of its period may follow."""
+        self._postponed_logs: set[str] = set()
+        """The logs whose files have moved during this poll."""
 
-    def _wanted(self) -> Iterable[str]:
+    def _wanted_names(self) -> Iterable[str]:
         return filter(self._files.is_mine, self._files.names_from_root())
 
-    def _text_of(self, name: str) -> TextFile:
-        return self._new_text(self._files.followed(self._root, name))
+    def _new_text_for(self, name: str) -> TextFile:
+        return self._new_text(self._files.followed_file(self._root, name))
 
     def snapshot(self) -> dict[str, Any]:
-        """Return the place in each file, and what identifies it."""
-        return {"tracks": [track.snapshot() for track in self._tracks], "is_first": self._is_first}
+        """Return the position in each file, and what identifies the file."""
+        return {"tracks": [track.snapshot() for track in self._tracks], "is_first": self._is_first_listing}
 
     def restore(self, state: dict[str, Any]) -> None:
-        """Continue from a `snapshot`, or from the place in a single file. Raises: StateError for a list of files."""
-        if "tracks" not in state:
-            if self._single is None:
-                raise _other_mode_error(self._node, follow=False)
-            only = {"entry": Entry(self._single, log_of(self._single)), "text": state}
-            state = {"tracks": [only] if "offset" in state else [], "is_first": True}
-        self._tracks = [Track.restored(track, self._text_of) for track in state["tracks"] if self._is_kept(track)]
-        self._is_first, self._is_resuming = state["is_first"], True
+        """Continue from a `snapshot`, or from the state that a single file had without `follow`.
 
-    def _is_kept(self, track: dict[str, Any]) -> bool:
-        """Return whether to go on with a saved file. One that is not data but was begun may yet get a name that is."""
+        Raises: StateError for the state of several files that were read without `follow`.
+        """
+        if "tracks" not in state:
+            if self._single_name is None:
+                raise _other_mode_error(self._node, follow=False)
+            only_track = {"entry": Entry(self._single_name, log_of(self._single_name)), "text": state}
+            state = {"tracks": [only_track] if "offset" in state else [], "is_first": True}
+        self._tracks = [
+            Track.restored(track, self._new_text_for) for track in state["tracks"] if self._should_restore(track)
+        ]
+        self._is_first_listing = state["is_first"]
+        self._is_resuming = True
+
+    def _should_restore(self, track: dict[str, Any]) -> bool:
+        """Return whether to restore a saved track.
+
+        An unread file that is not data, such as a.tmp, is dropped. One that was partly read is kept, because it may yet
+        be renamed to a file of data.
+        """
         text = track["text"]
-        is_untouched = text and not (text["offset"] or text["taken"] or track.get("is_rotated"))
-        return not is_untouched or self._files.may_mean(track["entry"][0])
+        if not text or text["offset"] or text["taken"] or track.get("is_rotated"):
+            return True
+        name = track["entry"][0]
+        return self._files.could_include(name)
 
     def close(self) -> None:
         """Close all files."""
@@ -100,88 +128,108 @@ class Follower(TextReader):
             track.close()
 
     def count_unread(self) -> Steps[float | None]:
-        """Estimate the unread lines. A round can take hours behind a slow step, so this may list the files itself."""
+        """Estimate the unread lines. A poll can take hours behind a slow node, so this may list the files itself."""
         if not self._has_listed:
             return None
         listed: dict[str, Entry] = {}
-        if self._node.clock.now() - self._listed_at > _LISTING_LASTS + _WAIT_PER_FILE * len(self._tracks):
-            listed = yield from list_entries(self._root, self._wanted(), list(self._tracks))
+        if self._node.clock.now() - self._listed_at > _MAX_LISTING_AGE + _WAIT_PER_FILE * len(self._tracks):
+            listed = yield from list_entries(self._root, self._wanted_names(), list(self._tracks))
         return unread_items(self._tracks, listed.values())
 
     # --- Finding the files ---
 
     def prepare(self) -> Steps[None]:
-        """Bring the tracks up to date with the disk."""
-        if self._are_several and not self._has_listed:
-            yield from self._judge_together(lambda: self._files.find().files.values())
-        self._heard, self._listed_at = self._splits.hear(), self._node.clock.now()
+        """Bring the tracks up to date with the disk. If files move meanwhile, list them again."""
+        if self._is_multi_file and not self._has_listed:
+            yield from self._sample_first_files(lambda: self._files.find().files.values())
+        self._peer_progress = self._splits.hear()  # the event times of the other shards, which must predate the listing
+        self._listed_at = self._node.clock.now()
         while True:
-            entries = yield from list_entries(self._root, self._wanted(), self._tracks)
+            entries = yield from list_entries(self._root, self._wanted_names(), self._tracks)
             self._files.check_count(sum(entry.is_wanted for entry in entries.values()))
-            matching = Matching(self._root, entries, self._tracks, is_first=self._is_first)
+            matching = Matching(self._root, entries, self._tracks, is_first=self._is_first_listing)
             try:
                 yield from matching.match()
                 if matching.new or matching.left_out or any(_has_moved(track, matching) for track in self._tracks):
-                    yield from matching.confirm((yield from list_entries(self._root, self._wanted(), self._tracks)))
+                    second_listing = yield from list_entries(self._root, self._wanted_names(), self._tracks)
+                    yield from matching.confirm(second_listing)
                 if self._is_resuming:
                     yield from self._check_resume(matching, entries)
             except MovedMeanwhileError:
                 yield 0
             else:
                 break
-        for track in self._tracks:
-            if track not in matching.found and track.text and track.text.has_rest:
+        for track in self._tracks:  # a file that is gone gets no more bytes, so send its last line
+            if track not in matching.entry_by_track and track.text and track.text.has_unparsed:
                 track.close()
                 self._flush(track, track.text, ended=True)
                 yield 0
-        self._apply(matching, entries)
+        self._apply_matching(matching, entries)
 
     def _check_resume(self, matching: Matching, entries: dict[str, Entry]) -> Steps[None]:
         """Raise StateError if the single file of the checkpoint is nowhere."""
         for track in self._tracks:
             known, name = track.fingerprint, track.entry.name
-            if name == self._single and known.read and not track.is_rotated and track not in matching.found:
+            if (
+                name == self._single_name
+                and known.read
+                and not track.is_rotated
+                and track not in matching.entry_by_track
+            ):
                 difference = "is gone"
                 if name in entries:
-                    difference = known.difference((yield from matching.look(entries[name], known.read))[0])
+                    difference = yield from matching.difference(known, entries[name])
                 raise other_file_error(self._node, self._root / name, difference)
 
-    def _apply(self, matching: Matching, entries: dict[str, Entry]) -> None:
+    def _apply_matching(self, matching: Matching, entries: dict[str, Entry]) -> None:
+        """Update the tracks from a finished matching: move those that were found, drop the lost, and add the new."""
         now = self._node.clock.now()
-        must_sort = bool(matching.new) or any(matching.found.get(track) != track.entry for track in self._tracks)
+        must_sort = bool(matching.new) or any(
+            matching.entry_by_track.get(track) != track.entry for track in self._tracks
+        )
         for track in self._tracks:
-            if track in matching.found:
-                self._move(track, matching.found[track], is_listed=track not in matching.unlisted)
+            if track in matching.entry_by_track:
+                self._move_track(track, matching.entry_by_track[track], is_listed=track not in matching.unlisted)
                 if not track.is_listed and track.entry.name in entries and not track.is_rotated:
                     track.is_rotated = True
-                    self._tell_of_replacement(track, matching.new)
+                    self._report_replacement(track, matching.new)
             else:
-                self._tell_of_loss(track, is_replaced=track.entry.name in entries)
+                self._report_loss(track, is_replaced=track.entry.name in entries)
                 track.close()
                 if track.split is not None:
                     self._splits.remove(track.split)
         for track in matching.new:
-            track.text = self._text_of(track.entry.name)
-        self._tracks = [track for track in self._tracks if track in matching.found] + matching.new + matching.left_out
-        files = Counter(track.entry.log for track in self._tracks if track.text)
+            track.text = self._new_text_for(track.entry.name)
+        self._tracks = (
+            [track for track in self._tracks if track in matching.entry_by_track] + matching.new + matching.left_out
+        )
+        files_by_log = Counter(track.entry.log for track in self._tracks if track.text)
         for track in self._tracks:
             if not track.is_checked:
-                age = 0.0 if self._has_listed else max(0.0, SYSTEM_CLOCK.wall() - track.entry.modified / 1e9)
-                track.is_checked, track.changed_at, track.written_at = True, now, now - age
-                if track.text is not None:
-                    track.split = self._splits.add(
-                        track.entry.name, marks=track.marks, is_sequel=files[track.entry.log] > 1
-                    )
-                    track.split.put_aside = partial(self._put_aside, track)
-                    self._has_arrivals |= age < SETTLE and self._are_several
+                self._start_track(track, now, shares_log=files_by_log[track.entry.log] > 1)
         if must_sort or self._is_resuming:
             self._tracks.sort(key=lambda track: (track.entry.log, track.is_listed, track.entry.order))
-            self._hold_newest()
-        self._is_first = self._is_resuming = False
+            self._keep_newest_open()
+        self._is_first_listing = self._is_resuming = False
         self._has_listed = True
 
-    def _move(self, track: Track, entry: Entry, *, is_listed: bool) -> None:
-        before, track.entry, track.is_listed = track.entry, entry, is_listed
+    def _start_track(self, track: Track, now: float, *, shares_log: bool) -> None:
+        """Set the times of a track that is new in this run, and give it a split if it is to be read."""
+        age = 0.0 if self._has_listed else max(0.0, SYSTEM_CLOCK.wall() - track.entry.modified / 1e9)
+        track.is_checked = True
+        track.changed_at = now
+        track.written_at = now - age
+        if track.text is not None:
+            track.split = self._splits.add(track.entry.name, marks=track.marks, is_sequel=shares_log)
+            track.split.put_aside = partial(self._release_memory, track)
+            if age < SETTLE and self._is_multi_file:
+                self._has_arrivals = True
+
+    def _move_track(self, track: Track, entry: Entry, *, is_listed: bool) -> None:
+        """Give a track its new entry, and react if its file was written, replaced or renamed."""
+        before = track.entry
+        track.entry = entry
+        track.is_listed = is_listed
         if entry == before or track.text is None:
             return
         track.changed_at = self._node.clock.now()
@@ -189,7 +237,8 @@ class Follower(TextReader):
             track.split.stop()
             track.split.name = entry.name
         if entry.stamp != before.stamp:
-            track.is_read, track.written_at = False, track.changed_at
+            track.is_read = False
+            track.written_at = track.changed_at
             track.has_grown |= entry.size > before.size > 0
         if entry.inode != before.inode:
             track.close()
@@ -199,25 +248,26 @@ class Follower(TextReader):
                 self._node.tell("source.file_rotated", f"{self._root / before.name} was rotated to {entry.name}")
             track.is_rotated = entry.name != entry.log
 
-    def _hold_newest(self) -> None:
+    def _keep_newest_open(self) -> None:
+        """Keep the most recently written files open, so that they can be read to their ends if they are deleted."""
         listed = [track for track in self._tracks if track.text and track.is_listed]
         listed.sort(key=lambda track: -track.entry.modified)
-        for track in listed[self._most_open :]:
+        for track in listed[self._max_open :]:
             if track.file is not None:
                 track.close()
-        for track in listed[: self._most_open]:
+        for track in listed[: self._max_open]:
             if track.file is None and not (track.split and track.split.steps):
                 with suppress(MovedMeanwhileError, PermissionError):  # reading it deals with both
                     track.file = track.entry.open(self._root)
 
-    def _tell_of_replacement(self, track: Track, new: list[Track]) -> None:
+    def _report_replacement(self, track: Track, new: list[Track]) -> None:
         path = self._root / track.entry.name
         self._node.tell("source.file_rotated", f"{path} is a new file now; the old one is read to its end first")
         if any(other.is_rotated and other.entry.log == track.entry.log for other in new):
             text = f"{path} was rotated more often than old files are kept, so whole files may be lost"
             self._node.tell("source.lines_lost", f"{text}; keep more rotated files", "warning")
 
-    def _tell_of_loss(self, track: Track, *, is_replaced: bool) -> None:
+    def _report_loss(self, track: Track, *, is_replaced: bool) -> None:
         if track.text is None or not track.fingerprint.read:
             return
         path, read = self._root / track.entry.name, track.text.fingerprint.read
@@ -231,78 +281,99 @@ class Follower(TextReader):
     # --- Reading them ---
 
     def read(self) -> Steps[None]:
-        """Read for ever."""
-        is_fresh = False  # a run may wait for long between `prepare` and its first read
+        """Poll and read for ever."""
+        is_listing_fresh = False  # a run may wait for long between `prepare` and its first read
         while True:
             was_busy = yield from self._wake_tracks()
-            self._splits.looked(self._heard, self._listed_at, has_arrivals=self._has_arrivals)
-            self._has_arrivals, self._postponed, self._kept = False, set(), 0
-            sent = self._node.position
+            self._splits.looked(self._peer_progress, self._listed_at, has_arrivals=self._has_arrivals)
+            self._has_arrivals = False
+            self._postponed_logs = set()
+            self._kept_bytes = 0
+            position_before = self._node.position
             yield from self._splits.merged()
-            was_busy = self._node.position > sent if self._splits.is_waiting else was_busy
-            yield 0 if was_busy or not is_fresh else max(_LOOK_AGAIN, _WAIT_PER_FILE * len(self._tracks))
+            if self._splits.is_waiting:  # some items are too far ahead to be sent, so only sent items are progress
+                was_busy = self._node.position > position_before
+            yield 0 if was_busy or not is_listing_fresh else max(_POLL_SECONDS, _WAIT_PER_FILE * len(self._tracks))
             yield from self.prepare()
-            is_fresh = True
+            is_listing_fresh = True
 
     def _wake_tracks(self) -> Steps[bool]:
-        """Give steps to the splits that need some. Return whether a file has new bytes."""
-        has_news, begins = False, dict[str, float]()
+        """Schedule a read for each track that has work to do. Return whether any file has new bytes."""
+        has_new_bytes = False
+        latest_start_by_log: dict[str, float] = {}
         for track in self._tracks:
             if track.split is not None and track.split.first is not None:
-                begins[track.entry.log] = max(track.split.first, begins.get(track.entry.log, -inf))
+                latest_start_by_log[track.entry.log] = max(
+                    track.split.first, latest_start_by_log.get(track.entry.log, -inf)
+                )
         for rank, track in enumerate(self._tracks, 1):
-            if (text := track.text) is not None and (split := track.split) is not None:
-                has_news |= not track.is_read
-                split.idle_at = track.written_at + self._patience(track, split, begins.get(track.entry.log, -inf))
+            text, split = track.text, track.split
+            if text is not None and split is not None:
+                has_new_bytes |= not track.is_read
+                split.idle_at = track.written_at + self._idle_timeout(
+                    track, split, latest_start_by_log.get(track.entry.log, -inf)
+                )
                 if not self._splits.is_due(split):
                     split.rank = rank
-                if split.steps is None and (not track.is_read or text.has_rest or track.problem or not track.is_listed):
-                    split.steps = self._take_turn(track, text, split)
+                has_work = not track.is_read or text.has_unparsed or track.problem or not track.is_listed
+                if split.steps is None and has_work:
+                    split.steps = self._read_track(track, text, split)
                     self._splits.wake(split)
-            if not rank % (8 * NAMES_IN_A_STEP):
+            if rank % (8 * FILES_PER_STEP) == 0:
                 yield 0
-        return has_news
+        return has_new_bytes
 
-    def _patience(self, track: Track, split: Split, sequel_begins: float) -> float:
-        """Return for how many seconds a file that nobody writes holds event time back."""
-        may_be_delivered = self._node.idle_after is None and not track.has_grown
-        is_delivered = may_be_delivered and self._splits.is_succeeded(split, sequel_begins)
-        if is_delivered or track.is_rotated or not track.is_listed:
+    def _idle_timeout(self, track: Track, split: Split, latest_start: float) -> float:
+        """Return for how many seconds a file that nobody writes holds the watermark back.
+
+        The time is short if the file seems finished. `latest_start` is the latest first event time among the files of
+        its log.
+        """
+        may_be_complete = self._node.idle_after is None and not track.has_grown
+        is_complete = may_be_complete and self._splits.is_succeeded(split, latest_start)
+        if is_complete or track.is_rotated or not track.is_listed:
             return min(self._node._quiet_seconds, _FINISHED_AFTER)
         return self._node._quiet_seconds
 
-    def _take_turn(self, track: Track, text: TextFile, split: Split) -> Steps[None]:
+    def _read_track(self, track: Track, text: TextFile, split: Split) -> Steps[None]:
+        """Do the work of one track in this poll. If its file has moved, leave it to the next poll."""
         try:
-            if track.entry.log in self._postponed and self._splits.timing is None:
-                return
+            if track.entry.log in self._postponed_logs and self._splits.timing is None:
+                return  # without event times, the files of a log must be read in their order
             if track.is_read:
-                yield from self._attend(track, text, split)
+                yield from self._handle_unchanged(track, text, split)
             else:
                 yield from self._read_new(track, text, split)
         except MovedMeanwhileError:
-            self._postponed.add(track.entry.log)
+            self._postponed_logs.add(track.entry.log)
             split.idle_at = inf
 
-    def _put_aside(self, track: Track) -> None:
+    def _release_memory(self, track: Track) -> None:
+        """Free the memory of a file whose items are not needed yet, if too much is kept. It is read again later."""
         text, split = track.text, track.split
         if text is None or split is None or split.steps is None or track.file is not None:
             return
-        if not self._may_keep(split, text, is_unpacking=text.is_compressed) and (place := place_of(text, split)):
+        if self._may_keep(split, text, is_unpacking=text.is_compressed):
+            return
+        if saved_state := state_at_last_sent(text, split):
             split.stop()
-            track.text, track.is_read = self._text_of(track.entry.name), False
-            track.text.restore(place)
+            track.text = self._new_text_for(track.entry.name)
+            track.is_read = False
+            track.text.restore(saved_state)
             split.forget()
-            split.steps = self._take_turn(track, track.text, split)
+            split.steps = self._read_track(track, track.text, split)
 
     def _read_new(self, track: Track, text: TextFile, split: Split) -> Steps[None]:
-        file, track.problem = track.file, ""
+        """Read the new bytes of a file. An error that may go away is noted in `track.problem`."""
+        file = track.file
+        track.problem = ""
         try:
-            file = file or track.entry.open(self._root, is_pooled=self._are_several)
+            file = file or track.entry.open(self._root, is_pooled=self._is_multi_file)
             yield from self._read_from(file, track, text, split)
         except FileNotFoundError:
             raise MovedMeanwhileError from None
         except PermissionError as error:
-            if track.entry.name == self._single and len(self._tracks) == 1:
+            if track.entry.name == self._single_name and len(self._tracks) == 1:
                 raise
             track.problem = str(error)  # logrotate creates a file first, and then sets its owner
             track.is_denied = True
@@ -318,56 +389,59 @@ class Follower(TextReader):
 
     def _read_from(self, file: LocalInput, track: Track, text: TextFile, split: Split) -> Steps[None]:
         """Read as much as was listed, so that a file that grows fast does not keep the others waiting."""
-        self._size_piece(text, split)
+        self._set_parse_limit(text, split)
         is_unread = not text.fingerprint.read
-        if (yield from text.continue_in(file)):
+        difference = yield from text.continue_in(file)
+        if difference:
             raise MovedMeanwhileError
-        if text.ready or text.is_behind:
-            yield from self._parse_rest(text, split)
+        if text.ready or text.has_lines_left:
+            yield from self._parse_and_hand_over(text, split)
         while file.compression or file.offset < track.entry.size:
-            piece = file.read_unless_rewritten(text.next_size)
-            if piece is None or (is_unread and not file.compression and not file.has_head_of(track.beginning)):
+            chunk = file.read_unless_rewritten(text.next_size)
+            if chunk is None or (is_unread and not file.compression and not file.has_head_of(track.beginning)):
                 raise MovedMeanwhileError
-            if not piece:
+            if not chunk:
                 break
-            if text.has_cut_line and piece.lstrip(b"\0")[:1] not in b"\r\n":
-                said = f"the last line of {text.parser.path} was sent without a line end, and now it continues"
-                self._node.tell("source.line_unfinished", f"{said}; its rest comes as another line", "warning")
-            text.feed(text.without_hole(piece), file)
-            track.head, is_unread = file.head, False
-            del piece  # hundreds of files may wait here
-            yield from self._parse_rest(text, split)
+            if text.has_cut_line and chunk.lstrip(b"\0")[:1] not in b"\r\n":
+                message = f"the last line of {text.parser.path} was sent without a line end, and now it continues"
+                self._node.tell("source.line_unfinished", f"{message}; its rest comes as another line", "warning")
+            text.feed(text.without_hole(chunk), file)
+            track.head = file.head
+            is_unread = False
+            del chunk  # free it, because hundreds of these generators may be suspended at the next line
+            yield from self._parse_and_hand_over(text, split)
         text.begin(complete=file.compression is not None)
         text.parse_whole_lines()
         yield from self._catch_up(text, split)
         if file.compression:
             text.flush(ended=True)
 
-    def _attend(self, track: Track, text: TextFile, split: Split) -> Steps[None]:
-        """Deal with a file that has nothing new, but is not finished."""
-        quiet = self._node.clock.now() - track.changed_at
-        is_delivered = self._single is None and not track.has_grown
+    def _handle_unchanged(self, track: Track, text: TextFile, split: Split) -> Steps[None]:
+        """Handle a file without new bytes: retry it after an error, and send or report an unfinished last line."""
+        unchanged_seconds = self._node.clock.now() - track.changed_at
+        came_complete = self._single_name is None and not track.has_grown
         if track.is_denied:
             track.is_denied = False
             with suppress(MovedMeanwhileError):
                 yield from self._read_new(track, text, split)
         if track.problem:
-            if quiet >= _FINISHED_AFTER:
+            if unchanged_seconds >= _FINISHED_AFTER:
                 self._warn_once(track, "source.file_unreadable", track.problem)
             return
-        if quiet < text_file.QUIET_AFTER or (track.file and track.file.stat().st_size != track.entry.size):
+        if unchanged_seconds < text_file.QUIET_AFTER or (track.file and track.file.stat().st_size != track.entry.size):
             return
         # The writer of a deleted file may go on for ever, unless a new file has taken its place.
-        is_over = not track.is_listed and (track.is_rotated or self._single is None)
-        has_ended = quiet >= _FINISHED_AFTER and (track.is_rotated or is_delivered or is_over)
+        is_abandoned = not track.is_listed and (track.is_rotated or self._single_name is None)
+        has_ended = unchanged_seconds >= _FINISHED_AFTER and (track.is_rotated or came_complete or is_abandoned)
         self._flush(track, text, ended=has_ended)
-        if is_over and (quiet >= _GIVEN_UP_AFTER or (is_delivered and has_ended)):
+        if is_abandoned and (unchanged_seconds >= _GIVEN_UP_AFTER or (came_complete and has_ended)):
             track.close_file()
-        elif quiet >= _GIVEN_UP_AFTER and text.has_rest:
-            said = f"the last line of {text.parser.path} has been unfinished for a minute; it is sent when it ends"
-            self._warn_once(track, "source.line_unfinished", said)
+        elif unchanged_seconds >= _GIVEN_UP_AFTER and text.has_unparsed:
+            message = f"the last line of {text.parser.path} has been unfinished for a minute; it is sent when it ends"
+            self._warn_once(track, "source.line_unfinished", message)
 
     def _flush(self, track: Track, text: TextFile, *, ended: bool) -> None:
+        """Send the lines that the parser holds back. If the file has `ended`, its last line needs no line end."""
         text.flush(ended=ended)
         if track.split is not None and text.ready:
             self._hand_over(text, track.split)
@@ -380,16 +454,20 @@ class Follower(TextReader):
 
 
 def _has_moved(track: Track, matching: Matching) -> bool:
-    entry = matching.found.get(track)
+    entry = matching.entry_by_track.get(track)
     return entry is None or entry.inode != track.entry.inode or (track.is_listed and track in matching.unlisted)
 
 
-def place_without_follow(node: Node, state: dict[str, Any], single: str | None) -> dict[str, Any]:
-    """Return the state of a Follower of one file as that of a ListReader. Raises: StateError if it does not fit."""
-    due = [each for each in state["tracks"] if each["text"] and not (each["is_rotated"] and each["is_read"])]
-    if [each["entry"][0] for each in due] != [single]:
+def state_without_follow(node: Node, state: dict[str, Any], single: str | None) -> dict[str, Any]:
+    """Convert the state of a Follower of the one file `single`, so that the source can resume without `follow`.
+
+    Raises: StateError if any other file was still to be read.
+    """
+    unfinished = [each for each in state["tracks"] if each["text"] and not (each["is_rotated"] and each["is_read"])]
+    names = [each["entry"][0] for each in unfinished]
+    if names != [single]:
         raise _other_mode_error(node, follow=True)
-    return dict(due[0]["text"])
+    return dict(unfinished[0]["text"])
 
 
 def _other_mode_error(node: Node, *, follow: bool) -> StateError:

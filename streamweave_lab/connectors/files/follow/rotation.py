@@ -1,4 +1,14 @@
-"""Matching: finds out which of the listed files has which of the known texts, and which files are new."""
+"""Matching: works out where the content of followed files has gone after a log rotation, and which files are new.
+
+The follower makes a Matching on each poll, from these:
+
+- An `Entry` is a file in the new listing of the disk. `entry.log` names its family: app.log for app.log and
+  app.log.1.gz. The *current* file of a log is the one whose name equals `log`; the others are *rotated*.
+- A `Track` is content that the follower knows, with its entry from the last poll and a fingerprint (the length and
+  digests) of the part that was read. `track.text` is None if the content is not to be read.
+
+Methods that return `Steps` are generators that yield to the event loop; `yield from` gives their result.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +19,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.connectors.files.byte_input import NOTHING_READ, Fingerprint
 from streamweave_lab.connectors.files.follow.followed_files import (
-    NAMES_IN_A_STEP,
+    FILES_PER_STEP,
     Entry,
     MovedMeanwhileError,
     Track,
@@ -23,9 +33,9 @@ if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.split import Steps
     from streamweave_lab.connectors.files.byte_input import LocalInput
 
-_BEGINNING = 16 * 1024
+_BEGINNING_BYTES = 16 * 1024
 """How many bytes identify a file that has not been read."""
-_ALL = sys.maxsize
+_WHOLE_FILE = sys.maxsize
 
 
 class Matching:
@@ -37,41 +47,53 @@ class Matching:
     """
 
     def __init__(self, root: Path, entries: dict[str, Entry], tracks: list[Track], *, is_first: bool) -> None:
-        self.found: dict[Track, Entry] = {}
+        """`is_first` says that this is the source's first listing, so rotated files are older than the run."""
+        self.entry_by_track: dict[Track, Entry] = {}
         """Where each track is now. A track that is not here is gone."""
         self.unlisted: set[Track] = set()
         """The tracks that can only be reached by their open files."""
         self.new: list[Track] = []
+        """New files that are to be read."""
         self.left_out: list[Track] = []
         """New files that are not to be read."""
-        self._root, self._entries, self._tracks, self._is_first = root, entries, tracks, is_first
-        self._free = {entry.inode: entry for entry in entries.values()}
+        self._root = root
+        self._entries = entries
+        self._tracks = tracks
+        self._is_first_listing = is_first
+        self._unclaimed = {entry.inode: entry for entry in entries.values()}
+        """The entries that no track has claimed yet, by inode."""
         self._beginnings: dict[Entry, tuple[Fingerprint, bytes]] = {}
 
     def match(self) -> Steps[None]:
-        """Fill the attributes. Raises: MovedMeanwhileError."""
+        """Find each track by its inode or else by its content, and then classify the files that are left.
+
+        Raises: MovedMeanwhileError if the files have changed since they were listed.
+        """
         # Copies come last, because a truncated file continues in its copy.
         for is_copy in (False, True):
             tracks = [track for track in self._tracks if track.is_copy == is_copy]
             for count, track in enumerate(tracks, 1):
                 yield from self._find_by_inode(track)
-                if not count % NAMES_IN_A_STEP:
+                if count % FILES_PER_STEP == 0:
                     yield 0
-            free = defaultdict(list)
-            for entry in self._free_entries():
-                free[entry.log].append(entry)
-            lost = [track for track in tracks if track not in self.found or self._is_deleted(track)]
+            unclaimed_by_log = defaultdict(list)
+            for entry in self._unclaimed_entries():
+                unclaimed_by_log[entry.log].append(entry)
+            lost = [track for track in tracks if track not in self.entry_by_track or self._is_deleted(track)]
+            # The track that has read most chooses first, because a longer fingerprint is better evidence.
             for track in sorted(lost, key=lambda track: (-track.fingerprint.read, track.text is None)):
-                yield from self._find_by_content(track, free[track.entry.log])
-        yield from self._sort_unknown()
+                yield from self._find_by_content(track, unclaimed_by_log[track.entry.log])
+        yield from self._classify_unclaimed()
 
-    def _free_entries(self) -> list[Entry]:
+    def _unclaimed_entries(self) -> list[Entry]:
         """Return the files without a track, except those that are being compressed from another listed file."""
         return sorted(
-            (entry for entry in self._free.values() if not self._has_plain_twin(entry)), key=lambda entry: entry.order
+            (entry for entry in self._unclaimed.values() if not self._has_plain_twin(entry)),
+            key=lambda entry: entry.order,
         )
 
     def _has_plain_twin(self, entry: Entry) -> bool:
+        """Return whether a compressed file is also listed uncompressed, and the uncompressed one is to be used."""
         twin = self._entries.get(uncompressed_name(entry.name), entry)
         return twin is not entry and (twin.is_wanted or not entry.is_wanted)
 
@@ -79,42 +101,49 @@ class Matching:
         return track in self.unlisted and track.file is not None and not track.file.stat().st_nlink
 
     def _find_by_inode(self, track: Track) -> Steps[None]:
-        entry = self._free.get(track.entry.inode)
+        """Match a track to its open file, or to the listed file with its inode, if that still has its content."""
+        entry = self._unclaimed.get(track.entry.inode)
         if track.file is not None:
-            if not (yield from self._still_holds(track, track.file)):
+            if not (yield from self._open_file_has_content(track, track.file)):
                 return
             if entry is None:
                 self.unlisted.add(track)
-                entry = track.entry.with_facts(track.file.stat())
-        elif entry is None or not (yield from self._is_still(track, entry)):
+                entry = track.entry.with_stat(track.file.stat())
+        elif entry is None or not (yield from self._inode_has_content(track, entry)):
             return
-        self.found[track] = entry
-        self._free.pop(entry.inode, None)
+        self.entry_by_track[track] = entry
+        self._unclaimed.pop(entry.inode, None)
 
-    def _still_holds(self, track: Track, file: LocalInput) -> Steps[bool]:
-        """Return whether the open file of a track has its text."""
-        if file.is_compressed() and track.entry.with_facts(file.stat()) == track.entry:
+    def _open_file_has_content(self, track: Track, file: LocalInput) -> Steps[bool]:
+        """Return whether the open file of a track still has the track's content."""
+        if file.is_compressed() and track.entry.with_stat(file.stat()) == track.entry:
             return True
         yield from _skip_readable(file, track.fingerprint.read)
         return not track.fingerprint.difference(file.fingerprint)
 
-    def _is_still(self, track: Track, entry: Entry) -> Steps[bool]:
-        """Return whether the file with the inode of a closed track has its text."""
-        is_archived = track.is_rotated or uncompressed_name(entry.name) != entry.name
+    def _inode_has_content(self, track: Track, entry: Entry) -> Steps[bool]:
+        """Return whether `entry`, which has the inode of a track without an open file, has the track's content."""
+        is_archived = track.is_rotated or _has_compressed_name(entry)
         if entry.stamp == track.entry.stamp and (track.is_checked or is_archived):
             return True
         if track.is_rotated and entry.name == entry.log:
-            return False
+            return False  # rotated content never becomes the current file again
         if track.is_rotated and track.text and entry.modified != track.entry.modified:
             return False  # a new file may have the inode and the same header, so the content decides among all tracks
-        if uncompressed_name(entry.name) != entry.name != track.entry.name:
+        if _has_compressed_name(entry) and entry.name != track.entry.name:
             return False  # compression makes a new file
         if entry.modified != track.entry.modified and entry.log != track.entry.log:
-            return False
+            return False  # a file of another log has got the inode
         is_known = entry.stamp == track.entry.stamp or entry.name in (track.entry.name, track.target)
         if entry.has_other_name and not is_known:
             return False  # it may be a temporary file of rsync, so it is the last choice
-        return (yield from self._has_text(track, entry)) and not (yield from self._is_being_copied(track, entry))
+        return (yield from self._continues_in(track, entry))
+
+    def _continues_in(self, track: Track, entry: Entry) -> Steps[bool]:
+        """Return whether `entry` has the content of a track, and is not just a copy of the current file."""
+        if not (yield from self._has_content(track, entry)):
+            return False
+        return not (yield from self._is_being_copied(track, entry))
 
     def _is_being_copied(self, track: Track, entry: Entry) -> Steps[bool]:
         """Return whether `entry` is only a copy of the current file, and so not where the track continues."""
@@ -122,37 +151,44 @@ class Matching:
         if track.is_rotated:  # it would read on in the copy, and send lines of the current file twice
             is_at_risk = track.text is not None and entry.size > track.fingerprint.read
         else:
-            is_at_risk = current.inode in self._free
+            is_at_risk = current.inode in self._unclaimed
         if current is entry or not is_at_risk:
             return False
-        if entry.stamp[1:] == track.entry.stamp[1:] or uncompressed_name(entry.name) != entry.name:
+        is_unchanged = (entry.size, entry.modified) == (track.entry.size, track.entry.modified)
+        if is_unchanged or _has_compressed_name(entry):
             return False
-        return (yield from self._is_beginning_of(entry, current))
+        return (yield from self._is_prefix_of(entry, current))
 
-    def _is_beginning_of(self, entry: Entry, other: Entry) -> Steps[bool]:
-        whole, _ = yield from self.look(entry, _ALL)
-        return whole == (yield from self.look(other, whole.read))[0]
+    def _is_prefix_of(self, entry: Entry, other: Entry) -> Steps[bool]:
+        """Return whether the whole content of `entry` is a prefix of the content of `other`."""
+        whole, _ = yield from self._fingerprint_prefix(entry, _WHOLE_FILE)
+        prefix, _ = yield from self._fingerprint_prefix(other, whole.read)
+        return whole == prefix
 
     def _find_by_content(self, track: Track, entries: list[Entry]) -> Steps[None]:
-        # Compression keeps the time of a file, and a folder that was copied keeps the names.
-        def likeliest(entry: Entry) -> tuple[bool, ...]:
-            is_old = entry.name != entry.log
-            same_time, same_name = entry.modified == track.entry.modified, entry.name == track.entry.name
-            is_odd = entry.has_other_name and log_of(entry.name) != log_of(track.target or "")
-            return is_odd, not (is_old and same_time), not (is_old and same_name)
+        """Match a track to the likeliest of `entries` that begins with the track's content."""
 
-        for entry in sorted(entries, key=likeliest):
-            if entry.inode not in self._free or (track.is_rotated and entry.name == entry.log):
+        def search_order(entry: Entry) -> tuple[bool, ...]:
+            # False sorts first. Compression keeps the time of a file, and a folder that was copied keeps the names.
+            is_old = entry.name != entry.log
+            same_time = entry.modified == track.entry.modified
+            same_name = entry.name == track.entry.name
+            is_unrelated = entry.has_other_name and log_of(entry.name) != log_of(track.target or "")
+            return is_unrelated, not (is_old and same_time), not (is_old and same_name)
+
+        for entry in sorted(entries, key=search_order):
+            if entry.inode not in self._unclaimed or (track.is_rotated and entry.name == entry.log):
                 continue
-            if (yield from self._has_text(track, entry)) and not (yield from self._is_being_copied(track, entry)):
-                self.found[track] = self._free.pop(entry.inode)
+            if (yield from self._continues_in(track, entry)):
+                self.entry_by_track[track] = self._unclaimed.pop(entry.inode)
                 self.unlisted.discard(track)
                 return
 
-    def _has_text(self, track: Track, entry: Entry) -> Steps[bool]:
+    def _has_content(self, track: Track, entry: Entry) -> Steps[bool]:
+        """Return whether the file of `entry` begins with the content that is known of a track."""
         known = track.fingerprint
-        if not known.read and track in self.unlisted and track.file is not None:  # it was empty at the last look
-            yield from _skip_readable(track.file, _BEGINNING)
+        if not known.read and track in self.unlisted and track.file is not None:  # it was empty at the last poll
+            yield from _skip_readable(track.file, _BEGINNING_BYTES)
             known = track.file.fingerprint
         beginning, head = yield from self._beginning(entry)
         if not known.read or not known.fits_head(head):
@@ -161,80 +197,110 @@ class Matching:
             return False  # it must be compared with its original again
         if track.text is None and (entry.name, entry.inode) != (track.entry.name, track.entry.inode):
             return known == beginning  # an old file with nothing but a header must not hide a new one
-        return not known.difference((yield from self.look(entry, known.read))[0])
+        return not (yield from self.difference(known, entry))
 
-    def _sort_unknown(self) -> Steps[None]:
-        """Decide for each file without a track whether it is to be read."""
-        if not self._free:
+    def _classify_unclaimed(self) -> Steps[None]:
+        """Make a track for each file that is left, and put it into `new` or `left_out`.
+
+        A file that cannot be judged yet gets no track, and is examined again on the next poll.
+        """
+        if not self._unclaimed:
             return
-        gone = [track for track in self._tracks if track not in self.found and track.text]
+        gone_tracks = [track for track in self._tracks if track not in self.entry_by_track and track.text]
         # A name such as data.2.csv only counts as rotated if a file that we read has got such a name.
-        renaming = {
+        logs_numbered_in_name = {
             entry.log
-            for track, entry in self.found.items()
+            for track, entry in self.entry_by_track.items()
             if track.text and not entry.is_wanted and name_before_rotation(entry.name) != entry.log
         }
-        followed = {entry.log for entry in self._entries.values() if entry.is_wanted and entry.name == entry.log}
-        followed |= {track.entry.log for track in self._tracks if track.is_rotated and track.text}
-        followed |= {track.entry.name for track in self._tracks if track.text}
-        linked = {log_of(track.target) for track in self._tracks if track.target}
-        for entry in self._free_entries():
-            if log_of(entry.name) not in (entry.log, *linked) and not self._is_first:
+        # The logs whose rotated files are read even if the source's path does not match them.
+        followed_logs = {entry.log for entry in self._entries.values() if entry.is_wanted and entry.name == entry.log}
+        followed_logs |= {track.entry.log for track in self._tracks if track.is_rotated and track.text}
+        followed_logs |= {track.entry.name for track in self._tracks if track.text}
+        linked_logs = {log_of(track.target) for track in self._tracks if track.target}
+        for entry in self._unclaimed_entries():
+            if log_of(entry.name) not in (entry.log, *linked_logs) and not self._is_first_listing:
                 continue  # it only has the inode of a deleted file
             beginning, head = yield from self._beginning(entry)
-            if not beginning.read and not entry.is_wanted and (self._is_first or not entry.size):
+            if not beginning.read and not entry.is_wanted and (self._is_first_listing or not entry.size):
                 self._leave_out_unreadable(entry)
                 continue
             track = Track(entry, beginning=beginning, head=head, target=target_of(self._root, entry.name))
-            track.is_rotated = entry.name != entry.log and not (entry.is_wanted and self._is_alone(entry))
+            stands_alone = entry.is_wanted and self._lacks_current_file(entry)  # such as data.2.csv without a data.csv
+            track.is_rotated = entry.name != entry.log and not stands_alone
             if track.is_rotated and not entry.size:
                 continue  # it may become a copy
-            track.is_copy = track.is_rotated and (yield from self._is_copy(track, gone))
+            track.is_copy = track.is_rotated and (yield from self._is_copy(track, gone_tracks))
             if track.is_copy and (yield from self._is_ahead_of_reading(entry)):
                 continue  # if the original is truncated now, some lines are only here
-            is_of_log = name_before_rotation(entry.name) in (entry.log, *linked) or entry.log in renaming
-            is_due = entry.is_wanted or (is_of_log and entry.log in followed and not self._is_old(entry))
-            (self.new if is_due and not track.is_copy else self.left_out).append(track)
+            is_of_log = (
+                name_before_rotation(entry.name) in (entry.log, *linked_logs) or entry.log in logs_numbered_in_name
+            )
+            should_read = entry.is_wanted or (
+                is_of_log and entry.log in followed_logs and not self._predates_run(entry)
+            )
+            if should_read and not track.is_copy:
+                self.new.append(track)
+            else:
+                self.left_out.append(track)
 
     def _is_ahead_of_reading(self, copy: Entry) -> Steps[bool]:
         """Return whether a copy has more than was read of the current file of its log."""
         originals = (track for track in self._tracks if track.entry.name == copy.log and track.is_listed)
         read = max((track.text.fingerprint.read for track in originals if track.text), default=0)
-        return (yield from self.look(copy, read + 1))[0].read > read
+        prefix, _ = yield from self._fingerprint_prefix(copy, read + 1)
+        return prefix.read > read
 
-    def _is_old(self, entry: Entry) -> bool:
+    def _predates_run(self, entry: Entry) -> bool:
         """Return whether a file was rotated before the run began. A checkpoint of version 1 does not list those."""
-        return self._is_first and not any(known.order < entry.order for known in self.found.values())
+        return self._is_first_listing and not any(known.order < entry.order for known in self.entry_by_track.values())
 
-    def _is_alone(self, entry: Entry) -> bool:
-        """Return whether the source does not mean the current file of this log."""
+    def _lacks_current_file(self, entry: Entry) -> bool:
+        """Return whether the current file of this entry's log is missing, or does not match the source's path."""
         return entry.log not in self._entries or not self._entries[entry.log].is_wanted
 
     def _leave_out_unreadable(self, entry: Entry) -> None:
         if entry.size:
             self.left_out.append(Track(entry, is_rotated=True))
 
-    def _is_copy(self, new: Track, gone: list[Track]) -> Steps[bool]:
+    def _is_copy(self, new_track: Track, gone_tracks: list[Track]) -> Steps[bool]:
         """Return whether all of a rotated file is also in the current file of its log, or was read from there."""
-        entry = new.entry
-        if not new.head:
+        entry = new_track.entry
+        if not new_track.head:
             return False
-        for track in gone:  # lines that come between a copy and the truncation make the copy shorter than our part
-            if track.text and track.entry.log == entry.log and not track.is_rotated and track.head.startswith(new.head):
+        for (
+            track
+        ) in gone_tracks:  # lines that come between a copy and the truncation make the copy shorter than our part
+            if (
+                track.text
+                and track.entry.log == entry.log
+                and not track.is_rotated
+                and track.head.startswith(new_track.head)
+            ):
                 read = track.text.fingerprint.read
-                if (yield from self.look(entry, read))[0].read < read:
+                prefix, _ = yield from self._fingerprint_prefix(entry, read)
+                if prefix.read < read:
                     return True
         current = self._entries.get(entry.log)
-        if current is None or not (yield from self._beginning(current))[1].startswith(new.head):
+        if current is None:
             return False
-        return (yield from self._is_beginning_of(entry, current))
+        _, current_head = yield from self._beginning(current)
+        if not current_head.startswith(new_track.head):
+            return False
+        return (yield from self._is_prefix_of(entry, current))
 
     def _beginning(self, entry: Entry) -> Steps[tuple[Fingerprint, bytes]]:
+        """Return the fingerprint and the first bytes of a file's beginning. Each file is read once."""
         if entry not in self._beginnings:
-            self._beginnings[entry] = yield from self.look(entry, _BEGINNING)
+            self._beginnings[entry] = yield from self._fingerprint_prefix(entry, _BEGINNING_BYTES)
         return self._beginnings[entry]
 
-    def look(self, entry: Entry, length: int) -> Steps[tuple[Fingerprint, bytes]]:
+    def difference(self, known: Fingerprint, entry: Entry) -> Steps[str]:
+        """Return how the beginning of a file differs from the `known` content, as words for a message; "" if not."""
+        prefix, _ = yield from self._fingerprint_prefix(entry, known.read)
+        return known.difference(prefix)
+
+    def _fingerprint_prefix(self, entry: Entry, length: int) -> Steps[tuple[Fingerprint, bytes]]:
         """Return the fingerprint and the head of the first `length` bytes of a file, or of as many as can be read."""
         yield 0
         try:
@@ -245,21 +311,30 @@ class Matching:
             yield from _skip_readable(file, length)
             return file.fingerprint, file.head
 
-    def confirm(self, again: dict[str, Entry]) -> Steps[None]:
+    def confirm(self, second_listing: dict[str, Entry]) -> Steps[None]:
         """Check against a second listing that no rotation was under way. Raises: MovedMeanwhileError."""
-        lost = {track.entry.log for track in self._tracks if track not in self.found or track in self.unlisted}
-        logs = lost | {track.entry.log for track in self.new + self.left_out}
+        logs_with_loss = {
+            track.entry.log for track in self._tracks if track not in self.entry_by_track or track in self.unlisted
+        }
+        changed_logs = logs_with_loss | {track.entry.log for track in self.new + self.left_out}
         for name, entry in self._entries.items():
-            now = again.get(name)
-            if entry.log in logs and (now is None or now.inode != entry.inode or now.size < entry.size):
+            second_entry = second_listing.get(name)
+            if entry.log in changed_logs and (
+                second_entry is None or second_entry.inode != entry.inode or second_entry.size < entry.size
+            ):
                 raise MovedMeanwhileError
-        if any(entry.log in lost and name not in self._entries for name, entry in again.items()):
+        if any(entry.log in logs_with_loss and name not in self._entries for name, entry in second_listing.items()):
             raise MovedMeanwhileError
-        for track, entry in [*self.found.items(), *((track, track.entry) for track in self.new)]:
-            if entry.name in logs and track not in self.unlisted:  # it may have been truncated
+        entry_by_new_track = {track: track.entry for track in self.new}
+        for track, entry in (self.entry_by_track | entry_by_new_track).items():
+            if entry.name in changed_logs and track not in self.unlisted:  # it may have been truncated
                 known = track.fingerprint
-                if known.difference((yield from self.look(entry, known.read))[0]):
+                if (yield from self.difference(known, entry)):
                     raise MovedMeanwhileError
+
+
+def _has_compressed_name(entry: Entry) -> bool:
+    return uncompressed_name(entry.name) != entry.name
 
 
 def _skip_readable(file: LocalInput, offset: int) -> Steps[None]:

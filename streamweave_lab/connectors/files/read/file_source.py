@@ -1,4 +1,9 @@
-"""FileSource: the base of the sources that read text files. It chooses their reader, and makes their parsers."""
+"""FileSource: the base of the sources that read text files, such as Lines, CSV and Syslog.
+
+A subclass only supplies the parser of its format. For each run, this class chooses the reader that feeds the parsers: a
+PipeReader for a pipe, a Follower with `follow=True`, and otherwise a ListReader, which reads each file once. The base
+class has everything that does not depend on text: finding the files, checkpoints and shards.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +11,7 @@ import os
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from streamweave_lab.connectors.files.follow.follower import Follower, place_without_follow
+from streamweave_lab.connectors.files.follow.follower import Follower, state_without_follow
 from streamweave_lab.connectors.files.places import STDIN
 from streamweave_lab.connectors.files.read.list_reader import ListReader
 from streamweave_lab.connectors.files.read.pipe_reader import PipeReader
@@ -34,7 +39,10 @@ T = TypeVar("T")
 
 
 class FileSource(FileSourceBase[T], Generic[T]):
-    """The base of the sources that read text files. A subclass returns a TextParser from `_new_parser`."""
+    """The base of the sources that read text files. A subclass returns a TextParser from `_new_parser`.
+
+    `Lines` documents the arguments.
+    """
 
     error: Out[Failure[str | bytes]]
     state_version = 3
@@ -69,15 +77,19 @@ class FileSource(FileSourceBase[T], Generic[T]):
             partitions=partitions,
             storage_options=storage_options,
         )
-        self.encoding, self._drawn_by = encoding, os.getpid()
+        self.encoding = encoding
+        self._creator_pid = os.getpid()
+        """The process that made this source. Only that one has the user's standard input."""
         if encoding is not None and not is_supported(encoding):
             raise GraphError(
                 f"{self!r}: encoding {encoding} is not supported; "
                 "except in UTF-16 and UTF-32, a line must end in one byte"
             )
-        if follow and (urls := [place for place in self._places if isinstance(place, Url)]):
+        urls = [place for place in self._places if isinstance(place, Url)]
+        if follow and urls:
             raise GraphError(f"{self!r}: follow= works for local files, and {urls[0]} is a URL; leave it out")
-        if (files := self._files).is_local and self._has_several:
+        files = self._files
+        if files.is_local and self._has_several:  # list them now, so that a wrong path fails before any run
             listing = files.find()
             if not follow:
                 files.check_found(listing)
@@ -89,28 +101,34 @@ class FileSource(FileSourceBase[T], Generic[T]):
     def _new_reader(self, files: FileSet, splits: Splits) -> Reader:
         def new_text(file: File, shown: str | None = None) -> TextFile:
             parser = self._new_parser()
-            parser.findings, parser.added = self._findings, files.columns_of(file)
+            parser.findings = self._findings
+            parser.added = files.columns_of(file)
             text = TextFile(shown or str(file.place), parser, self.encoding)
-            text.on_rows = partial(setattr, self, "_columns_problem")
+            # A subclass that can send columns, such as CSV, shows the user why it sends rows instead.
+            text.on_row_fallback = partial(setattr, self, "_columns_problem")
             return text
 
-        if self._places[0] == STDIN and os.getpid() != self._drawn_by:
+        if self._places[0] == STDIN and os.getpid() != self._creator_pid:
             raise GraphError(f"{self!r}: a worker cannot read standard input; use a file, or run without workers")
-        kind = PipeReader if files.is_pipe else Follower if self.follow else ListReader
-        return kind(files, splits, self._findings, new_text)
+        if files.is_pipe:
+            return PipeReader(files, splits, self._findings, new_text)
+        if self.follow:
+            return Follower(files, splits, self._findings, new_text)
+        return ListReader(files, splits, self._findings, new_text)
 
     def on_epoch(self, shard: int, epoch: int) -> FileSource[T]:
-        """Return this source as it runs on a worker: a relative path begins where the source was drawn."""
+        """Return a copy for a worker process. Relative paths there begin at the folder in which the source was made."""
         return super().on_epoch(shard, epoch)
 
     def restore(self, state: dict[str, Any]) -> None:
-        """Continue at the place of a checkpoint.
+        """Continue at the position of a checkpoint.
 
-        Raises: StateError if the file of that place is gone. For a URL or a large compressed file, a poll raises it.
+        Raises: StateError if the file that was being read is gone or replaced. For a URL or a large compressed file
+        that takes long to see, so a later `poll` raises it.
         """
         position, skip = state["position"], state.get("skip", 0)
-        if "tracks" in state and not self.follow:
-            state = place_without_follow(self, state, self._places[0].name) | {"position": position, "skip": skip}
+        if "tracks" in state and not self.follow:  # a Follower saved it
+            state = state_without_follow(self, state, self._places[0].name) | {"position": position, "skip": skip}
         self._begin(position, skip, state)
 
     def migrate(self, state: Any, version: int) -> Any:

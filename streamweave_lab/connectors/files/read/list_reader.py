@@ -1,17 +1,25 @@
-"""ListReader: reads text files or URLs to their ends."""
+"""ListReader: the reader of a text source without `follow`. It lists its files once, and reads each to its end.
+
+Each file has a `TextFile`, which parses its bytes, and a `Split`, which queues its items. `Splits` merges those, by
+event time or in the order of their ranks, and runs a split's `steps` when it needs more items. Steps are generators on
+the event loop that yield the seconds to wait.
+
+For each file that is begun, a checkpoint has its *place* (the snapshot of its TextFile) and its *marks* (the count of
+sent items, followed by event times if there are any).
+"""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.connector_base.own_thread import OwnThread
-from streamweave_lab.connectors.files.byte_input import THREAD_WAIT
+from streamweave_lab.connectors.files.byte_input import THREAD_POLL_SECONDS
 from streamweave_lab.connectors.files.input_size import FileSize, InputSize
 from streamweave_lab.connectors.files.read.reader import other_file_error, result_of
-from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, place_of
+from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, state_at_last_sent
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.split import Split, Steps
@@ -21,15 +29,20 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.files.read.text_file import TextFile
     from streamweave_lab.connectors.formats.findings import Findings
 
-_SMALL_FILE = 4096
+_SMALL_FILE_BYTES = 4096
 """The items of so many bytes take about as much memory as a parser that waits."""
 
-_Saved = tuple[list[Any], dict[str, Any] | None, bool]
-"""Of one file: the marks of its split, its place, and whether it was read to its end."""
+
+class _SavedFile(NamedTuple):
+    """The progress of one file in a checkpoint."""
+
+    marks: list[Any]
+    place: dict[str, Any] | None
+    is_done: bool
 
 
 @dataclass(eq=False)
-class _Text:
+class _FileState:
     """One file, and how far it was read."""
 
     file: File
@@ -46,176 +59,217 @@ class _Text:
 
 
 class ListReader(TextReader):
-    """Reads the files that are there at the start. After a resume, new files rank behind the others."""
+    """Reads the files that exist at the start. After a resume, new files rank behind the others."""
 
     def __init__(self, files: FileSet, splits: Splits, findings: Findings, new_text: NewText) -> None:
         super().__init__(files, splits, findings, new_text)
-        self._saved: dict[str, Any] | None = {}
+        self._restored_state: dict[str, Any] | None = {}
         """The restored state, until the files have been listed."""
-        self._texts: list[_Text] = []
+        self._file_states: list[_FileState] = []
         self._size: InputSize | None = None
+        """Estimates the total number of items; None for URLs."""
         self._sent_before = 0
+        """How many items of the unfinished files were sent before a resume."""
         self._parsing: tuple[str, TextFile, FileSize] | None = None
-        """The local file that was read last, and has not ended."""
+        """The name, parser and size of the local file that is being read. One tuple, since other threads read it."""
 
-    def items_in_all(self) -> float | None:
+    def estimate_total_items(self) -> float | None:
         """Estimate the items of local files from their sizes."""
         estimates: dict[str, float] = {}
-        if (parsing := self._parsing) and (rest := parsing[1].items_to_come(parsing[2])) is not None:
-            estimates[parsing[0]] = parsing[1].items_so_far + rest
+        if parsing := self._parsing:
+            name, text, size = parsing
+            items_to_come = text.items_to_come(size)
+            if items_to_come is not None:
+                estimates[name] = text.items_so_far + items_to_come
         total = None if self._size is None else self._size.records(estimates)
         return None if total is None else total - self._sent_before
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue from a `snapshot` of any version."""
-        self._saved = state
+        self._restored_state = state
 
     def snapshot(self) -> dict[str, Any]:
         """Return the place in a single file; or the order of the files, and the places in those that are begun."""
-        if self._saved is not None:
-            return self._saved
-        if not self._are_several:
-            return self._place_in(self._texts[0]) or {}
+        if self._restored_state is not None:
+            return self._restored_state
+        if not self._is_multi_file:
+            return self._place_in(self._file_states[0]) or {}
         # Flat lists, because a checkpoint copies them on the event loop.
-        splits = [each.split for each in self._texts]
+        splits = [tracked.split for tracked in self._file_states]
         done = [split.has_ended and not split.items for split in splits]
-        begun = [each for each, is_done in zip(self._texts, done, strict=True) if each.split.sent and not is_done]
+        begun = [
+            tracked
+            for tracked, is_done in zip(self._file_states, done, strict=True)
+            if tracked.split.sent and not is_done
+        ]
         # The last file keeps its place, so that a resumed run reads the lines that were appended to it.
-        begun += self._texts[-1:] if any(done[-1:]) else ()
-        places = {each.split.name: [each.split.marks(), self._place_in(each)] for each in begun}
-        names, sent = [split.name for split in splits], [split.sent for split in splits]
+        if done and done[-1]:
+            begun.append(self._file_states[-1])
+        places = {tracked.split.name: [tracked.split.marks(), self._place_in(tracked)] for tracked in begun}
+        names = [split.name for split in splits]
+        sent = [split.sent for split in splits]
         return {"names": names, "sent": sent, "done": done, "places": places}
 
-    def _place_in(self, each: _Text) -> dict[str, Any] | None:
-        return place_of(each.text, each.split) or each.place
+    def _place_in(self, tracked: _FileState) -> dict[str, Any] | None:
+        return state_at_last_sent(tracked.text, tracked.split) or tracked.place
 
     def prepare(self) -> Steps[None]:
-        """List the files. Open a single one or the first that was begun, so that the start shows if it is wrong."""
+        """List the files and make their splits.
+
+        Open the only file, or the first that was begun, so that a run fails at its start if that file has been
+        replaced.
+        """
         listing = yield from self._list()
         files = {name: file for name, file in listing.files.items() if self._files.is_mine(name)}
         if len(listing.files) > 1:
-            yield from self._judge_together(listing.files.values)
-        saved = saved_files(self._saved or {}, list(files), are_several=self._are_several)
-        self._files.tell_of_listing(listing)
-        gone = [name for name, (_, _, is_done) in saved.items() if name not in files and not is_done]
-        self._files.tell_of_removed(gone)
-        was_begun = {name for name, (_, place, is_done) in saved.items() if place or is_done}
-        self._files.tell_of_renamed(was_begun, files.keys() - saved.keys(), listing.files)
-        self._texts, self._saved = [], None
-        for rank, name in enumerate(name for name in {**saved, **files} if name in files):
-            marks, place, is_done = saved.get(name, ([], None, False))
-            self._texts.append(each := _Text(files[name], self._splits.add(name, rank, marks), place))
-            each.split.has_ended = is_done and place is None
-            if not each.split.has_ended:
-                each.split.steps, each.split.put_aside = self._read(each), partial(self._put_aside, each)
-                self._splits.wake(each.split)
-        due = [each for each in self._texts if not each.split.has_ended]
+            yield from self._sample_first_files(listing.files.values)
+        saved = saved_files(self._restored_state or {}, list(files), is_multi_file=self._is_multi_file)
+        self._files.report_listing(listing)
+        gone = [name for name, progress in saved.items() if name not in files and not progress.is_done]
+        self._files.report_removed(gone)
+        was_begun = {name for name, progress in saved.items() if progress.place or progress.is_done}
+        self._files.report_renamed(was_begun, files.keys() - saved.keys(), listing.files)
+        self._file_states = []
+        self._restored_state = None
+        names = [name for name in {**saved, **files} if name in files]  # the saved order first
+        for rank, name in enumerate(names):
+            marks, place, is_done = saved.get(name, _SavedFile([], None, is_done=False))
+            tracked = _FileState(files[name], self._splits.add(name, rank, marks), place)
+            self._file_states.append(tracked)
+            tracked.split.has_ended = is_done and place is None
+            if not tracked.split.has_ended:
+                tracked.split.steps = self._read(tracked)
+                tracked.split.put_aside = partial(self._release_memory, tracked)
+                self._splits.wake(tracked.split)
+        unfinished = [tracked for tracked in self._file_states if not tracked.split.has_ended]
         if self._files.is_local:
-            self._size = InputSize({each.file.name: each.file.place for each in due})
-            self._sent_before = sum(each.split.sent for each in due)
-        begun = [each for each in due if each.place is not None or not self._are_several]
-        for each in begun[:1]:
-            each.split.portion = 1 / len(due) if self._splits.timing else 1
-            yield from self._open(each)
+            self._size = InputSize({tracked.file.name: tracked.file.place for tracked in unfinished})
+            self._sent_before = sum(tracked.split.sent for tracked in unfinished)
+        begun = [tracked for tracked in unfinished if tracked.place is not None or not self._is_multi_file]
+        if begun:
+            # Files that are merged by event time share the memory for items.
+            begun[0].split.portion = 1 / len(unfinished) if self._splits.timing else 1
+            yield from self._open(begun[0])
 
     def _list(self) -> Steps[Listing]:
+        """List the files: local ones at once, and remote ones in a thread."""
         if self._files.is_local:
             self._files.check()
             listing = self._files.find()
             self._files.check_found(listing)
             yield 0
             return listing
-        yield THREAD_WAIT  # the network is first asked in a poll, when it is known whether the run resumes
+        yield THREAD_POLL_SECONDS  # the network is first asked in a poll, when it is known whether the run resumes
         thread = OwnThread("streamweave-read-ahead")
-        thread.release()
+        thread.release()  # the thread ends as soon as it has no work
         listing = yield from result_of(thread.submit(self._find))
         self._files.check_found(listing)
         return listing
 
-    def _open(self, each: _Text) -> Steps[None]:
-        text = self._new_text(each.file)
-        if each.place is not None:
-            text.restore(each.place)
-        each.input, each.text = self._open_input(each.file, text), text
-        self._size_piece(text, each.split)
+    def _open(self, tracked: _FileState) -> Steps[None]:
+        """Open a file and go to its saved place. Raises: StateError if it is another file now."""
+        text = self._new_text(tracked.file)
+        if tracked.place is not None:
+            text.restore(tracked.place)
+        tracked.input = self._open_input(tracked.file, text)
+        tracked.text = text
+        self._set_parse_limit(text, tracked.split)
         self._current = text
-        if difference := (yield from text.continue_in(each.input)):
-            raise other_file_error(self._node, each.file.place, difference)
+        if difference := (yield from text.continue_in(tracked.input)):
+            raise other_file_error(self._node, tracked.file.place, difference)
 
-    def _read(self, each: _Text) -> Steps[None]:
+    def _read(self, tracked: _FileState) -> Steps[None]:
+        """Read one file to its end, and release it. These are the steps of its split."""
         try:
-            if each.text is None:
-                yield from self._open(each)
-            if each.text is not None and each.input is not None:
-                yield from self._read_to_end(each, each.text, each.input)
+            if tracked.text is None:
+                yield from self._open(tracked)
+            if tracked.text is not None and tracked.input is not None:
+                yield from self._read_to_end(tracked, tracked.text, tracked.input)
         except FileNotFoundError:
-            if not self._are_several:
+            if not self._is_multi_file:
                 raise
-            self._files.tell_of_removed([each.file.name])
-        each.close()
-        each.split.has_ended = True
-        if each.text is not None:
+            self._files.report_removed([tracked.file.name])
+        tracked.close()
+        tracked.split.has_ended = True
+        if tracked.text is not None:
             if self._size is not None:
-                self._size.note(each.file.name, each.text.items_so_far if each.place else each.text.parsed_items)
-            each.place, each.text = each.text.snapshot() if each is self._texts[-1] else None, None
+                self._size.note(
+                    tracked.file.name, tracked.text.items_so_far if tracked.place else tracked.text.parsed_items
+                )
+            is_last = tracked is self._file_states[-1]
+            tracked.place = tracked.text.snapshot() if is_last else None
+            tracked.text = None
         self._parsing = None
 
-    def _read_to_end(self, each: _Text, text: TextFile, file: ByteInput) -> Steps[None]:
-        split, place = each.split, each.file.place
-        parsing = (each.file.name, text, FileSize(place)) if isinstance(place, Path) else None
+    def _read_to_end(self, tracked: _FileState, text: TextFile, file: ByteInput) -> Steps[None]:
+        split, place = tracked.split, tracked.file.place
+        parsing = (tracked.file.name, text, FileSize(place)) if isinstance(place, Path) else None
         self._parsing = parsing
-        if text.ready or text.is_behind:
-            yield from self._parse_rest(text, split)
-        while (piece := file.read(text.next_size)) != b"":
-            if piece:
+        if text.ready or text.has_lines_left:
+            yield from self._parse_and_hand_over(text, split)
+        while (chunk := file.read(text.next_size)) != b"":
+            if chunk:
                 self._parsing = parsing
-                text.feed(piece, file)
+                text.feed(chunk, file)
                 if text.has_begun:
-                    del piece  # hundreds of files may wait here
-                    yield from self._parse_rest(text, split)
+                    del chunk  # free it, because hundreds of these generators may be suspended at the next line
+                    yield from self._parse_and_hand_over(text, split)
                     continue
-                if len(piece) < text.next_size:  # probably all of a small file
+                if len(chunk) < text.next_size:  # probably all of a small file
                     continue
-            yield 0 if piece else THREAD_WAIT
-        each.close()
-        if text.most is not None and not text.has_begun and text.unparsed_bytes > _SMALL_FILE:
+            yield 0 if chunk else THREAD_POLL_SECONDS
+        tracked.close()
+        # A file that is shorter than the parser's sample has not been parsed yet. Keep to its limit, unless it is tiny.
+        if text.max_parse_bytes is not None and not text.has_begun and text.unparsed_bytes > _SMALL_FILE_BYTES:
             text.begin(complete=True)
             text.parse_whole_lines()
             yield from self._catch_up(text, split)
         text.flush(ended=True)
         self._hand_over(text, split)
 
-    def _put_aside(self, each: _Text) -> None:
-        text, file, split = each.text, each.input, each.split
-        is_unpacking = file is not None and (file.compression is not None or not isinstance(each.file.place, Path))
+    def _release_memory(self, tracked: _FileState) -> None:
+        """Close a file whose items are not needed yet, if waiting files keep too much. It is read again later."""
+        text, file, split = tracked.text, tracked.input, tracked.split
+        is_unpacking = file is not None and (file.compression is not None or not isinstance(tracked.file.place, Path))
         if not self._may_keep(split, text, is_unpacking=is_unpacking):
             split.stop()
-            each.close()
-            each.place, each.text, split.steps = place_of(text, split), None, self._read(each)
+            tracked.close()
+            tracked.place = state_at_last_sent(text, split)
+            tracked.text = None
+            split.steps = self._read(tracked)
             split.has_ended = False
             split.forget()
 
     def close(self) -> None:
         """Close all files."""
         self._stop.set()
-        for each in self._texts:
-            each.close()
+        for tracked in self._file_states:
+            tracked.close()
 
 
-def saved_files(state: dict[str, Any], names: list[str], *, are_several: bool) -> dict[str, _Saved]:
-    """Return what a state of any version says of each file."""
-    if "places" in state and are_several:
+def saved_files(state: dict[str, Any], names: list[str], *, is_multi_file: bool) -> dict[str, _SavedFile]:
+    """Return the saved progress of each file by name, from a state of any version.
+
+    `names` are the files that exist now. The state of a single file has no name, and belongs to the first of them.
+    """
+    if "places" in state and is_multi_file:
         files = zip(state["names"], state["sent"], state["done"], strict=True)
-        return {name: (*state["places"].get(name, ([sent], None)), is_done) for name, sent, is_done in files}
-    if "places" in state:  # the path has become that of one of the files
-        state = state["places"].get(names[0], (None, None))[1] or {}
+        saved = {}
+        for name, sent, is_done in files:
+            marks, place = state["places"].get(name, ([sent], None))
+            saved[name] = _SavedFile(marks, place, is_done)
+        return saved
+    if "places" in state:  # the source read a folder then, and reads only one of its files now
+        _, place = state["places"].get(names[0], (None, None))
+        state = place or {}
     place = state if "offset" in state else None
-    if "files" not in state or not are_several:
+    if "files" not in state or not is_multi_file:
         sent = state.get("position", 0) - state.get("skip", 0)
-        return {names[0]: ([sent], place, False)} if place and names else {}
+        return {names[0]: _SavedFile([sent], place, is_done=False)} if place and names else {}
     # Versions 1 and 2 read one file after the other, and did not count the items of each.
-    saved = {name: ([0], None, number < state["file"]) for number, name in enumerate(state["files"])}
-    begun: dict[str, _Saved] = {}
+    saved = {name: _SavedFile([0], None, is_done=number < state["file"]) for number, name in enumerate(state["files"])}
     if place is not None:
-        begun[state["files"][state["file"]]] = [max(1, place["line"] + place["taken"])], place, state["complete"]
-    return {**saved, **begun}
+        current_name = state["files"][state["file"]]
+        sent = max(1, place["line"] + place["taken"])
+        saved[current_name] = _SavedFile([sent], place, is_done=state["complete"])
+    return saved

@@ -1,4 +1,9 @@
-"""Logfmt, Syslog and AccessLog: sources that turn each line of a log into a dict."""
+"""Logfmt, Syslog and AccessLog: sources that turn each line of a log into a dict, called an entry.
+
+Each format has a section below, with its patterns, its public source, and its parser. The source makes one parser for
+each file. A parser's `begin` sees a sample of the file, `_entry` converts one line, and `snapshot` and `restore` carry
+what it has learnt through a checkpoint. With `guess`, its base class detects the encoding.
+"""
 
 from __future__ import annotations
 
@@ -47,14 +52,17 @@ class _LogParser(GuessingParser[Entry]):
         return entries
 
     def _entry(self, line: str) -> Entry:
+        """Convert one line. Raises: ValueError for a bad line, which then leaves by the port `error`."""
         raise NotImplementedError
 
-    def _report(self, **found: str) -> None:
-        if found != self.detected_format:
-            self.detected_format = found
+    def _note_format(self, **detected: str) -> None:
+        """Note the detected format, for the run's status."""
+        if detected != self.detected_format:
+            self.detected_format = detected
 
 
-def _given(text: str | None) -> str | None:
+def _none_if_dash(text: str | None) -> str | None:
+    """Return None for "-", which logs write for a missing value."""
     return None if text == "-" else text
 
 
@@ -77,15 +85,19 @@ class Logfmt(FileSource[Entry], GivesTexts):
 
 
 class _LogfmtParser(_LogParser):
+    """`uses` says which fields the graph calculates with. Their texts are converted to values."""
+
     def __init__(self, uses: FieldUses, *, guess: bool) -> None:
         super().__init__(guess=guess)
-        self._used, self._follows_uses = UsedTexts(uses), True
+        self._converter = UsedTexts(uses)
+        self._follows_uses = True
+        """False keeps all values as text, for a run that an earlier release began."""
 
     def snapshot(self) -> dict[str, Any]:
         return super().snapshot() | {"follows_uses": self._follows_uses}
 
     def restore(self, state: dict[str, Any]) -> None:
-        """Continue from a snapshot. After one of an earlier release, the state of other nodes has texts."""
+        """Continue from a snapshot. One of an earlier release turns conversion off, since other nodes saved texts."""
         super().restore(state)
         self._follows_uses = state.get("follows_uses", False)
 
@@ -95,7 +107,7 @@ class _LogfmtParser(_LogParser):
         at = len(line) - len(line.lstrip())
         while at < len(line):
             pair = _PAIR.match(line, at)
-            if pair is None or (not entry and pair.lastindex == 1):
+            if pair is None or (not entry and pair.lastindex == 1):  # the first key must have a value
                 raise ValueError(
                     f'key=value or key="value" is expected at column {at + 1}{reader_hint(line, "Logfmt")}'
                 )
@@ -106,8 +118,9 @@ class _LogfmtParser(_LogParser):
             while unique in entry:
                 repeats[key] = repeats.get(key, 1) + 1
                 unique = f"{key}_{repeats[key]}"
-            entry[unique], at = True if value is None else value, pair.end()
-        return self._used.convert(entry) if self._follows_uses else entry
+            entry[unique] = True if value is None else value
+            at = pair.end()
+        return self._converter.convert(entry) if self._follows_uses else entry
 
 
 # --- syslog ---
@@ -117,22 +130,25 @@ _FACILITIES = (
     "kern", "user", "mail", "daemon", "auth", "syslog", "lpr", "news", "uucp", "cron", "authpriv", "ftp", "ntp",
     "audit", "alert", "clock", *(f"local{number}" for number in range(8)),
 )  # fmt: skip
+"""By number. The priority of a line is 8 times the number of its facility, plus that of its severity."""
 _NAME = r'[^\s="\]]++'
 _PARAMETER = re.compile(rf' ({_NAME})="({_IN_QUOTES})"')
 _ELEMENT = re.compile(rf'\[({_NAME})((?: {_NAME}="{_IN_QUOTES}")*+)\]')
-_WORDS = r"[^\s\[:]++(?: [^\s\[:]++){1,5}"
+_APP_WITH_SPACES = r"[^\s\[:]++(?: [^\s\[:]++){1,5}"
 """A program such as "Google Chrome Helper". Only the number of its process tells it from the words of a message."""
 _RFC_5424 = re.compile(
-    rf"<(?P<priority>\d{{1,3}})>1 (?P<stamp>\S+) (?P<host>\S+) (?P<app>\S++|{_WORDS}?(?= \d++ )) (?P<pid>\S+) "
-    rf"(?P<msgid>\S+) (?P<data>-|(?:{_ELEMENT.pattern})+)(?: \ufeff?(?P<message>.*))?"
+    rf"<(?P<priority>\d{{1,3}})>1 (?P<stamp>\S+) (?P<host>\S+) (?P<app>\S++|{_APP_WITH_SPACES}?(?= \d++ )) "
+    rf"(?P<pid>\S+) (?P<msgid>\S+) (?P<data>-|(?:{_ELEMENT.pattern})+)(?: \ufeff?(?P<message>.*))?"
 )
+"""As in `<34>1 2024-03-05T13:00:00Z host app 12 ID7 [name key="value"] message`."""
 _TRADITIONAL = re.compile(
     r"(?:<(?P<priority>\d{1,3})>)?"
     rf"(?:(?P<stamp>\d{{4}}-\d\d-\d\dT[\d:.Z+-]++)|(?P<month>{_MONTH}) +(?P<day>\d\d?) "
     r"(?P<clock>\d\d:\d\d:\d\d(?:\.\d++)?+))"
-    rf"(?: (?P<host>\S++)(?<!:))?(?: ++(?P<app>[^\s\[:]++|{_WORDS}(?=\[\d++\]))"
+    rf"(?: (?P<host>\S++)(?<!:))?(?: ++(?P<app>[^\s\[:]++|{_APP_WITH_SPACES}(?=\[\d++\]))"
     r"(?:\[(?P<pid>[^\]\s]*+)\])?:(?!//)|(?= |$)) ?(?P<message>.*)"
 )
+"""As in `<34>Mar  5 13:00:00 host app[12]: message`. The priority is optional, and rsyslog writes an ISO time."""
 _WITHOUT_YEAR = re.compile(rf"^(?:<\d{{1,3}}>)?{_MONTH} +\d\d? \d\d:", re.MULTILINE)
 _STAMP = re.compile(r"\d{4}-?\d\d-?\d\dT\d\d:?\d\d(?::?\d\d(?:[.,]\d++)?)?(?:Z|[+-]\d\d(?::?[0-5]\d)?)?")
 """`fromisoformat` takes more: it reads 12:30.5 as half a second, and the zone +01:99 as +02:39."""
@@ -144,8 +160,14 @@ class Syslog(FileSource[Entry]):
     """Reads syslog lines as dicts: RFC 3164, RFC 5424, and the files that rsyslog writes.
 
     The keys are time (an aware datetime), host, app, pid, facility, severity, msgid, data and message; a part that the
-    line lacks is None. Times without a zone are in `zone`. For times without a year, `year` is that of the earliest
-    line of all files; by default a line is from the last twelve months. The other arguments are those of `Lines`.
+    line lacks is None.
+
+    - `zone`, such as "Europe/Paris", applies to times without one. The hour that repeats in autumn is read as the
+      earlier one.
+    - `year` applies to times without one, and is the year of the earliest line of all files. By default a line is from
+      the last twelve months. Files that span more than a year need dates in their names.
+
+    The other arguments are those of `Lines`.
     """
 
     def __init__(
@@ -186,8 +208,9 @@ class Syslog(FileSource[Entry]):
             self._tzinfo = zone if isinstance(zone, tzinfo) else find_zone(zone)
         except ValueError:
             raise GraphError(f'{self!r}: zone must be a name such as "Europe/Paris", not {zone!r}') from None
-        self.year, self.zone = year, str(zone)
-        self._judges_together = year is not None
+        self.year = year
+        self.zone = str(zone)
+        self._samples_first_files = year is not None
 
     def _new_parser(self) -> TextParser[Entry]:
         return _SyslogParser(self.year, self._tzinfo, guess=not self.encoding)
@@ -196,9 +219,11 @@ class Syslog(FileSource[Entry]):
 class _SyslogParser(_LogParser):
     def __init__(self, year: int | None, zone: tzinfo, *, guess: bool) -> None:
         super().__init__(guess=guess)
-        self._year, self._zone = year, zone
+        self._zone = zone
+        self._year = year
+        """The source's `year` at first, and then the year of the last line. None means the last twelve months."""
         self._month: int | None = None
-        """That of the last line without a year. Before the first, `_year` is the source's, and not yet the file's."""
+        """The month of the last line that had no year; None before the first."""
 
     def begin(self, sample: str, *, complete: bool) -> None:
         super().begin(sample, complete=complete)
@@ -210,33 +235,35 @@ class _SyslogParser(_LogParser):
 
     def restore(self, state: dict[str, Any]) -> None:
         super().restore(state)
-        self._year, self._month = state.get("year", self._year), state.get("month")
+        self._year = state.get("year", self._year)
+        self._month = state.get("month")
 
     def _entry(self, line: str) -> Entry:
         if not (match := _RFC_5424.fullmatch(line) or _TRADITIONAL.fullmatch(line)):
             raise ValueError(f"this is not a syslog line{reader_hint(line, 'Syslog')}")
-        parts, facility, severity = match.groupdict(), None, None
+        parts = match.groupdict()
+        facility = severity = None
         if parts["priority"] is not None:
             if (priority := int(parts["priority"])) >= 8 * len(_FACILITIES):
                 raise ValueError(f"the priority {priority} is above 191, the highest of syslog")
             facility, severity = _FACILITIES[priority // 8], _SEVERITIES[priority % 8]
         return {
             "time": self._time(parts),
-            "host": _given(parts["host"]),
-            "app": _given(parts["app"]),
-            "pid": _given(parts["pid"]),
+            "host": _none_if_dash(parts["host"]),
+            "app": _none_if_dash(parts["app"]),
+            "pid": _none_if_dash(parts["pid"]),
             "facility": facility,
             "severity": severity,
-            "msgid": _given(parts.get("msgid")),
-            "data": _structured(parts["data"]) or None if "data" in parts else None,
+            "msgid": _none_if_dash(parts.get("msgid")),
+            "data": (_structured_data(parts["data"]) or None) if "data" in parts else None,
             "message": parts["message"] or "",
         }
 
     def _time(self, parts: Mapping[str, Any]) -> datetime | None:
         if parts["stamp"] is None:
-            self._report(format="RFC 3164", zone=str(self._zone))
+            self._note_format(format="RFC 3164", zone=str(self._zone))
             return self._with_year(_MONTHS.index(parts["month"]) + 1, f"{parts['day']:0>2}T{parts['clock']}")
-        self._report(format="RFC 5424" if "data" in parts else "rsyslog")
+        self._note_format(format="RFC 5424" if "data" in parts else "rsyslog")
         if parts["stamp"] == "-":
             return None
         if not _STAMP.fullmatch(parts["stamp"]):
@@ -244,11 +271,16 @@ class _SyslogParser(_LogParser):
         return self._in_zone(parts["stamp"])
 
     def _with_year(self, month: int, rest: str) -> datetime:
+        """Complete a time that has no year. `rest` has the day and the time of day, as in "05T13:00:00"."""
         if self._year is not None:
             if self._month is None:
                 year = LogYears(self._year, self.findings).first_year(self.path, month)
             else:  # around New Year, the lines of several hosts may go back and forth between December and January
-                year = self._year + (month - self._month < -1) - (month - self._month == 11)
+                year = self._year
+                if month - self._month < -1:
+                    year += 1
+                elif month - self._month == 11:
+                    year -= 1
             time = self._in_zone(f"{year}-{month:02}-{rest}")
             self._year, self._month = time.year, month
             return time
@@ -264,14 +296,17 @@ class _SyslogParser(_LogParser):
         return time if time.tzinfo else time.replace(tzinfo=self._zone)
 
 
-def _structured(data: str) -> dict[str, Entry]:
+def _structured_data(data: str) -> dict[str, Entry]:
     """Return the parameters of each element of RFC 5424. One that comes several times has a list of its values."""
-    found: dict[str, dict[str, list[str]]] = {}
+    values_by_element: dict[str, dict[str, list[str]]] = {}
     for name, parameters in _ELEMENT.findall(data):
-        element = found.setdefault(name, {})
+        element = values_by_element.setdefault(name, {})
         for key, value in _PARAMETER.findall(parameters):
             element.setdefault(key, []).append(re.sub(r'\\(["\\\]])', r"\1", value))
-    return {name: {key: each if each[1:] else each[0] for key, each in found[name].items()} for name in found}
+    return {
+        name: {key: each if len(each) > 1 else each[0] for key, each in values_by_element[name].items()}
+        for name in values_by_element
+    }
 
 
 # --- Access logs ---
@@ -280,6 +315,7 @@ _ACCESS = re.compile(
     rf"(\S++) (\S++) ([^\[]+?) \[(\d\d)/{_MONTH}/(\d{{4}}):(\d\d:\d\d:\d\d) ([+-]\d\d[0-5]\d)\] "
     rf'"({_IN_QUOTES})" (\d{{3}}|-) (\d++|-)(?: "({_IN_QUOTES})" "({_IN_QUOTES})")?(?: (.*))?'
 )
+"""As in `client ident user [05/Mar/2024:13:00:00 +0100] "request" status bytes "referer" "agent" extra`."""
 _REQUEST = re.compile(r"([A-Z_-]+) (.+?)(?: (HTTP/[\d.]+))?")
 _LIKE_ADDRESS = re.compile(r"[\da-fA-F:.]+")
 _LINES_SAMPLED = 20
@@ -310,6 +346,7 @@ class _AccessParser(_LogParser):
 
     def begin(self, sample: str, *, complete: bool) -> None:
         super().begin(sample, complete=complete)
+        # Parsing the first lines sets `_has_vhosts`, before the first entry needs it.
         for line in sample.split("\n", _LINES_SAMPLED)[:_LINES_SAMPLED]:
             with suppress(ValueError):
                 self._entry(line.removesuffix("\r"))
@@ -321,17 +358,20 @@ class _AccessParser(_LogParser):
         client, ident, user, day, month, year, clock, zone, request, status, size, referer, agent, extra = (
             match.groups()
         )
-        vhost, form = None, "common" if agent is None else "combined"
-        if " " in user and (ident != "-" or "-" in user.split(" ")):  # else it is the name of a user
+        vhost = None
+        form = "common" if agent is None else "combined"
+        # A virtual host shifts the fields, so that `user` has two words. But a user's name may have a space too.
+        if " " in user and (ident != "-" or "-" in user.split(" ")):
             vhost, client, ident, user = self._with_vhost(client, ident, *user.split(" ", 1))
             form = f"vhost_{form}"
-        self._report(format=form)
+        self._note_format(format=form)
         request = _unescaped(request)
-        method, path, protocol = parts.groups() if (parts := _REQUEST.fullmatch(request or "")) else (None, None, None)
+        parts = _REQUEST.fullmatch(request or "")
+        method, path, protocol = parts.groups() if parts else (None, None, None)
         entry = {
             "client": client,
-            "ident": _given(ident),
-            "user": _given(user),
+            "ident": _none_if_dash(ident),
+            "user": _none_if_dash(user),
             "time": datetime.fromisoformat(f"{year}-{_MONTHS.index(month) + 1:02}-{day}T{clock}{zone}"),
             "request": request,
             "method": method,
@@ -343,18 +383,15 @@ class _AccessParser(_LogParser):
             "user_agent": _unescaped(agent),
             "extra": extra or None,
         }
-        return entry if vhost is None else {"vhost": _given(vhost), **entry}
+        return entry if vhost is None else {"vhost": _none_if_dash(vhost), **entry}
 
     def _with_vhost(self, vhost: str, client: str, ident: str, user: str) -> tuple[str, str, str, str]:
         """Check that the one field before the client is a virtual host. With another, the values would be shifted."""
         is_address = _is_address(vhost)
-        if (
-            vhost.endswith((",", ":"))
-            or client == "-"
-            or (is_address and not self._has_vhosts)
-            or (ident != "-" and not _is_address(client))
-            or (" " in user and "-" in user.split(" "))
-        ):
+        may_be_proxy_list = vhost.endswith((",", ":")) or (is_address and not self._has_vhosts)
+        lacks_client = client == "-" or (ident != "-" and not _is_address(client))
+        has_more_fields = " " in user and "-" in user.split(" ")
+        if may_be_proxy_list or lacks_client or has_more_fields:
             raise ValueError(
                 "this is not the common or combined log format: before the time it has other fields than a virtual "
                 "host, client, ident and user; read it with connectors.Lines"
@@ -375,7 +412,7 @@ def _is_address(text: str) -> bool:
 
 def _unescaped(text: str | None) -> str | None:
     r"""Undo \" and \\. Escapes such as \x16 stay, because they may stand for bytes that are not text."""
-    return re.sub(r'\\(["\\])', r"\1", text) if text and "\\" in text else _given(text)
+    return re.sub(r'\\(["\\])', r"\1", text) if text and "\\" in text else _none_if_dash(text)
 
 
 __all__ = ["AccessLog", "Logfmt", "Syslog"]

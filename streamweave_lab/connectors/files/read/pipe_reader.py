@@ -1,4 +1,9 @@
-"""PipeReader: reads the lines of standard input or a named pipe, which cannot be read twice."""
+"""PipeReader: the reader of a text source whose path is standard input or a named pipe.
+
+A thread reads the bytes, a `TextFile` parses them, and the items wait in one queue (a *split*) until they are sent. A
+pipe cannot be read twice, so the end of a run needs care. On a drain or suspend, `stop_reading` parses what is still in
+the pipe, so that it can be sent. `close` then counts and reports whatever is lost.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.files.byte_input import THREAD_WAIT, SlowInput
+from streamweave_lab.connectors.files.byte_input import THREAD_POLL_SECONDS, ThreadedInput
 from streamweave_lab.connectors.files.places import STDIN, Pipe
 from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader
@@ -21,27 +26,29 @@ if TYPE_CHECKING:
 _SAMPLE_WAIT = 0.1
 """How many seconds the first lines of a pipe wait for more, so that the parser gets a useful sample."""
 _LONGEST_WAIT = 0.05
-"""After how many seconds to look again at a pipe that has been silent for long."""
-_LAST_BYTES = 8 * 2**20
+"""The longest wait between two polls of a silent pipe, in seconds."""
+_FINAL_READ_BYTES = 8 * 2**20
 """How many unpacked bytes of a pipe are parsed at once when the run ends. Only compressed input comes near this."""
-_COUNTED_BYTES = 6 * text_file.PIECE
+_COUNTED_BYTES = 6 * text_file.CHUNK_BYTES
 """How many more bytes of a pipe are parsed to count what is lost: those read ahead, and the system's buffer."""
-_LAST_WAIT = 2.0
+_FINAL_WAIT = 2.0
 """How many seconds the end of a run waits for the thread that reads a pipe. On Windows, a read cannot be stopped."""
 
 
 class PipeReader(TextReader):
-    """With `follow`, it waits for the next writer of a named pipe."""
+    """Reads a pipe until its writer closes it. With `follow`, it then waits for the next writer of a named pipe."""
 
     def __init__(self, files: FileSet, splits: Splits, findings: Findings, new_text: NewText) -> None:
         super().__init__(files, splits, findings, new_text)
         (pipe,) = files.find().files.values()
         self._content = Pipe(Path(str(pipe.place)), follow=files.follow and pipe.place != STDIN)
-        self._text, self._split = new_text(pipe, self._content.name), splits.add(pipe.name)
+        self._text = new_text(pipe, self._content.name)
+        self._split = splits.add(pipe.name)
         self._split.steps = self._read()
         splits.wake(self._split)
-        self._left_bytes = False
-        self._file: SlowInput | None = None
+        self._has_left_bytes = False
+        """Whether `stop_reading` may have left bytes unread."""
+        self._file: ThreadedInput | None = None
 
     def restore(self, state: dict[str, Any]) -> None:
         """Warn that a pipe cannot go back to a checkpoint."""
@@ -49,40 +56,47 @@ class PipeReader(TextReader):
         self._node.tell("source.lines_lost", f"{text}; to avoid this, write them to a file and follow it", "warning")
 
     def _read(self) -> Steps[None]:
-        file = self._file = SlowInput(self._content)
+        """Parse bytes as they arrive, and yield the seconds to wait. The wait grows while the pipe is silent."""
+        file = self._file = ThreadedInput(self._content)
         text = self._text
-        first = last = SYSTEM_CLOCK.now()  # the writer lives in real time, also if the run does not
-        while (piece := file.read(text_file.PIECE)) != b"":
+        first_bytes_at = last_bytes_at = SYSTEM_CLOCK.now()  # the writer lives in real time, also if the run does not
+        while (chunk := file.read(text_file.CHUNK_BYTES)) != b"":
             now = SYSTEM_CLOCK.now()
-            if piece:
-                first, last = now if file.offset == len(piece) else first, now
-                text.feed(piece, file)
-            elif now - first >= _SAMPLE_WAIT:
+            if chunk:
+                if file.offset == len(chunk):  # these are the first bytes
+                    first_bytes_at = now
+                last_bytes_at = now
+                text.feed(chunk, file)
+            elif now - first_bytes_at >= _SAMPLE_WAIT:
                 text.parse_whole_lines()
-                if now - last >= text_file.QUIET_AFTER:
+                if now - last_bytes_at >= text_file.QUIET_AFTER:
                     text.flush(ended=False)
             self._hand_over(text, self._split)
-            yield 0 if piece else min(_LONGEST_WAIT, THREAD_WAIT + (now - last) / 4)
+            yield 0 if chunk else min(_LONGEST_WAIT, THREAD_POLL_SECONDS + (now - last_bytes_at) / 4)
         text.flush(ended=True)
         self._hand_over(text, self._split)
 
     def stop_reading(self) -> int:
-        """Parse the whole lines that were read ahead or are in the pipe now. Raises: OSError; ValueError."""
+        """Parse the whole lines that were read ahead or are in the pipe now. Return how many items wait to be sent.
+
+        Raises: OSError; ValueError.
+        """
         file, text = self._file, self._text
         if file is None:
             return 0
         self._content.finish.set()
-        last_offset, heard_at = file.offset + _LAST_BYTES, SYSTEM_CLOCK.now()
-        piece = None
+        last_offset = file.offset + _FINAL_READ_BYTES
+        last_bytes_at = SYSTEM_CLOCK.now()
+        chunk = None
         with suppress(InterruptedError):
-            while piece != b"" and file.offset < last_offset and SYSTEM_CLOCK.now() - heard_at < _LAST_WAIT:
-                if piece := file.read(text_file.PIECE):
-                    text.feed(piece, file)
-                    heard_at = SYSTEM_CLOCK.now()
-        has_ended = piece == b""
+            while chunk != b"" and file.offset < last_offset and SYSTEM_CLOCK.now() - last_bytes_at < _FINAL_WAIT:
+                if chunk := file.read(text_file.CHUNK_BYTES):
+                    text.feed(chunk, file)
+                    last_bytes_at = SYSTEM_CLOCK.now()
+        has_ended = chunk == b""
         if not has_ended:
             # A decompressor may hold bytes back.
-            self._left_bytes = not self._content.was_emptied or file.compression is not None
+            self._has_left_bytes = not self._content.was_emptied or file.compression is not None
             text.parse_whole_lines()
         text.flush(ended=has_ended)
         self._splits.settle()
@@ -95,14 +109,19 @@ class PipeReader(TextReader):
         file, self._file = self._file, None
         if file is None:
             return
-        text, has_more = self._text, self._left_bytes
+        text, has_more = self._text, self._has_left_bytes
         with closing(file), suppress(OSError, ValueError):  # an error of the pipe does not matter any more
             last_offset = file.offset + _COUNTED_BYTES
-            while file.offset < last_offset and (piece := file.read(text_file.PIECE)):
+            while file.offset < last_offset and (chunk := file.read(text_file.CHUNK_BYTES)):
                 has_more = True
-                text.feed(piece, file)
+                text.feed(chunk, file)
             text.parse_whole_lines()
-        if items := max(len(self._split.items) + len(text.ready) + text.has_rest, int(has_more)):
-            self._node._outbox_for("tell").left_in_pipe(items)
-            said = f"the run has ended, and some lines that were written to {self._content.name} were not sent"
-            self._node.tell("source.lines_lost", f"{said}; to avoid this, end the writer first", "warning")
+        lost_items = len(self._split.items) + len(text.ready)
+        if text.has_unparsed:  # an unfinished line
+            lost_items += 1
+        if has_more:
+            lost_items = max(lost_items, 1)
+        if lost_items:
+            self._node._outbox_for("tell").left_in_pipe(lost_items)
+            message = f"the run has ended, and some lines that were written to {self._content.name} were not sent"
+            self._node.tell("source.lines_lost", f"{message}; to avoid this, end the writer first", "warning")

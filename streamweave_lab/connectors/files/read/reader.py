@@ -1,4 +1,11 @@
-"""Reader: brings the items of a source's files into its splits."""
+"""Reader: the base of the objects that read a source's files during one run.
+
+A reader gives each file a *split*, a queue of the items that were read and not sent. `Splits` merges those, and decides
+which file is read next. The source calls `restore` (only to resume), `prepare`, `read` and at last `close`.
+
+Methods that return `Steps` are generators that run on the event loop. Each step does a little work, and yields the
+seconds to wait before the next. The source may take a `snapshot` between any two steps.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +13,7 @@ from concurrent.futures import Future, wait
 from threading import Event
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from streamweave_lab.connectors.files.byte_input import THREAD_WAIT
+from streamweave_lab.connectors.files.byte_input import THREAD_POLL_SECONDS
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.errors import StateError
 
@@ -19,25 +26,32 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-JUDGED_TOGETHER = 16
-"""From how many files of a folder every shard learns what they have in common."""
-_HEAR_AGAIN = 0.05
+SAMPLED_FILES = 16
+"""How many files of a folder every shard samples before it reads, so that all shards detect the same format."""
+_PEER_POLL_SECONDS = 0.05
 """After how many seconds a shard that is far ahead asks the others again."""
+_BLOCKING_WAITS = 20
 
 
 class Reader:
-    """The base of the readers of files, URLs and pipes."""
+    """The base of the readers of files, URLs and pipes. `findings` is what all files have shown about the format."""
 
     def __init__(self, files: FileSet, splits: Splits, findings: Findings) -> None:
-        self._node, self._files, self._splits, self._findings = files.node, files, splits, findings
-        self._are_several = files.means_several
+        self._node = files.node
+        self._files = files
+        self._splits = splits
+        self._findings = findings
+        self._is_multi_file = files.is_multi_file
         self._stop = Event()
-        """Ends the waits of threads."""
+        """Set on closing, to end the waits of background threads."""
 
     def _content_of(self, file: File) -> Content:
+        """Return the Content through which a thread reads the bytes of a file."""
         content = Content(file.place)
-        content.added, content.is_pooled = self._files.columns_of(file), self._are_several
-        content.warn, content.wants_data = self._findings.warn, True
+        content.added_columns = self._files.columns_of(file)
+        content.is_pooled = self._is_multi_file
+        content.warn = self._findings.warn
+        content.wants_data = True
         return content
 
     def _find(self) -> Listing:
@@ -53,20 +67,21 @@ class Reader:
         yield from ()
 
     def read(self) -> Steps[None]:
-        """Read until nothing more can come."""
+        """Merge the splits until all have ended, pausing while this shard is too far ahead of the other shards."""
         while True:
-            self._splits.looked(self._splits.hear(), self._node.clock.now())
+            peer_progress = self._splits.hear()
+            self._splits.looked(peer_progress, self._node.clock.now())
             yield from self._splits.merged()
             if not self._splits.is_waiting:
                 return
-            yield _HEAR_AGAIN
+            yield _PEER_POLL_SECONDS
 
     def stop_reading(self) -> int:
-        """Put what cannot be read again into the splits, and return how many such items are there."""
+        """At a run's end, put input that cannot be read again into the splits. Return how many items wait there."""
         return 0
 
-    def items_in_all(self) -> float | None:
-        """Return about how many items this reader sends from its start; None if nobody can tell. From any thread."""
+    def estimate_total_items(self) -> float | None:
+        """Estimate how many items this reader sends in its whole life; None if unknown. Any thread may call this."""
         return None
 
     def count_unread(self) -> Steps[float | None]:
@@ -97,11 +112,15 @@ def other_file_error(node: Node, path: object, difference: str) -> StateError:
 
 
 def result_of(future: Future[T]) -> Steps[T]:
-    """Wait for a thread. The first waits block briefly, which gives it the GIL; later it probably waits itself."""
-    for _ in range(20):
+    """Wait for the result of a thread, in steps.
+
+    The first waits block for a millisecond, which lets the thread have the GIL. If it takes longer, it is probably
+    waiting for input, and polling is enough.
+    """
+    for _ in range(_BLOCKING_WAITS):
         if future.done() or wait([future], 0.001).done:
             break
         yield 0.0001
     while not future.done():
-        yield THREAD_WAIT
+        yield THREAD_POLL_SECONDS
     return future.result()

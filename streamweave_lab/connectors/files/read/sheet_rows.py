@@ -1,4 +1,12 @@
-"""SheetRows: turns the rows below the header of an Excel sheet into items."""
+"""SheetRows: turns the rows below the header of an Excel sheet into items.
+
+The source `XLSX` makes one for each sheet, and calls `begins_with_units`, `learn` and `items`, in this order. To find
+types, units and totals, it reuses the code for CSV files, which works on texts. So cells are turned into text for that;
+the subclass `Exact` of str marks a text that came from a stored number or date.
+
+With `types=`, all cells are converted from those texts. Without it, cells stay as they are stored, except for texts in
+the columns that the graph calculates with.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +24,19 @@ from streamweave_lab.connectors.formats.extra_rows import Totals
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.graph.fields.uses import FieldUses, Use
 
-Numbered = tuple[int, list[Any]]
+NumberedRow = tuple[int, list[Any]]
 """The number of a row, and its values."""
 
 
 class SheetRows:
-    """The rows of one sheet. The table begins after `margin` columns, and messages call the sheet `place`."""
+    """The rows of one sheet.
+
+    - `place` names the sheet in messages. The table has the columns `names`, and begins after `margin` empty columns.
+    - `types` is a class, "guess" or None, and `given_types` has the types that the user gave for single columns.
+    - `spelling` says how numbers, dates and missing values are written in text cells.
+    - `added` has the columns that come from the file's path.
+    - `findings` has what the source's other files have shown, and `uses` says how the graph uses each column.
+    """
 
     def __init__(
         self,
@@ -29,78 +44,90 @@ class SheetRows:
         names: list[str],
         margin: int,
         types: Any,
-        given: Mapping[str, Any] | None,
+        given_types: Mapping[str, Any] | None,
         spelling: Spelling,
         added: Mapping[str, Any],
-        others: TableFindings,
+        findings: TableFindings,
         uses: FieldUses,
     ) -> None:
-        self._place, self._names, self._margin, self._others = place, names, margin, others
+        self._place = place
+        self._names = names
+        self._margin = margin
+        self._findings = findings
         self._is_typed = types is not None
         uses = replace(uses, is_table=False)  # a workbook has types, so a text is meant unless its use shows otherwise
         converted = added if self._is_typed else {}
-        self._types = RowTypes(types, names, spelling, added=converted, others=others, given=given, uses=uses)
+        self._types = RowTypes(types, names, spelling, added=converted, others=findings, given=given_types, uses=uses)
         self._added = {name: value for name, value in added.items() if name not in names}
-        self._needed = {name: index for index, name in enumerate(names) if uses.needs_values(name)}
-        self._times = {name for name in self._needed if Use.TIME in uses.of(name)}
-        self._has_format = bool(spelling.date_format)
+        self._index_by_needed_name = {name: index for index, name in enumerate(names) if uses.needs_values(name)}
+        """The index of each column in which the graph needs numbers or dates, by name."""
+        self._time_columns = {name for name in self._index_by_needed_name if Use.TIME in uses.of(name)}
+        self._has_date_format = bool(spelling.date_format)
         self._totals: Totals | None = None
         self._totals_row: bool | None = None
 
     def _texts(self, row: list[Any]) -> list[str]:
         return texts_of(row[self._margin :], len(self._names))
 
-    def begins_with_units(self, rows: list[Numbered], given: bool | None) -> bool:
-        """Return whether the first of these rows is left out. `given` is the option `units_row`."""
-        if not (rows and (given or self._types.has_values)):
+    def begins_with_units(self, rows: list[NumberedRow], units_row: bool | None) -> bool:
+        """Return whether the first of these rows has units, and is left out. `units_row` is the option `units_row`."""
+        if not (rows and (units_row or self._types.has_values)):
             return False
-        return self._others.leaves_out_units(given, [self._texts(row) for _, row in rows], f"row {rows[0][0]}")
+        return self._findings.leaves_out_units(units_row, [self._texts(row) for _, row in rows], f"row {rows[0][0]}")
 
-    def learn(self, sample: list[Numbered], totals_row: bool | None, *, is_whole: bool) -> None:
-        """Find the types of the columns in the first rows, and what a row of totals would look like."""
-        rows, self._totals_row = [self._texts(row) for _, row in sample], totals_row
+    def learn(self, sample: list[NumberedRow], totals_row: bool | None, *, is_whole: bool) -> None:
+        """Find the types of the columns in the first rows, and what a row of totals would look like.
+
+        `totals_row` is the user's option, or None to detect such a row. `is_whole` says that the sample has all rows.
+        """
+        self._totals_row = totals_row
+        rows = [self._texts(row) for _, row in sample]
         if totals_row or (totals_row is None and self._types.has_values):
             self._totals = Totals.of(rows, len(self._names), is_whole=is_whole)
-        self._types.learn(self._totals.without_totals(rows, is_sure=bool(totals_row)) if self._totals else rows)
+        data_rows = self._totals.without_totals(rows, is_sure=bool(totals_row)) if self._totals else rows
+        self._types.learn(data_rows)
 
-    def items(self, rows: Iterator[Numbered]) -> Iterator[Any]:
+    def items(self, rows: Iterator[NumberedRow]) -> Iterator[Any]:
         """Yield an item for each row, except for a last one with totals."""
         if (last := next(rows, None)) is None:
             return
         for following in rows:
             yield self._item(*last)
             last = following
-        texts, place = self._texts(last[1]), f"row {last[0]}"
-        if self._totals is None or not self._others.leaves_out_totals(self._totals_row, self._totals, texts, place):
+        number, row = last
+        texts, place = self._texts(row), f"row {number}"
+        if self._totals is None or not self._findings.leaves_out_totals(self._totals_row, self._totals, texts, place):
             yield self._item(*last)
 
     def _item(self, number: int, row: list[Any]) -> Any:
+        """Return the item of a row, or a bad record that leaves by the port `error`."""
         names, margin = self._names, self._margin
         try:
             if len(row) > margin + len(names) or any(cell is not None for cell in row[:margin]):
                 raise ValueError(f"a cell is outside the {len(names)} columns; give its column a name")
             if self._is_typed:
                 return self._types.convert(self._texts(row))
-            return self._with_values(dict(zip_longest(names, row[margin:]), **self._added))
+            return self._parse_needed_cells(dict(zip_longest(names, row[margin:]), **self._added))
         except ValueError as error:
             return bad_record(row, f"{self._place}, row {number}: {error}")
 
-    def _with_values(self, item: dict[str, Any]) -> dict[str, Any]:
-        """Read the texts in the columns where the graph needs values. Other cells stay as they are stored."""
-        if spelled := [name for name in self._needed if self._is_spelled(name, item[name])]:
+    def _parse_needed_cells(self, item: dict[str, Any]) -> dict[str, Any]:
+        """Parse the text cells in the columns where the graph needs values. Other cells stay as they are stored."""
+        if to_parse := [name for name in self._index_by_needed_name if self._needs_parsing(name, item[name])]:
             cells = [""] * len(self._names)
-            for name in spelled:
-                cells[self._needed[name]] = _text(item[name])
+            for name in to_parse:
+                cells[self._index_by_needed_name[name]] = _text(item[name])
             values = self._types.convert(cells)
-            item.update({name: values[name] for name in spelled})
+            item.update({name: values[name] for name in to_parse})
         return item
 
-    def _is_spelled(self, name: str, value: Any) -> bool:
-        if name not in self._times:
+    def _needs_parsing(self, name: str, value: Any) -> bool:
+        """Return whether a cell must be parsed. A number in a time column must, if there is a date format."""
+        if name not in self._time_columns:
             return isinstance(value, str)
         if isinstance(value, str):
-            return not is_iso(value)  # which `time` reads, and functions may expect
-        return self._has_format and isinstance(value, int | float)
+            return not is_iso(value)  # ISO text stays, because `time=` reads it, and functions may expect it
+        return self._has_date_format and isinstance(value, int | float)
 
 
 def texts_of(row: list[Any], width: int) -> list[str]:
@@ -113,6 +140,6 @@ def _text(value: Any) -> str:
         return value or ""
     if isinstance(value, date):
         return Exact(value.isoformat())
-    if isinstance(value, float) and value.is_integer() and abs(value) < 1e19:
+    if isinstance(value, float) and value.is_integer() and abs(value) < 1e19:  # 3.0 becomes "3"
         return Exact(int(Decimal(repr(value))))
     return Exact(value)

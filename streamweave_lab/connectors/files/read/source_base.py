@@ -1,4 +1,13 @@
-"""FileSourceBase: what all sources of files share. Each file is a split, and a subclass says how files are read."""
+"""FileSourceBase: the part of a file source that does not depend on the format.
+
+It checks the arguments, knows the source's files (a `FileSet`), and saves and restores its state. For each run, a
+subclass makes a `Reader`, which puts the items of each file into a queue of its own, a *split*. The base class
+`InSplits` merges the splits and answers the engine's polls, by running `_steps`: a generator that works a little at a
+time, and yields the seconds to wait.
+
+The engine calls `opened`, then `restore` or `seek` if it resumes, and `closed` at the end. On several shards, each has
+a copy of the source that reads a part of the files.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +31,8 @@ from streamweave_lab.connectors.files.left_out import Notices
 from streamweave_lab.connectors.files.not_data import FolderRule
 from streamweave_lab.connectors.files.partitions import PartitionTypes
 from streamweave_lab.connectors.files.places import STDIN, is_pipe, locate
-from streamweave_lab.connectors.files.read.dealing import dealt_places
 from streamweave_lab.connectors.files.read.reader import Reader
+from streamweave_lab.connectors.files.read.resharding import redistribute_states
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.durations import Duration, seconds_if_duration
@@ -37,32 +46,36 @@ from streamweave_lab.showing import show
 
 T = TypeVar("T")
 
-_QUIET_FILE = 60.0
+_DEFAULT_IDLE_SECONDS = 60.0
 """For how many seconds a followed file that may get more holds event time back, unless `idle_after` is given."""
 _STEPS_AT_START = 64
 """How many steps are taken at once to find the place to begin. Polls take the rest."""
-_COUNT_EVERY, _STEPS_OF_COUNTING = 1.0, 16
-"""After how many seconds the backlog of followed files is counted again, and in how many steps at a time."""
+_COUNT_EVERY = 1.0
+"""After how many seconds the backlog of followed files is counted again."""
+_STEPS_OF_COUNTING = 16
+"""How many steps of that count are taken at a time."""
 
 
 class FileSourceBase(InSplits[T], Divisible):
-    """The base of FileSource and RecordSource."""
+    """The base of FileSource (text files) and RecordSource (other formats). `Lines` documents the arguments."""
 
     _reads_subfolders = False
     """Whether a folder also includes subfolders such as "archive", as a data set of Parquet or Arrow does."""
     _follows_logs = False
     """Whether `follow` also reads what is appended to a file, through rotations."""
-    _judges_together = False
-    """Whether a file may be read differently because of what the others show."""
+    _samples_first_files = False
+    """Whether the format of a file may depend on the other files, so that the first ones are sampled before reading."""
     _reader: Reader | None = None
     _counting: Steps[float | None] | None = None
+    """The count of the backlog that is under way."""
     _count_at = -inf
+    """When the next count may begin, by the run's clock."""
     _partition_types: PartitionTypes | None = None
     _notices: Notices | None = None
     _outputs: tuple[Path, ...] = ()
     """The files that its graph writes."""
     _texts_in_code: frozenset[str] = frozenset()
-    """The constants of its graph's functions."""
+    """The string constants of its graph's functions."""
 
     def __init__(
         self,
@@ -81,23 +94,28 @@ class FileSourceBase(InSplits[T], Divisible):
     ) -> None:
         super().__init__(name)
         self._is_list = not isinstance(path, str | os.PathLike)
-        paths = [path] if isinstance(path, str | os.PathLike) else _listed(self, path)
+        paths = [path] if isinstance(path, str | os.PathLike) else _as_path_list(self, path)
         self._places = tuple(locate(each, storage_options) for each in paths)
         shown = [str(place) if isinstance(place, Url) else place for place in self._places]
         self.path: Any = shown if self._is_list else shown[0]
         self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
-        self.time, self.ahead = time_function(self, time, zone), seconds_if_duration(self, "ahead", ahead)
+        self.time = time_function(self, time, zone)
+        self.ahead = seconds_if_duration(self, "ahead", ahead)
         if file_column is not None and not (isinstance(file_column, str) and file_column):
             raise GraphError(f'{self!r}: file_column is the name of a column, such as "file", not {show(file_column)}')
         if type(partitions) not in (bool, type(None)):
             raise GraphError(f"{self!r}: partitions must be True or False, not {show(partitions)}")
         if self._is_list and (pipes := [place for place in self._places if is_pipe(place)]):
             raise GraphError(f"{self!r}: {pipes[0]} is a pipe, which cannot be in a list; give it a source of its own")
-        self.follow, self.file_column, self.partitions = follow, file_column, partitions
+        self.follow = follow
+        self.file_column = file_column
+        self.partitions = partitions
         relative = (place for place in self._places if isinstance(place, Path) and not place.is_absolute())
         self._drawn_in = next((folder_for(place) for place in relative if place != STDIN), Path())
+        """The working directory in which the source was made, if a path is relative."""
         self._base = Path()
-        self._has_several = self._files.means_several
+        """The folder at which relative paths begin. Only a worker changes it."""
+        self._has_several = self._files.is_multi_file
         self._files.check()
 
     def _new_reader(self, files: FileSet, splits: Splits) -> Reader:
@@ -130,14 +148,18 @@ class FileSourceBase(InSplits[T], Divisible):
 
     @property
     def _converts_texts(self) -> bool:
-        """Whether the columns of folders get their types as the other cells do: from `types=`."""
+        """Whether the parser converts folder columns such as `month=7` itself, like any other cell."""
         types = getattr(self, "types", getattr(self, "_types", None))
         if "XLSX" in self._class_names:
             return types is not None
         return "CSV" in self._class_names or isinstance(types, type)
 
     def _conflicts_with(self, nodes: Sequence[Node]) -> Iterable[str]:
-        """Note what the graph writes, and which texts it looks for. A worker may get only a part of the graph."""
+        """Report no conflicts, but use this check of the whole graph to note two facts about it.
+
+        The files that the graph writes are left out of a folder, and the texts in its functions affect the types of
+        folder columns. They are noted now, because a worker may get only a part of the graph.
+        """
         if self._has_several:
             sinks = [node for node in nodes if isinstance(node, Sink) and isinstance(vars(node).get("path"), Path)]
             if self._reads_subfolders:  # the file may be input too, and then its sink refuses to start
@@ -153,8 +175,9 @@ class FileSourceBase(InSplits[T], Divisible):
     def files(self) -> list[Path]:
         """The local files that are there now and that this source reads, in the order of their names."""
         files = self._files
-        found = files.find().files.values() if files.is_local and not files.is_pipe else ()
-        places = (file.place for file in found if files.is_mine(file.name))
+        if not files.is_local or files.is_pipe:
+            return []
+        places = (file.place for file in files.find().files.values() if files.is_mine(file.name))
         return [place for place in places if isinstance(place, Path)]
 
     def check_outside(self) -> Iterable[str]:
@@ -165,19 +188,20 @@ class FileSourceBase(InSplits[T], Divisible):
         return () if self.follow and files.root.is_dir() else (f"no file matches {files}",)
 
     def on_epoch(self, shard: int, epoch: int) -> Self:
-        """Return this source as it runs on a worker: a relative path begins where the source was drawn."""
+        """Return a copy for a worker process. Relative paths there begin at the folder in which the source was made."""
         own = copy(self)
         own._base = self._drawn_in
         return own
 
     @property
     def _quiet_seconds(self) -> float:
-        return _QUIET_FILE if self.idle_after is None else self.idle_after
+        return _DEFAULT_IDLE_SECONDS if self.idle_after is None else self.idle_after
 
     def _is_known_to_end(self) -> bool:
         return not self.follow and not any(map(is_pipe, self._places))
 
     def _goes_back(self) -> bool:
+        """Return whether the input can be read again after a crash."""
         return not self._files.is_pipe
 
     # --- In a run ---
@@ -202,13 +226,17 @@ class FileSourceBase(InSplits[T], Divisible):
             self._begin(position, skip=position)
 
     def snapshot(self) -> dict[str, Any] | None:
-        """Return the places in the files, and what identifies the files."""
+        """Return the position in each file, and what identifies the files."""
         if self._reader is None or self._splits is None:
             return None
         self._splits.settle()
-        findings = {"findings": known} if self._has_several and (known := dict(self._findings.known)) else {}
-        types = {} if self._partition_types is None else {"partitions": self._partition_types.known}
-        return {**self._reader.snapshot(), **findings, **types, "position": self.position, "skip": self._skip}
+        state = dict(self._reader.snapshot())
+        findings = dict(self._findings.known)
+        if self._has_several and findings:
+            state["findings"] = findings
+        if self._partition_types is not None:
+            state["partitions"] = self._partition_types.kind_by_column
+        return state | {"position": self.position, "skip": self._skip}
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue at the place of a checkpoint.
@@ -218,6 +246,7 @@ class FileSourceBase(InSplits[T], Divisible):
         self._begin(state["position"], state.get("skip", 0), state)
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        """Redistribute the saved states of the old shards, and return the state of each new shard."""
         is_of_one_file = any("offset" in state and "files" not in state for state in states)
         if is_of_one_file or not self._has_several or any(state.get("skip") for state in states):
             raise StateError(
@@ -225,19 +254,23 @@ class FileSourceBase(InSplits[T], Divisible):
                 f"shards; first resume where it was saved, and suspend that run"
             )
         parts = len(deal.shards)
-        dealt = dealt_places(states, parts, partial(self._files.reader_of, parts=parts))
-        return dict(zip(deal.shards, dealt, strict=True))
+        new_states = redistribute_states(states, parts, partial(self._files.part_for, parts=parts))
+        return dict(zip(deal.shards, new_states, strict=True))
 
     def _begin(self, position: int, skip: int, state: dict[str, Any] | None = None) -> None:
-        FileSourceBase.closed(self)
+        """Start a new reader, from a saved `state` or from the beginning. The first `skip` items are dropped."""
+        FileSourceBase.closed(self)  # not a subclass's `closed`, which would also release what is its own
         files = self._files
-        self.position, self._skip, self._sent_before = position, skip, position - skip
-        self._has_several, self._findings = files.means_several, Findings(state and state.get("findings"))
+        self.position = position
+        self._skip = skip
+        self._sent_before = position - skip  # the items that the new reader will not read again
+        self._has_several = files.is_multi_file
+        self._findings = Findings(state and state.get("findings"))
         # A checkpoint of an earlier version has no types, and the state of later nodes has these columns as text.
-        known = {} if state is None else state.get("partitions")
+        partition_kinds = {} if state is None else state.get("partitions")
         self._partition_types = None
-        if known is not None and (self._has_several or self.partitions) and not self._converts_texts:
-            self._partition_types = PartitionTypes(known, self._findings, self._texts_in_code)
+        if partition_kinds is not None and (self._has_several or self.partitions) and not self._converts_texts:
+            self._partition_types = PartitionTypes(partition_kinds, self._findings, self._texts_in_code)
         files = replace(files, notices=self._notices or Notices(self), types=self._partition_types)
         self._reader = reader = self._new_reader(files, self._new_splits())
         if state is not None:
@@ -250,38 +283,44 @@ class FileSourceBase(InSplits[T], Divisible):
             yield from reader.read()
 
         self._steps = steps()
+        # Prepare now as far as is possible without waiting, so that a wrong file fails the start.
         for seconds in islice(preparing, _STEPS_AT_START):
             if seconds:
                 break
         self._report()
 
     def _report(self) -> None:
-        if self._reader is not None and (found := self._reader.detected_format) and found != self.detected_format:
-            self.detected_format = found
+        """Pass the reader's detected format and warnings on to the run."""
+        detected = self._reader.detected_format if self._reader is not None else None
+        if detected and detected != self.detected_format:
+            self.detected_format = detected
         for event, message in self._findings.take_warnings():
             self.tell(event, message, "warning")
 
     @property
-    def _is_watched(self) -> bool:  # type: ignore[override]
+    def _is_watched(self) -> bool:
+        """Whether the run calls `_watch`. Only followed files have a backlog to count."""
         return self.follow
 
     def _watch(self) -> None:
-        """Bring `backlog` up to date, in a few short steps each time."""
+        """Bring `backlog` up to date, in a few short steps each time. The run calls this several times a second."""
         reader, splits = self._reader, self._splits
         if reader is None or splits is None or self._steps is None:
             return
         if self._counting is None:
             if self.clock.now() < self._count_at:
                 return
-            self._counting, self._count_at = reader.count_unread(), self.clock.now() + _COUNT_EVERY
+            self._counting = reader.count_unread()
+            self._count_at = self.clock.now() + _COUNT_EVERY
         try:
             for _ in range(_STEPS_OF_COUNTING):
-                if next(self._counting):
+                if next(self._counting):  # it asks for a wait
                     return
         except StopIteration as counted:
             self._counting = None
             if counted.value is not None:
-                self.backlog = ceil(counted.value) + sum(len(split.items) for split in splits.all) - splits.merge.sent
+                queued = sum(len(split.items) for split in splits.all) - splits.merge.sent
+                self.backlog = ceil(counted.value) + queued
         except Exception:  # reading meets the same error, and reports it
             self._counting = None
 
@@ -292,17 +331,23 @@ class FileSourceBase(InSplits[T], Divisible):
     @property
     def _engine_expected(self) -> int | None:
         """About how many items there are altogether."""
-        items = self._reader.items_in_all() if self._reader else None
+        items = self._reader.estimate_total_items() if self._reader else None
         return None if items is None else max(self.position - self._skip, self._sent_before + round(items))
 
 
 def _output_of(sink: Any) -> Path:
+    """Return the absolute path of the file that a sink writes."""
     path: Path = getattr(sink, "_drawn_in", Path()) / sink.path
     return path.parent.resolve() / path.name
 
 
-def _listed(source: FileSourceBase[Any], paths: Any) -> list[Any]:
-    listed = sorted(paths) if isinstance(paths, set | frozenset) else [*paths] if isinstance(paths, Iterable) else []
+def _as_path_list(source: FileSourceBase[Any], paths: Any) -> list[Any]:
+    """Return a collection of paths as a list. Raises: GraphError if it is empty, or has something else."""
+    listed = []
+    if isinstance(paths, set | frozenset):
+        listed = sorted(paths)
+    elif isinstance(paths, Iterable):
+        listed = list(paths)
     if not listed or not all(isinstance(each, str | os.PathLike) for each in listed):
         raise GraphError(f"{source!r}: path must be a path or URL, or a list of one or more, not {show(paths)}")
     return listed

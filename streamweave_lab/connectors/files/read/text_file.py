@@ -1,4 +1,13 @@
-"""TextFile: how far one file has been parsed, and its items that have not been sent yet."""
+"""TextFile: turns the bytes of one text file into items, and knows where to continue after a checkpoint.
+
+A reader calls `feed` with each chunk of bytes, `take` for the items, and `flush` when the file pauses or ends. The
+first bytes are a *sample*, from which the encoding, the line ends and the parser's format are detected. After that,
+blocks of whole lines go to the parser. A CSV parser may return a block as columns, which is faster than rows.
+
+A record may span lines, so a run cannot resume at just any line. The *resume point* is the last offset at which no
+record was open and no item was waiting. A checkpoint has that point, and how many items were taken since. A resumed run
+parses again from there (the *replay*), and skips those items.
+"""
 
 from __future__ import annotations
 
@@ -17,17 +26,17 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.files.input_size import FileSize
     from streamweave_lab.connectors.formats.text_parser import TextParser
 
-PIECE = 64 * 1024
+CHUNK_BYTES = 64 * 1024
 """How many bytes are read and parsed at a time."""
-PIECES_IN_COLUMNS = 3
-"""So many pieces become columns in the time in which one becomes rows."""
+CHUNKS_AS_COLUMNS = 3
+"""How many chunks are parsed at a time as columns. That takes about as long as one chunk as rows."""
 LONGEST_LINE = 16 * 2**20
 """How many bytes of a line are kept while its end has not come."""
 QUIET_AFTER = 0.5
 """After how many seconds without new bytes a parser is asked for the lines that it holds."""
 
 _GRACE = 1024
-"""So many bytes more than `most` are parsed with the others, if they are the last."""
+"""A block may be so many bytes too long, if that saves a tiny last block."""
 _LONGEST_PAUSE = 32
 """How many blocks become rows at most before columns are tried again."""
 _SAMPLE = 64 * 1024
@@ -35,55 +44,69 @@ _SAMPLE = 64 * 1024
 
 
 class TextFile:
-    """Turns the bytes of one file into items. Take all of `ready` before you call anything else that parses.
-
-    A checkpoint has the last place at which no record was open, and how many items were taken since. A resumed run
-    parses from that place and skips those items.
-    """
+    """The parsing of one file. Take all of `ready` before you call anything else that parses."""
 
     def __init__(self, path: str, parser: TextParser[Any], encoding: str | None) -> None:
         self.parser = parser
         self.parser.path = path
         self.ready: Any = []
         """A list, or a `Columns` if the parser `gives_columns`."""
-        self.on_rows: Callable[[str], None] = lambda _: None
-        """Is told why a block could not become columns."""
+        self.on_row_fallback: Callable[[str], None] = lambda _: None
+        """Called with the reason when a block could not become columns."""
         self.has_refused = False
-        """Whether there may be a BadText in `ready`."""
-        self.most: int | None = None
+        """Whether `ready` may have a stand-in for a line that the parser has refused."""
+        self.max_parse_bytes: int | None = None
         """About how many bytes to parse at once; None for all that are there."""
-        self.is_behind = False
-        """Whether whole lines are left because of `most`. Call `parse_whole_lines` until they are not."""
-        self._given_encoding, self.guesses_encoding = encoding, encoding is None
+        self.has_lines_left = False
+        """Whether whole lines are left because of `max_parse_bytes`. Call `parse_whole_lines` until they are not."""
+        self.guesses_encoding = encoding is None
+        self.parsed_items = 0
+        """How many items were parsed in this run."""
+        self._given_encoding = encoding
         self._format: LineFormat | None = None
-        self._rows_until = self._pause = 0
-        """Up to which offset no columns are tried, and for how many more blocks that will be after the next failure."""
+        """The encoding and the line ends; None until the sample has been seen."""
+        self._rows_until = 0
+        """Up to which offset no columns are tried."""
+        self._backoff_blocks = 0
+        """For how many further blocks no columns will be tried after the next failure."""
         self._unparsed = bytearray()
-        self._offset = self._line = 0
-        self._parsed_lines = self.parsed_items = 0
+        self._offset = 0
+        """How many bytes of the file come before `_unparsed`."""
+        self._line = 0
+        """How many lines those bytes have."""
+        self._parsed_lines = 0
+        """How many of these lines were parsed in this run."""
         self._after_cr = False
+        """Whether the last block ended in CR, so that a following LF belongs to the same line end."""
         self._after_cut = False
+        """Whether the last block ended without a line end."""
         self._compression: str | None = None
-        self._place: dict[str, Any] = {"offset": 0, "line": 0}
-        self._taken = self._skip = 0
+        self._resume_point: dict[str, Any] = {"offset": 0, "line": 0}
+        self._taken = 0
+        """How many items were taken since the resume point."""
+        self._items_to_skip = 0
+        """How many of the next items a replay drops, because they were sent before."""
         self._flushes: list[tuple[int, bool]] = []
-        """The offsets since the place at which the parser was flushed, and whether the file had ended there."""
+        """The offsets after the resume point at which the parser was flushed, and whether the file had ended there."""
         self._must_replay = False
-        self._sent_before = 0
-        """How many bytes are parsed again only to restore the parser."""
+        """Whether a restored state has bytes after its resume point that must be parsed again."""
+        self._warm_up_bytes = 0
+        """How many bytes are parsed again only to restore the parser. Not 0 only for a state of version 1."""
         self._fingerprint = NOTHING_READ
         self._edges: tuple[int, bytes, bytes] | None = None
+        """The length and both ends of the bytes that were read, until `fingerprint` is asked for and hashes them."""
 
     @property
     def fingerprint(self) -> Fingerprint:
         """The fingerprint of all bytes that were read."""
         if self._edges is not None:
-            self._fingerprint, self._edges = Fingerprint.of(*self._edges), None
+            self._fingerprint = Fingerprint.from_edges(*self._edges)
+            self._edges = None
         return self._fingerprint
 
     @property
-    def has_rest(self) -> bool:
-        """Whether some bytes were read and have not become items."""
+    def has_unparsed(self) -> bool:
+        """Whether some bytes were read and have not become items, such as an unfinished line."""
         return bool(self._unparsed) or self.parser.in_record or self._must_replay
 
     @property
@@ -98,12 +121,12 @@ class TextFile:
 
     @property
     def next_size(self) -> int:
-        """How many bytes to read for the next `feed`. The sample does not depend on `most`."""
+        """How many bytes to read for the next `feed`. The sample does not depend on `max_parse_bytes`."""
         if self._format is None:
-            return PIECE
-        if self.most is None:
-            return PIECE * PIECES_IN_COLUMNS if self._tries_columns else PIECE
-        return min(PIECE, self.most)
+            return CHUNK_BYTES
+        if self.max_parse_bytes is None:
+            return CHUNK_BYTES * CHUNKS_AS_COLUMNS if self._tries_columns else CHUNK_BYTES
+        return min(CHUNK_BYTES, self.max_parse_bytes)
 
     @property
     def _tries_columns(self) -> bool:
@@ -158,52 +181,62 @@ class TextFile:
         self._taken += len(taken)
         return taken
 
-    def feed(self, piece: bytes, file: ByteInput) -> None:
-        """Parse the lines that `piece`, the last read of `file`, completes. Raises: ValueError for a huge line."""
-        if file.offset == len(piece) and (words := binary_format(piece)):
+    def feed(self, chunk: bytes, file: ByteInput) -> None:
+        """Parse the lines that `chunk`, the last read of `file`, completes. Raises: ValueError for a huge line."""
+        is_first_chunk = file.offset == len(chunk)
+        if is_first_chunk and (words := binary_format(chunk)):
             raise ValueError(f"{self.parser.path} {words}")
-        self._edges, self._compression = (file.offset, file.head, file.tail), file.compression
-        searched = max(0, len(self._unparsed) - 3)
-        self._unparsed += piece
+        self._edges = file.offset, file.head, file.tail
+        self._compression = file.compression
+        searched = max(0, len(self._unparsed) - 3)  # a line end of UTF-32 may begin in the last three bytes
+        self._unparsed += chunk
         if self._format is not None:
-            self._parse_some(self._format, self._format.whole_lines(self._unparsed, searched))
-        elif len(self._unparsed) >= max(_SAMPLE, self.parser.sample_size) and (b"\n" in piece or b"\r" in piece):
+            self._parse_next_block(self._format, self._format.whole_lines(self._unparsed, searched))
+        elif len(self._unparsed) >= max(_SAMPLE, self.parser.sample_size) and (b"\n" in chunk or b"\r" in chunk):
             self.parse_whole_lines()
-        if len(self._unparsed) > LONGEST_LINE and not self.is_behind:
+        if len(self._unparsed) > LONGEST_LINE and not self.has_lines_left:
             path = self.parser.path
             raise ValueError(f"{path} has a line of more than {LONGEST_LINE >> 20} MiB: is it a text file?")
 
-    def without_hole(self, piece: bytes) -> bytes:
-        """Skip zeros at the beginning of the file. A writer that does not append leaves them after a truncation."""
-        if self._format is not None or self._unparsed or not (self._offset or piece.startswith(bytes(4))):
-            return piece
-        rest = piece.lstrip(b"\0")
-        self._offset += len(piece) - len(rest)
-        self._place = {"offset": self._offset, "line": 0}
+    def without_hole(self, chunk: bytes) -> bytes:
+        """Return a chunk without the zeros at the beginning of the file.
+
+        A writer that keeps its offset after a truncation leaves such zeros.
+        """
+        if self._format is not None or self._unparsed:  # the text has begun
+            return chunk
+        if not self._offset and not chunk.startswith(bytes(4)):  # fewer zeros may be part of UTF-16 or UTF-32
+            return chunk
+        rest = chunk.lstrip(b"\0")
+        self._offset += len(chunk) - len(rest)
+        self._resume_point = {"offset": self._offset, "line": 0}
         return rest
 
     def parse_whole_lines(self) -> None:
         """Parse the lines that are there, without waiting for a full sample."""
         self.begin(complete=False)
         if self._format is not None:
-            self._parse_some(self._format, self._format.whole_lines(self._unparsed))
+            self._parse_next_block(self._format, self._format.whole_lines(self._unparsed))
 
-    def _parse_some(self, form: LineFormat, whole: int) -> None:
-        length = self._cut(form, whole, self.most or PIECE * PIECES_IN_COLUMNS)
+    def _parse_next_block(self, line_format: LineFormat, whole_line_bytes: int) -> None:
+        """Parse one block of the complete lines that wait: as columns if possible, and otherwise as rows."""
+        length = self._block_length(
+            line_format, whole_line_bytes, self.max_parse_bytes or CHUNK_BYTES * CHUNKS_AS_COLUMNS
+        )
         if not self._parse(length, as_columns=True):
-            length = self._cut(form, whole, self.most or PIECE)
+            length = self._block_length(line_format, whole_line_bytes, self.max_parse_bytes or CHUNK_BYTES)
             self._parse(length)
-        self.is_behind = length < whole
+        self.has_lines_left = length < whole_line_bytes
 
-    def _cut(self, form: LineFormat, whole: int, size: int) -> int:
-        """Return the length of the whole lines in about `size` bytes. There are `whole` bytes of such lines."""
-        if self.most is None and not self.parser.gives_columns:
-            return whole
-        while size + _GRACE < whole:
-            if length := form.whole_lines(self._unparsed[:size]):
+    def _block_length(self, line_format: LineFormat, whole_line_bytes: int, size: int) -> int:
+        """Return the length of the next block: whole lines of about `size` bytes, and `whole_line_bytes` at most."""
+        if self.max_parse_bytes is None and not self.parser.gives_columns:
+            return whole_line_bytes
+        while size + _GRACE < whole_line_bytes:
+            if length := line_format.whole_lines(self._unparsed[:size]):
                 return length
             size *= 2
-        return whole
+        return whole_line_bytes
 
     def flush(self, *, ended: bool) -> None:
         """Ask the parser for the lines that it holds. If the file has `ended`, its last line needs no line end."""
@@ -211,35 +244,39 @@ class TextFile:
             return
         if ended:
             self.begin(complete=True)
-            self.is_behind = False
+            self.has_lines_left = False
             if not self._parse(len(self._unparsed), as_columns=True):
                 self._parse(len(self._unparsed))
-        if self._format is None or (self._offset, ended) in self._flushes or not (ended or self.parser.in_record):
+        if self._format is None or (self._offset, ended) in self._flushes:
+            return
+        if not ended and not self.parser.in_record:  # the parser holds nothing
             return
         self._flushes.append((self._offset, ended))
-        self._add(self.parser.end if ended else self.parser.quiet)
+        self._add_items(self.parser.end if ended else self.parser.quiet)
 
     def begin(self, *, complete: bool) -> None:
         """Show the parser its sample, unless it has seen it. `complete` says that the file has no more bytes."""
         if self._format is not None or not self._unparsed:
             return
         data = bytes(self._unparsed)
-        found = LineFormat.detect(data, self._given_encoding, complete=complete)
-        whole = found.whole_lines(data)
-        if sample := found.block(data if complete else data[:whole], is_first=True):
-            self.parser.encoding = found.block_encoding
-            self.parser.sample_has_line_end = not complete or whole == len(data)
-            self.parser.begin(sample.decode(found.block_encoding, "replace"), complete=complete)
-            self._format = found
-            self._move_place()
+        line_format = LineFormat.detect(data, self._given_encoding, complete=complete)
+        whole_line_bytes = line_format.whole_lines(data)
+        sample = line_format.block(data if complete else data[:whole_line_bytes], is_first=True)
+        if sample:
+            self.parser.encoding = line_format.block_encoding
+            self.parser.sample_has_line_end = not complete or whole_line_bytes == len(data)
+            self.parser.begin(sample.decode(line_format.block_encoding, "replace"), complete=complete)
+            self._format = line_format
+            self._move_resume_point()
 
     def _parse(self, length: int, *, as_columns: bool = False) -> bool:
         """Parse the next `length` bytes. Return whether that was done."""
         if not length or self._format is None or (as_columns and not self._tries_columns):
             return False
-        self._move_place()
+        self._move_resume_point()
         data = bytes(memoryview(self._unparsed)[:length])
         block = self._format.block(data, is_first=not self._offset)
+        # Drop a line end that belongs to the last line of the previous block.
         if self._after_cr and data[:4].lstrip(b"\0").startswith(b"\n"):
             block = block.removeprefix(b"\n")
         elif self._after_cut and block.startswith((b"\n", b"\r\n")):
@@ -247,9 +284,9 @@ class TextFile:
         if as_columns:
             if (columns := self._columns_of(block, length)) is None:
                 return False
-            self._add(lambda: columns)
+            self._add_items(lambda: columns)
         elif block:
-            self._add(self.parser.parse_bytes, block, self._line + 1)
+            self._add_items(self.parser.parse_bytes, block, self._line + 1)
         del self._unparsed[:length]
         self._offset += length
         lines = len(block) - len(block.replace(b"\n", b""))  # faster than `count`
@@ -260,34 +297,39 @@ class TextFile:
         return True
 
     def _columns_of(self, block: bytes, length: int) -> Sequence[Any] | None:
+        """Parse a block as columns, or return None. After each failure, columns are left untried for longer."""
         try:
             columns = self.parser.parse_columns(block, self._line + 1)
         except NeedsRows as reason:
-            self.on_rows(str(reason))
-            self._rows_until = self._offset + length * (1 + self._pause)
-            self._pause = min(2 * self._pause + 1, _LONGEST_PAUSE)
+            self.on_row_fallback(str(reason))
+            self._rows_until = self._offset + length * (1 + self._backoff_blocks)
+            self._backoff_blocks = min(2 * self._backoff_blocks + 1, _LONGEST_PAUSE)
             return None
-        self._pause = self._pause if columns is None else 0
+        if columns is not None:
+            self._backoff_blocks = 0
         return columns
 
-    def _add(self, parse: Callable[..., Sequence[Any]], *arguments: Any) -> None:
+    def _add_items(self, parse: Callable[..., Sequence[Any]], *arguments: Any) -> None:
+        """Call a method of the parser, and append its items to `ready`, except those that a replay must skip."""
         refused = self.parser.refused
         items = parse(*arguments)
         self.parsed_items += len(items)
         self.has_refused = self.parser.refused > refused or (self.has_refused and bool(self.ready))
-        if skipped := min(self._skip, len(items)):
-            self._skip -= skipped
+        if skipped := min(self._items_to_skip, len(items)):
+            self._items_to_skip -= skipped
             items = items[skipped:]
         if items:
             self.ready = [*self.ready, *items] if self.ready else items
 
     # --- Checkpoints ---
 
-    def _move_place(self) -> None:
+    def _move_resume_point(self) -> None:
+        """Move the resume point to the current offset, if a run could resume there."""
         if self._format is None or self.ready or self._must_replay or self.parser.in_record:
             return
-        self._taken, self._flushes = self._skip, []
-        self._place = {
+        self._taken = self._items_to_skip
+        self._flushes = []
+        self._resume_point = {
             "offset": self._offset,
             "line": self._line,
             "format": [self._format.encoding, self._format.cr],
@@ -299,45 +341,65 @@ class TextFile:
 
     def snapshot(self) -> dict[str, Any]:
         """Return the state for `restore`."""
-        self._move_place()
-        return {**self._place, "taken": self._taken, "flushes": list(self._flushes), **self.fingerprint._asdict()}
+        self._move_resume_point()
+        return {
+            **self._resume_point,
+            "taken": self._taken,
+            "flushes": list(self._flushes),
+            **self.fingerprint._asdict(),
+        }
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue from a `snapshot`, also one of version 1. Call `continue_in` before you feed more."""
-        if "columns" in state and (state["offset"] or state["taken"]):
+        if "columns" in state and (state["offset"] or state["taken"]):  # a CSV file of version 1
             encoding = self._given_encoding or "utf-8"
             state = {"format": [encoding], "encoding": encoding, "parser": {"columns": state["columns"]}, **state}
-        self._place, self._offset, self._line = state, state["offset"], state["line"]
-        self._taken = self._skip = state["taken"]
+        self._resume_point = state
+        self._offset = state["offset"]
+        self._line = state["line"]
+        self._taken = self._items_to_skip = state["taken"]
         self._flushes = [(offset, ended) for offset, ended in state.get("flushes", ())]
         self._fingerprint = Fingerprint(state["read"], state["head"], state.get("tail"))
         self._must_replay = self._offset < state["read"]
         if state.get("columns", ()) is None and self._offset and not self._line:
             # Version 1 forgot the header and the lines of a short followed file while it waited for more.
-            self._sent_before, self._offset, self._must_replay = self._offset, 0, True
+            self._warm_up_bytes = self._offset
+            self._offset = 0
+            self._must_replay = True
         if "format" in state:
-            self._format, self._after_cr = LineFormat(*state["format"]), state.get("after_cr", False)
+            self._format = LineFormat(*state["format"])
+            self._after_cr = state.get("after_cr", False)
             self._after_cut = state.get("after_cut", False)
             self.parser.encoding = state["encoding"]
             self.parser.restore(state["parser"])
 
     def continue_in(self, file: ByteInput) -> Steps[str]:
-        """Bring a newly opened file to the first unread byte. Return how it differs from the file that was read."""
-        known, again = self.fingerprint, bytearray()
+        """Bring a newly opened file to the first unread byte, and replay after a `restore`.
+
+        Return "" if it is the file that was read before, and otherwise how it differs, as words for a message.
+        """
+        known = self.fingerprint
+        replay_bytes = bytearray()
         yield from file.skip_to(self._offset if self._must_replay else known.read)
-        yield from file.read_to(known.read, again)
+        yield from file.read_to(known.read, replay_bytes)
         if difference := known.difference(file.fingerprint):
             return difference
         self._fingerprint = file.fingerprint
         if self._must_replay:
-            self._unparsed = again
-            skip, self._skip = self._skip, 0
-            self._parse(self._sent_before)
-            self.ready, self._skip = [], skip
-            for offset, ended in self._flushes:
-                self._parse(offset - self._offset)
-                self._add(self.parser.end if ended else self.parser.quiet)
-            if self._format is not None:
-                self.parse_whole_lines()
-            self._must_replay = False
+            self._replay(replay_bytes)
         return ""
+
+    def _replay(self, data: bytearray) -> None:
+        """Parse the bytes after the resume point again, with the same flushes, so that they give the same items."""
+        self._unparsed = data
+        # The items of this first part are all dropped, and do not count among those to skip.
+        skip, self._items_to_skip = self._items_to_skip, 0
+        self._parse(self._warm_up_bytes)
+        self.ready = []
+        self._items_to_skip = skip
+        for offset, ended in self._flushes:
+            self._parse(offset - self._offset)
+            self._add_items(self.parser.end if ended else self.parser.quiet)
+        if self._format is not None:
+            self.parse_whole_lines()
+        self._must_replay = False

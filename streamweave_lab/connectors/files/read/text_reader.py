@@ -1,4 +1,12 @@
-"""TextReader: what the readers of text share. They parse a file in pieces, and hand its items to its split."""
+"""TextReader: the base of the readers of text files (ListReader, Follower and PipeReader).
+
+Each file has a `TextFile`, which parses its bytes, and a `Split`, which queues its items until they are sent. The
+helpers here move items from the one to the other. Those that return `Steps` are generators, which yield to let the
+event loop run.
+
+They also bound the memory when many files are merged by event time. Each file parses only its share of items at once,
+and a file whose items are not needed yet may have to drop them, and read them again later.
+"""
 
 from __future__ import annotations
 
@@ -6,9 +14,9 @@ from contextlib import closing, suppress
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Protocol
 
-from streamweave_lab.connectors.files.byte_input import THREAD_WAIT, ByteInput, LocalInput, SlowInput
+from streamweave_lab.connectors.files.byte_input import THREAD_POLL_SECONDS, ByteInput, LocalInput, ThreadedInput
 from streamweave_lab.connectors.files.read import text_file
-from streamweave_lab.connectors.files.read.reader import JUDGED_TOGETHER, Reader
+from streamweave_lab.connectors.files.read.reader import SAMPLED_FILES, Reader
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.errors import GraphError
 
@@ -21,11 +29,12 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.files.read.text_file import TextFile
     from streamweave_lab.connectors.formats.findings import Findings
 
-_GLANCE = 512
+_PEEK_BYTES = 512
 """How many bytes are parsed to find the first event time."""
-_MOST_KEPT = 144 * 2**20
-"""How many bytes the files whose turn has not come may keep. The others are read again."""
+_MAX_KEPT_BYTES = 144 * 2**20
+"""How many bytes the files whose items are not needed yet may keep, all together. The others are read again."""
 _PARSER_BYTES = 14 * 1024
+"""About how much memory a waiting parser takes."""
 
 
 class NewText(Protocol):
@@ -42,8 +51,9 @@ class TextReader(Reader):
         super().__init__(files, splits, findings)
         self._new_text = new_text
         self._current: TextFile | None = None
-        self._kept = 0
-        """How many bytes were kept since the files were listed."""
+        """The file that was parsed last."""
+        self._kept_bytes = 0
+        """How many bytes `_may_keep` has granted since the files were listed."""
 
     @property
     def detected_format(self) -> dict[str, str]:
@@ -51,71 +61,82 @@ class TextReader(Reader):
         return self._current.detected_format if self._current else {}
 
     def _hand_over(self, text: TextFile, split: Split) -> None:
-        """Move the items that are ready to the split."""
+        """Move the parsed items to the split, with the state from which a resumed run would parse them again."""
         self._current = text
         if text.ready:
             start = text.snapshot()
             split.put(text.take(), start, has_refused=text.has_refused)
 
     def _catch_up(self, text: TextFile, split: Split) -> Steps[None]:
-        """Parse the whole lines that were read, each piece in a step of its own. The last items stay in `text`."""
-        while text.is_behind:
+        """Parse the whole lines that were read, one block in each step. The items of the last block stay in `text`."""
+        while text.has_lines_left:
             self._hand_over(text, split)
             yield 0
-            self._size_piece(text, split)
+            self._set_parse_limit(text, split)
             text.parse_whole_lines()
 
-    def _parse_rest(self, text: TextFile, split: Split) -> Steps[None]:
+    def _parse_and_hand_over(self, text: TextFile, split: Split) -> Steps[None]:
         """Parse and hand over all whole lines that were read."""
         yield from self._catch_up(text, split)
         self._hand_over(text, split)
         yield 0
-        self._size_piece(text, split)
+        self._set_parse_limit(text, split)
 
-    def _size_piece(self, text: TextFile, split: Split) -> None:
-        if split.portion == 1:
-            text.most = None
-        elif split.portion:
-            share = max(_GLANCE, int(split.room * text.bytes_in_a_line))
-            text.most = None if share >= text_file.PIECE else share
-        else:
-            text.most = _GLANCE
+    def _set_parse_limit(self, text: TextFile, split: Split) -> None:
+        """Set how many bytes `text` parses at once, by the split's share of the memory for items."""
+        if split.portion == 1:  # the file is read alone
+            text.max_parse_bytes = None
+        elif split.portion > 0:  # it takes turns with others; `room` is its share in items
+            share = max(_PEEK_BYTES, int(split.room * text.bytes_in_a_line))
+            text.max_parse_bytes = None if share >= text_file.CHUNK_BYTES else share
+        else:  # only its first event time is needed
+            text.max_parse_bytes = _PEEK_BYTES
 
     def _may_keep(self, split: Split, text: TextFile | None, *, is_unpacking: bool) -> bool:
-        """Return whether a file may keep what it has read until its turn comes."""
-        size = split.item_bytes * len(split.items) + (0 if text is None else text.unparsed_bytes + _PARSER_BYTES)
-        size += 4 * text_file.PIECE * is_unpacking
-        if may_keep := self._kept + size <= _MOST_KEPT:
-            self._kept += size
-        return may_keep
+        """Return whether a file may keep what it has read until its items are needed. If so, count that memory."""
+        size = split.item_bytes * len(split.items)
+        if text is not None:
+            size += text.unparsed_bytes + _PARSER_BYTES
+        if is_unpacking:  # the buffers of a decompressor or a download
+            size += 4 * text_file.CHUNK_BYTES
+        if self._kept_bytes + size > _MAX_KEPT_BYTES:
+            return False
+        self._kept_bytes += size
+        return True
 
     def _open_input(self, file: File, text: TextFile) -> ByteInput:
         if isinstance(file.place, Url):
             content = self._content_of(file)
-            content.wants_data, content.guesses_encoding = text.parser.wants_data, text.guesses_encoding
-            return SlowInput(content)
-        return LocalInput(file.place, is_pooled=self._are_several)
+            content.wants_data = text.parser.wants_data
+            content.guesses_encoding = text.guesses_encoding
+            return ThreadedInput(content)
+        return LocalInput(file.place, is_pooled=self._is_multi_file)
 
-    def _judge_together(self, files: Callable[[], Iterable[File]]) -> Steps[None]:
-        """Let parsers see the beginnings of the first files, so that each shard knows what those prove."""
-        if not getattr(self._node, "_judges_together", False) or self._findings.known:
+    def _sample_first_files(self, files: Callable[[], Iterable[File]]) -> Steps[None]:
+        """Show parsers the beginnings of the first files, before any file is read.
+
+        The parsers note what they detect, such as the header, in the shared findings. Every shard samples the same
+        files, so all shards read their own files alike.
+        """
+        if not getattr(self._node, "_samples_first_files", False) or self._findings.known:
             return
-        for file in islice(files(), JUDGED_TOGETHER):
+        for file in islice(files(), SAMPLED_FILES):
             text = self._new_text(file)
-            text.most = 1
+            text.max_parse_bytes = 1  # only the sample matters, so parse as little as possible
             # Errors are reported when the file is read, unless another file has settled the question by then.
             with suppress(OSError, ValueError, GraphError), closing(self._open_input(file, text)) as opened:
                 yield from opened.skip_to(0)
-                while not text.has_begun and (piece := opened.read(text_file.PIECE)) != b"":
-                    if piece:
-                        text.feed(piece, opened)
-                    yield 0 if piece else THREAD_WAIT
+                while not text.has_begun and (chunk := opened.read(text_file.CHUNK_BYTES)) != b"":
+                    if chunk:
+                        text.feed(chunk, opened)
+                    yield 0 if chunk else THREAD_POLL_SECONDS
                 text.begin(complete=True)
 
 
-def place_of(text: TextFile | None, split: Split | None) -> dict[str, Any] | None:
-    """Return the state of a text as of the last item that was sent; None if neither of the two has it."""
-    if split is None or (unsent := split.unsent()) is None:
+def state_at_last_sent(text: TextFile | None, split: Split | None) -> dict[str, Any] | None:
+    """Return the state of a TextFile as of the last item that its split has sent; None if there is no state."""
+    unsent = None if split is None else split.unsent()
+    if unsent is None:
         return None if text is None else text.snapshot()
-    start, sent = unsent
+    start, sent = unsent  # the state that `_hand_over` gave with the oldest unsent items, and how many were sent since
     return {**start, "taken": start["taken"] + sent}

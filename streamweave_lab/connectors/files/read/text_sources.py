@@ -1,4 +1,8 @@
-"""Lines, JSONLines and CSV: sources that read text files."""
+"""Lines, JSONLines and CSV: the public sources that read text files.
+
+Their base class finds, unpacks, follows and resumes the files. Each class here checks the options of its format, and
+makes a parser for each file in `_new_parser`.
+"""
 
 from __future__ import annotations
 
@@ -40,20 +44,41 @@ Row = TypeVar("Row", default=dict[str, Any])
 
 
 class Lines(FileSource[str]):
-    """Reads the lines of a text file, without their ends.
+    """Reads the lines of text files, without their ends.
 
-    - `path` may be a folder, a pattern such as "logs/*.txt", or a list of paths. A folder includes its subfolders.
-      The files are read in the order of their names, or merged by `time`; each of several workers reads some of them.
-    - `file_column` names a column for the name of the file. Folders such as `month=7` add columns too: with
-      `partitions=True` always, with False never, by default if they are inside the folder `path`. With added columns,
-      an item is a dict whose "line" has the text.
-    - A compressed file is unpacked.
-    - Without `encoding`, the source detects UTF-8, UTF-16, UTF-32 and cp1252.
-    - With `follow` the source never ends: it also reads what is written to the file later, and continues if the file is
-      truncated or rotated.
-    - `time`, `zone`, `lag`, `idle_after` and `ahead` are as for `Replay`.
+    - `path` is a file, a folder with its subfolders, a pattern such as "logs/*.txt", a list of paths, a URL, a named
+      pipe, or "-" for standard input. The files are read in the order of their names or of the list, or merged by
+      `time`; each of several workers reads some of them. Compressed files are unpacked.
+    - Without `encoding`, the source detects UTF-8, UTF-16, UTF-32 and cp1252, or obeys a web server's charset.
+    - `time`, `zone`, `lag` and `ahead` are as for `Replay`.
 
-    A line that cannot be decoded leaves by the port `error`, as bytes.
+    With `follow` the source never ends: it also reads later lines and new files, through truncations and rotations.
+
+    - Rotated files are recognised by names such as app.log.1, app.log-20250131 and app.1.log.
+    - A file holds event time back until nobody has written it for `idle_after` seconds: by default 60. It is at most 5
+      if the file was rotated. The default is 5 too if the file was never seen growing, and a later file has begun.
+    - A last line without a line end waits for it, unless its file was rotated, or is in a folder and was never seen
+      growing.
+    - The event `source.file_rotated` reports a rotation, and `source.lines_lost` that lines may be gone.
+      `source.file_removed` names a file that was removed before its end was read, and `source.file_unreadable` one that
+      is damaged or not permitted; that is tried again when it changes. `source.line_unfinished` says that a line has
+      had no end for a minute, or continues after it was sent.
+
+    `file_column` names a column for the name of the file. Folders such as `month=7` add columns too: with
+    `partitions=True` always, with False never, by default if they are inside the folder `path`. With added columns, an
+    item is a dict whose "line" has the text.
+
+    - A folder column has whole numbers, floats, booleans, dates or times if all folders have those, and otherwise text;
+      `007` and `07` are text. In CSV files, and with a class as `types`, it is converted like any other cell.
+    - Its type is chosen when it is first seen. A later folder that does not fit gives text, with a warning.
+    - It stays text, with a warning, if a function of the graph has its name and one of its values as text, as in
+      `row["month"] == "9"`. A text that the function computes, as in `str(n)`, is not noticed.
+
+    `storage_options` go to fsspec, for a URL. Connection errors and HTTP statuses such as 429 and 503 are tried again
+    for 30 seconds, or as long as `{"retry_seconds": 600}` says. HTTP_PROXY, HTTPS_PROXY and NO_PROXY apply, and
+    credentials stay with their host. A web page in the place of data, such as a login page, is refused.
+
+    A line that cannot be decoded leaves by the port `error`, as bytes. A line may have 16 MiB.
 
     Raises: FileNotFoundError; GraphError for an option that cannot be used with this path.
     """
@@ -63,7 +88,7 @@ class Lines(FileSource[str]):
 
 
 class _LinesParser(GuessingParser[str]):
-    wants_data = False
+    wants_data = False  # the lines of a web page may be just what the user wants
 
     def parse(self, text: str, line: int) -> list[Any]:
         lines = text.replace("\r\n", "\n")[:-1].split("\n")
@@ -115,7 +140,9 @@ class JSONLines(FileSource[Value]):
         )
         if types is not list:
             check_types(self, types)
-        self._types, self._judges_together, self.date_format = types, has_defaults(types), date_format
+        self._types = types
+        self._samples_first_files = has_defaults(types)
+        self.date_format = date_format
         if isinstance(types, type):
             _declare_items(self, types)
 
@@ -197,7 +224,9 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         )
         given_types: dict[str, Any] | None = None
         spelling = Spelling(decimal=decimal, date_format=date_format, missing=missing)
-        self._wants_texts, self.date_format = types == "text", date_format
+        self._wants_texts = types == "text"
+        self.date_format = date_format
+        # From here on, `types` is a class, "guess" or None, and a mapping has moved to `given_types`.
         if isinstance(types, Mapping):
             given_types, types = dict(types), "guess"
         elif types == "text":
@@ -205,30 +234,35 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         elif types is None and (named_time_of(self.time) is not None or spelling != Spelling()):
             given_types, types = {}, "guess"
         check_types(self, types)
-        table = HeaderOptions(header, columns, skip_rows, field_names(types), pad_rows, units_row, totals_row)
+        header_options = HeaderOptions(header, columns, skip_rows, field_names(types), pad_rows, units_row, totals_row)
         dialect = {"delimiter": delimiter, "quote": quote, "escape": escape, "skip_spaces": skip_spaces}
-        given = {option: value for option, value in dialect.items() if value is not None}
+        given_dialect = {option: value for option, value in dialect.items() if value is not None}
         if (
-            problem := _problem_with(given)
-            or table.problem()
+            problem := _dialect_problem(given_dialect)
+            or header_options.problem()
             or spelling.problem(types)
             or given_types_problem(given_types or {})
         ):
             raise GraphError(f"{self!r}: {problem}")
-        self.columns, self.delimiter = None if columns is None else list(columns), delimiter
-        self._csv_options = CSVOptions(given, table._replace(columns=self.columns), types, spelling, given_types)
-        self._judges_together = True  # also the header and the escape may come from another file
+        self.columns = None if columns is None else list(columns)
+        self.delimiter = delimiter
+        self._csv_options = CSVOptions(
+            given_dialect, header_options._replace(columns=self.columns), types, spelling, given_types
+        )
+        self._samples_first_files = True  # also the header and the escape may come from another file
         _declare_items(self, dict[str, Any] if types == "guess" else types or dict[str, str])
 
     def _new_parser(self) -> TextParser[Row]:
         wanted = self._columns_wanted
-        options, uses = self._csv_options, self._uses.with_time(self.time)
+        uses = self._uses.with_time(self.time)  # how the graph uses each column
+        options = self._csv_options
         options = options._replace(named={*uses.by_name, *(options.given_types or ())})
         if not self._wants_texts:
             options = options._replace(uses=uses)
         return CSVParser(options, guess=not self.encoding, wanted=None if wanted is None else wanted.fields)
 
     def _keeps_text(self, name: str) -> bool | None:
+        """Return whether the options say that a column stays text; None if its use in the graph decides."""
         options = self._csv_options
         if options.types is None:
             return True if self._wants_texts else None
@@ -238,6 +272,7 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         return bare(kinds.get(name))[0] is str
 
     def _why_rows(self, wanted: Wanted) -> str | None:
+        """Return why this source must send rows although the graph wants columns; None if it can send columns."""
         if self._files.is_pipe:
             return "it reads a pipe"
         if wanted.becomes_rows:
@@ -252,11 +287,18 @@ def _declare_items(source: FileSource[Any], kind: Any) -> None:
     vars(source)["__orig_class__"] = GenericAlias(type(source), (kind,))
 
 
-def _problem_with(dialect: dict[str, Any]) -> str | None:
-    marks = {option: mark for option, mark in dialect.items() if option != "skip_spaces"}
-    for option, mark in marks.items():
-        if not isinstance(mark, str) or len(mark) > 1 or mark in ("\n", "\r") or (option == "delimiter" and not mark):
-            return f"{option} must be one character other than a line end, not {mark!r}"
-        if mark and list(({"quote": '"'} | marks).values()).count(mark) > 1:
-            return f"delimiter, quote and escape must differ, but two of them are {mark!r}"
+def _dialect_problem(dialect: dict[str, Any]) -> str | None:
+    """Return what is wrong with the delimiter, quote and escape that the user gave; None if nothing is."""
+    characters = {option: character for option, character in dialect.items() if option != "skip_spaces"}
+    in_effect = list(({"quote": '"'} | characters).values())
+    for option, character in characters.items():
+        if (
+            not isinstance(character, str)
+            or len(character) > 1
+            or character in ("\n", "\r")
+            or (option == "delimiter" and not character)
+        ):
+            return f"{option} must be one character other than a line end, not {character!r}"
+        if character and in_effect.count(character) > 1:
+            return f"delimiter, quote and escape must differ, but two of them are {character!r}"
     return None

@@ -1,4 +1,9 @@
-"""XLSX: a source for the rows of a sheet in an Excel workbook."""
+"""XLSX: a source for the rows of a sheet in an Excel workbook.
+
+This module opens a workbook with openpyxl, chooses the sheet, and finds the table in a sample of its first rows, with
+the same header detection as for CSV files. `SheetRows` then turns the rows into items. All of this runs in the source's
+background thread, once for each file.
+"""
 
 from __future__ import annotations
 
@@ -31,9 +36,9 @@ from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.graph.fields.uses import GivesTexts
 
-_SAMPLE = 200
+_SAMPLE_ROWS = 200
 """How many rows are used to find the header and to guess types."""
-_BATCH = 128
+_BATCH_ROWS = 128
 _ESCAPED = re.compile(r"_x([0-9A-Fa-f]{4})_")
 """How a workbook spells a character that XML cannot hold, and the underscore of a text that looks like this."""
 
@@ -41,13 +46,19 @@ _ESCAPED = re.compile(r"_x([0-9A-Fa-f]{4})_")
 class XLSX(RecordSource, GivesTexts):
     """Reads the rows of an Excel sheet as dicts of numbers, texts, dates and None. Needs the extra "tables".
 
-    `path` is a file, folder, pattern or URL. `sheet` is a name, or a number from 0; by default the first visible sheet
-    is read. The header and title rows are detected as for `CSV`, and `header`, `columns`, `skip_rows`, `units_row`,
-    `totals_row` and `types` mean the same. `decimal`, `date_format` and `missing` describe values that are stored as
-    text. Without `types`, such texts are read as values only in `time` and where the graph calculates or orders by
-    name. A formula gives its saved result. With `follow`, new files are read as they arrive.
+    - `path` is a file, folder, pattern or URL; .xls, .xlsb and .ods files are refused. With `follow`, new files are
+      read as they arrive.
+    - `sheet` is a name, or a number from 0; by default the first visible sheet is read.
+    - The header and title rows are detected as for `CSV`, and `header`, `columns`, `skip_rows`, `units_row`,
+      `totals_row` and `types` mean the same.
+    - `decimal`, `date_format` and `missing` describe values that are stored as text. Without `types`, such texts are
+      read as values only in `time` and where the graph calculates or orders by name. In such a column, a stray text
+      makes its row leave by `error`.
+    - Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`.
 
-    Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`.
+    A cell gives its value as it is stored; a datetime has no zone. An empty cell is None, and so is one that a merged
+    cell covers. A formula gives its saved result, or None if no spreadsheet program has calculated the file. An error
+    gives its text, such as "#DIV/0!".
     """
 
     def __init__(
@@ -88,50 +99,62 @@ class XLSX(RecordSource, GivesTexts):
             partitions=partitions,
             storage_options=storage_options,
         )
-        self._given: dict[str, Any] | None = None
+        self._given_types: dict[str, Any] | None = None
         if isinstance(types, Mapping):
-            self._given, types = dict(types), "guess"
+            self._given_types = dict(types)
+            types = "guess"
         check_types(self, types)
         names = columns if columns is None or isinstance(columns, str) else list(map(str, columns))
         table = HeaderOptions(None, names, skip_rows, field_names(types), units_row=units_row, totals_row=totals_row)
         self._spelling = Spelling(decimal, date_format, missing)
-        if problem := table.problem() or self._spelling.problem("guess") or given_types_problem(self._given or {}):
+        if (
+            problem := table.problem()
+            or self._spelling.problem("guess")
+            or given_types_problem(self._given_types or {})
+        ):
             raise GraphError(f"{self!r}: {problem}")
-        self._judges_together = types is not None
-        self.sheet, self.header, self.skip_rows, self.types = sheet, header, skip_rows, types
+        self._samples_first_files = types is not None
+        self.sheet = sheet
+        self.header = header
+        self.skip_rows = skip_rows
+        self.types = types
         self.date_format = date_format
         self.columns = None if columns is None else list(columns)
-        self._table = table._replace(header=header, columns=self.columns)
+        self._header_options = table._replace(header=header, columns=self.columns)
         with needing("connectors.XLSX", "tables"):
             import_module("defusedxml")  # with it, openpyxl refuses XML that expands without a bound
             import_module("openpyxl")  # a missing extra is reported when the graph is drawn
 
     def _keeps_text(self, name: str) -> bool | None:
+        """Return whether the options say that a column stays text. No option of this source does."""
         return False
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
+        """Yield the rows of one workbook in batches. The caller drops the first `start`, which were sent before."""
         with content.seekable(stop) as file:
             head, _, checksum = identify(file)
-            if not head.startswith(b"PK\x03\x04"):
+            if not head.startswith(b"PK\x03\x04"):  # a workbook is a zip file
                 raise wrong_format(content.name, head, "an Excel workbook", "XLSX")
             with _explain_damage(content.name):
                 book = _load(file)
             with closing(book):
                 sheet = self._sheet_of(book.worksheets, content.name)
-                place, detected = f"{content.name}, sheet {sheet.title!r}", {"sheet": sheet.title}
-                if others := [each.title for each in book.worksheets if each is not sheet]:
-                    detected["other sheets"] = ", ".join(others)
-                content.records = sheet.max_row
+                place = f"{content.name}, sheet {sheet.title!r}"
+                detected = {"sheet": sheet.title}
+                if other_sheets := [each.title for each in book.worksheets if each is not sheet]:
+                    detected["other sheets"] = ", ".join(other_sheets)
+                content.estimated_records = sheet.max_row
                 with closing(_rows(sheet, place)) as rows:
-                    above, items = self._items(rows, place, content.added, detected)
-                    if start < above:  # a checkpoint among those rows needs a checksum too
+                    first_number, items = self._items(rows, place, content.added_columns, detected)
+                    if start < first_number:  # an old checkpoint lies above the data, and needs a checksum to compare
                         yield Records(start + 1, [], [checksum], detected)
-                    first = above
-                    while batch := list(islice(items, _BATCH)):
-                        first += len(batch)
-                        yield Records(first - len(batch), batch, [checksum] * len(batch), detected)
-                if first == above and others and self.sheet is None:
-                    raise ValueError(f"{place} has no rows; give sheet= one of {', '.join(map(repr, others))}")
+                    first = first_number
+                    while batch := list(islice(items, _BATCH_ROWS)):
+                        count = len(batch)  # the caller empties the list
+                        yield Records(first, batch, [checksum] * count, detected)
+                        first += count
+                if first == first_number and other_sheets and self.sheet is None:
+                    raise ValueError(f"{place} has no rows; give sheet= one of {', '.join(map(repr, other_sheets))}")
 
     def _sheet_of(self, sheets: list[Any], name: str) -> Any:
         for number, sheet in enumerate(sheets):
@@ -143,71 +166,93 @@ class XLSX(RecordSource, GivesTexts):
     def _items(
         self, cells: Iterator[list[Any]], place: str, added: Mapping[str, Any], detected: dict[str, str]
     ) -> tuple[int, Iterator[Any]]:
-        """Return the number of the first item, and an item for each row below the header that is not empty.
+        """Find the table in a sheet. Return the number of its first item, and an item for each row that is not empty.
 
-        The findings are added to `detected`.
+        `place` names the sheet in messages, and `added` has the columns from the file's path. The rows of the header
+        and of the units are noted in `detected`.
         """
         rows = ((number, row) for number, row in islice(enumerate(cells, 1), self.skip_rows, None) if row)
-        if not (sample := _with_gaps(islice(rows, _SAMPLE))):
+        if not (sample := _with_gaps(islice(rows, _SAMPLE_ROWS))):
             return 0, iter(())
-        margin = min(next(at for at, cell in enumerate(row) if cell is not None) for _, row in sample if row)
+        margin = min(_leading_empty_cells(row) for _, row in sample if row)
         width = max(len(row) for _, row in sample) - margin
-        numbers, texts = [number for number, _ in sample], [texts_of(row[margin:], width) for _, row in sample]
-        others, uses = TableFindings(self._findings, place), self._uses.with_time(self.time)
-        # Only with types has every shard looked at the same files first.
-        known = others.header if self.types is not None else ()
+        numbers = [number for number, _ in sample]
+        texts = [texts_of(row[margin:], width) for _, row in sample]
+        findings = TableFindings(self._findings, place)  # shared with the source's other files
+        uses = self._uses.with_time(self.time)  # how the graph uses each column
+        # The header of other files may help only with `types`, because only then all shards sample the same files.
+        known = findings.header if self.types is not None else ()
         try:
-            found = find_header(texts, numbers, self._table, added=added, known=known, warn=others.doubt_header)
-            if found.present and self.columns is None:
-                found = found._replace(
-                    names=trimmed(found.names, {*uses.by_name, *(self._given or ())}, always=uses.is_table)
+            found_header = find_header(
+                texts, numbers, self._header_options, added=added, known=known, warn=findings.doubt_header
+            )
+            if found_header.present and self.columns is None:
+                found_header = found_header._replace(
+                    names=trimmed(found_header.names, {*uses.by_name, *(self._given_types or ())}, always=uses.is_table)
                 )
-            spelling = self._spelling._replace(prefer_point=not is_continental(texts[found.start :]))
-            body = SheetRows(place, found.names, margin, self.types, self._given, spelling, added, others, uses)
-            data = [(number, row) for number, row in sample[found.start :] if row]
-            filled = [row for row, (_, values) in zip(texts, sample, strict=True) if values]
-            above = self._once_items(filled, len(data))
-            if found.present and body.begins_with_units(data, self._table.units_row):
-                detected["units"] = f"row {data.pop(0)[0]}"
-                above += 1  # earlier releases have counted it
-            body.learn(data, self._table.totals_row, is_whole=len(filled) < _SAMPLE)
+            spelling = self._spelling._replace(prefer_point=not is_continental(texts[found_header.start :]))
+            body = SheetRows(
+                place, found_header.names, margin, self.types, self._given_types, spelling, added, findings, uses
+            )
+            data = [(number, row) for number, row in sample[found_header.start :] if row]
+            nonempty_rows = [row for row, (_, values) in zip(texts, sample, strict=True) if values]
+            first_number = self._legacy_rows_above(nonempty_rows, len(data))
+            if found_header.present and body.begins_with_units(data, self._header_options.units_row):
+                units_number, _ = data.pop(0)
+                detected["units"] = f"row {units_number}"
+                first_number += 1  # earlier releases have counted it
+            body.learn(data, self._header_options.totals_row, is_whole=len(nonempty_rows) < _SAMPLE_ROWS)
         except ValueError as error:
             raise ValueError(f"{place}: {error}") from None
-        others.note_header(found, texts)
-        detected["header"] = f"row {numbers[found.start - 1]}" if found.present else "none"
-        return above, body.items(chain(data, rows))
+        findings.note_header(found_header, texts)
+        detected["header"] = f"row {numbers[found_header.start - 1]}" if found_header.present else "none"
+        return first_number, body.items(chain(data, rows))
 
-    def _once_items(self, filled: list[list[str]], items: int) -> int:
-        """Return how many rows above the data were items in the releases that saw no empty row below a title.
+    def _legacy_rows_above(self, nonempty_rows: list[list[str]], data_rows: int) -> int:
+        """Return how many rows above the data earlier releases sent as items, because they ignored empty rows.
 
-        They still count, because the checkpoints of those releases have counted them.
+        Those rows still count in the numbers of the items, so that the checkpoints of those releases stay valid.
         """
         try:
-            return max(0, len(filled) - items - find_header(filled, range(len(filled)), self._table).start)
+            return max(
+                0,
+                len(nonempty_rows)
+                - data_rows
+                - find_header(nonempty_rows, range(len(nonempty_rows)), self._header_options).start,
+            )
         except ValueError:
             return 0
 
 
 def _load(file: IO[bytes]) -> Any:
-    """Open a workbook, and leave the escapes in its texts. openpyxl removes one kind and obscures the rest."""
+    """Open a workbook, and leave the escapes such as _x000D_ in its texts, for `_unescaped`.
+
+    openpyxl's own `read_strings` removes one kind of escape and obscures the rest, so a subclass replaces it.
+    """
     import_module("openpyxl")  # on a worker, threads that begin with different submodules would see each other's halves
     from openpyxl.cell.text import Text
     from openpyxl.reader.excel import ExcelReader
     from openpyxl.xml.constants import SHARED_STRINGS, SHEET_MAIN_NS
     from openpyxl.xml.functions import iterparse
 
-    def read_strings() -> None:
-        if (part := reader.package.find(SHARED_STRINGS)) is not None:
-            with reader.archive.open(part.PartName[1:]) as source:
+    class RawTextReader(ExcelReader):  # type: ignore[misc]  # openpyxl has no type hints
+        def read_strings(self) -> None:
+            part = self.package.find(SHARED_STRINGS)
+            if part is None:
+                return
+            with self.archive.open(part.PartName[1:]) as source:
                 for _, node in iterparse(source):
-                    if node.tag == f"{{{SHEET_MAIN_NS}}}si":
-                        reader.shared_strings.append(Text.from_tree(node).content)
+                    if node.tag == f"{{{SHEET_MAIN_NS}}}si":  # a "string item"
+                        self.shared_strings.append(Text.from_tree(node).content)
                         node.clear()
 
-    reader = ExcelReader(file, read_only=True, data_only=True, keep_links=False)
-    reader.read_strings = read_strings
+    reader = RawTextReader(file, read_only=True, data_only=True, keep_links=False)
     reader.read()
     return reader.wb
+
+
+def _leading_empty_cells(row: list[Any]) -> int:
+    return next(index for index, cell in enumerate(row) if cell is not None)
 
 
 def _with_gaps(rows: Iterable[tuple[int, list[Any]]]) -> list[tuple[int, list[Any]]]:
@@ -224,7 +269,7 @@ def _rows(sheet: Any, place: str) -> Generator[list[Any], None, None]:
     """Yield the values of each row, without the empty cells at its end."""
     from openpyxl.styles.numbers import is_datetime
 
-    shows = cache(is_datetime)
+    kind_of_format = cache(is_datetime)
     sheet.reset_dimensions()  # some programs save a wrong size, which would hide rows
     with _explain_damage(place):
         for cells in sheet.iter_rows():
@@ -233,8 +278,8 @@ def _rows(sheet: Any, place: str) -> Generator[list[Any], None, None]:
                 value = cell.value
                 if isinstance(value, str):
                     value = _unescaped(value) if "_x" in value else value
-                elif isinstance(value, datetime) and value.time() == datetime.min.time():
-                    value = value.date() if shows(cell.number_format.lower()) == "date" else value
+                elif isinstance(value, datetime) and value.time() == datetime.min.time():  # perhaps only a date
+                    value = value.date() if kind_of_format(cell.number_format.lower()) == "date" else value
                 row.append(None if value == "" else value)
             while row and row[-1] is None:
                 row.pop()
@@ -242,6 +287,7 @@ def _rows(sheet: Any, place: str) -> Generator[list[Any], None, None]:
 
 
 def _unescaped(text: str) -> str:
+    """Replace the escapes of a workbook. Each is a UTF-16 code unit, so two may make one character."""
     units = _ESCAPED.sub(lambda found: chr(int(found[1], 16)), text)
     return units.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
 

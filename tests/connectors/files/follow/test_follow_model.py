@@ -101,7 +101,7 @@ def number_in(item):
 @pytest.mark.parametrize("header", ["", "text\n"])
 def test_each_line_comes_once(pattern, time, header, actions, moves, dated, piece):
     with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
-        patch.setattr(text_file, "PIECE", piece)
+        patch.setattr(text_file, "CHUNK_BYTES", piece)
         patch.setattr(in_splits, "STEPS_IN_A_POLL", 1)
         log, path = Log(Path(folder), header, dated), Path(folder) / pattern
         kind = partial(CSV, header=True) if header else Lines
@@ -128,7 +128,7 @@ def test_each_line_comes_once(pattern, time, header, actions, moves, dated, piec
 def test_a_copy_with_the_inode_of_a_file_of_which_only_the_header_was_read_is_not_taken_for_it(
     tmp_path, monkeypatch, looks_before_truncation
 ):
-    monkeypatch.setattr(text_file, "PIECE", 5)
+    monkeypatch.setattr(text_file, "CHUNK_BYTES", 5)
     path, old = tmp_path / "app.log", tmp_path / "app.log.1"
     path.write_text("text\nline 0\n")
     reader = Following(CSV("log", path, header=True, follow=True))

@@ -154,7 +154,7 @@ def test_a_resume_repeats_the_decision_about_an_unclosed_quote(follow, log):
 
 
 def test_files_that_arrive_in_an_empty_folder_are_read_also_if_they_are_equal(follow, tmp_path, monkeypatch):
-    monkeypatch.setattr(follower, "MOST_OPEN", 1)
+    monkeypatch.setattr(follower, "MAX_OPEN", 1)
     reader = follow(tmp_path)
     for name in ("a", "b", "c.part", ".d"):
         (tmp_path / name).write_text("same\nno end")

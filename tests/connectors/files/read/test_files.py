@@ -43,7 +43,7 @@ def read(polled):
         drive.node.seek(position)
         try:
             with pytest.MonkeyPatch.context() as patch:
-                patch.setattr(text_file, "PIECE", piece)
+                patch.setattr(text_file, "CHUNK_BYTES", piece)
                 return drive.to_end(limit), drive.failures
         finally:
             drive.node.closed()

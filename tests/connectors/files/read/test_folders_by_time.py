@@ -59,11 +59,16 @@ def folder_of(files, form, *, is_tight=False):
             FORMATS[form].put(Path(name), file, rows)
         if is_tight:
             limits = {
-                list_reader: {"_SMALL_FILE": 0},
-                text_file: {"PIECE": 50, "_GRACE": 0},
-                text_reader: {"_MOST_KEPT": 20_000, "_GLANCE": 10},
+                list_reader: {"_SMALL_FILE_BYTES": 0},
+                text_file: {"CHUNK_BYTES": 50, "_GRACE": 0},
+                text_reader: {"_MAX_KEPT_BYTES": 20_000, "_PEEK_BYTES": 10},
             }
-            limits[record_reader] = {"_MOST_WAITING": 2, "_GLANCED": 5, "_MOST_KEPT": 500, "_RECORDS": 2}
+            limits[record_reader] = {
+                "_MAX_OPEN_FILES": 2,
+                "_PEEKED_RECORDS": 5,
+                "_MAX_KEPT_BYTES": 500,
+                "_RECORDS_PER_READ": 2,
+            }
             limits |= {
                 splits: {"_MERGE_SIZE": 7, "MAX_LEAD_ITEMS": 3, "MAX_LEAD_ITEMS_OVER_PEERS": 3},
                 split: {"_BUFFER_BYTES": 1},

@@ -98,7 +98,7 @@ def test_impossible_requests_are_refused_with_the_remedy(folder, monkeypatch):
         Lines("lines", folder / "inner")
     with pytest.raises(FileNotFoundError, match="nowhere"):
         Lines("lines", folder / "nowhere" / "*", follow=True)
-    monkeypatch.setattr(file_set, "MOST_FILES", 2)
+    monkeypatch.setattr(file_set, "MAX_FILES", 2)
     with pytest.raises(GraphError, match=wording("join small files")):
         Lines("lines", folder)
 

@@ -113,7 +113,7 @@ def small(monkeypatch):
             (blocks, "_FEWEST_ROWS", [0, 5]), (blocks, "BLOCK_ROWS", [33, 500]), (files, "_PARQUET_ROWS", [8, 1024]),
             (files, "_DICTIONARY_ROWS", [0]), (files, "_DECODER_BUDGET", [1, 2**30]),
             (on_columns, "_MAX_INTERLEAVED", [2, 32, 32]), (on_columns.ColumnWork, "merge_size", [50, 8192]),
-            (split, "_BUFFER_BYTES", [50_000, 2**26]), (reader, "_MOST_WAITING", [2, 99]),
+            (split, "_BUFFER_BYTES", [50_000, 2**26]), (reader, "_MAX_OPEN_FILES", [2, 99]),
         ):  # fmt: skip
             monkeypatch.setattr(owner, name, dice.choice(values))
 

@@ -1,1 +1,1 @@
-"""Parquet and Arrow: files that are stored by columns."""
+"""The sources for Parquet and Arrow, whose files are stored by columns. Read `sources.py` first."""

@@ -1,4 +1,12 @@
-"""ColumnarBlocks: turns the record batches of one Parquet or Arrow file into Columns. It needs NumPy and pyarrow."""
+"""ColumnarBlocks: passes on the batches of a Parquet or Arrow file as arrays, without making a dict of each row.
+
+A source uses it when the following nodes can calculate on whole columns. They get `Columns`, a sequence of rows that is
+backed by a `Block`. The block has two functions: one returns a column as an Arrow array, and the other makes dicts of
+some rows when a node does need them.
+
+Where arrays could give another result than rows, or would be slower, this falls back to the dicts of the base class,
+and notes why in the source's `_columns_problem`. It needs NumPy and pyarrow.
+"""
 
 from __future__ import annotations
 
@@ -28,9 +36,9 @@ if TYPE_CHECKING:
 _FEWEST_ROWS = 500
 """Smaller batches are quicker as rows. As columns, each of very many such files would be opened twice."""
 _BLOCK_BYTES = 4 * 2**20
-_LARGER = 4
+_LARGE_BLOCK_FACTOR = 4
 """A Block is so many times larger if the event loop has little to do for each of its rows."""
-_LEAST_ROOM = 1024
+_ALWAYS_ALLOWED_ROWS = 1024
 """A Block may have so many rows however many files are open. Their batches are in memory anyway."""
 
 
@@ -42,50 +50,64 @@ class ColumnarBlocks(ColumnarRows):
     def __init__(self, file: ColumnarFile, content: Content, source: _ColumnarSource) -> None:
         super().__init__(file, content)
         self._source = source
-        self._doubtful = {name for name, field in self._fields.items() if not is_always_readable(field)}
+        self._risky_names = {name for name, field in self._fields.items() if not is_always_readable(field)}
+        """The columns whose type allows values that Python cannot hold, such as a date after the year 9999."""
         self._is_merged = source.time is not None and source._has_several
+        """Whether the rows are merged with those of other files, by event time."""
         self._is_small = source._has_several
-        """Whether the last batch was small. A small single file and the rest of a large batch stay columns."""
+        """Whether the previous batch was small. Only two small batches in a row cause a fallback to rows.
 
-    def _records(self, batch: Batch, columns: list[Column], at: int) -> Iterator[Records]:
+        So a single small file, and the short last batch of a large file, stay columns.
+        """
+
+    def _records(self, batch: Batch, columns: list[Column], start: int) -> Iterator[Records]:
+        """Yield the rows of a batch from the index `start` on, in blocks of columns where possible."""
         count = batch.rows.num_rows
-        was_small, self._is_small = self._is_small, count < _FEWEST_ROWS
+        was_small = self._is_small
+        self._is_small = count < _FEWEST_ROWS
         if was_small and self._is_small:
             self._source._columns_problem = f"its files or their batches have fewer than {_FEWEST_ROWS} rows"
-            yield from super()._records(batch, columns, at)
+            yield from super()._records(batch, columns, start)
             return
-        is_readable = self._doubt(columns, 0, count) is None
-        most = BLOCK_ROWS * (_LARGER if is_readable and self._are_quick(columns) else 1)
-        most = max(1, min(most, _BLOCK_BYTES * count // max(1, batch.rows.get_total_buffer_size())))
-        while at < count:
-            end = min(count, at + min(most, max(_LEAST_ROOM, 2 * self._content.room)))
-            items = _columns_of(columns, at, end - at)
-            if problem := (None if is_readable else self._doubt(columns, at, end)) or self._odd_time(items):
+        is_readable = self._why_unreadable(columns, 0, count) is None
+        max_rows = BLOCK_ROWS * (_LARGE_BLOCK_FACTOR if is_readable and self._is_cheap_on_loop(columns) else 1)
+        rows_that_fit = _BLOCK_BYTES * count // max(1, batch.rows.get_total_buffer_size())
+        max_rows = max(1, min(max_rows, rows_that_fit))
+        while start < count:
+            allowed_rows = max(_ALWAYS_ALLOWED_ROWS, 2 * self._content.max_records_at_once)
+            end = min(count, start + min(max_rows, allowed_rows))
+            items = _columns_of(columns, start, end - start)
+            problem = None if is_readable else self._why_unreadable(columns, start, end)
+            problem = problem or self._why_no_event_times(items)
+            if problem:
                 self._source._columns_problem = problem
-                yield from super()._records(batch._replace(rows=batch.rows[:end]), columns, at)
+                yield from super()._records(batch._replace(rows=batch.rows[:end]), columns, start)
             else:
-                yield Records(batch.first + at, items, Repeated(batch.checksum, end - at), {})
-            at = end
+                yield Records(batch.first + start, items, Repeated(batch.checksum, end - start), {})
+            start = end
 
-    def _are_quick(self, columns: list[Column]) -> bool:
-        """Return whether the rows need no keys for a merge, and the graph reads no column with many texts."""
+    def _is_cheap_on_loop(self, columns: list[Column]) -> bool:
+        """Return whether rows cost the event loop little: no files are merged, and all used columns are cheap."""
         wanted = self._source._columns_wanted
-        read = (each.arrays[0] for each in columns if wanted is None or each.name in wanted.fields)
-        return not self._is_merged and all(map(_is_quick, read))
+        used_arrays = (each.arrays[0] for each in columns if wanted is None or each.name in wanted.fields)
+        return not self._is_merged and all(map(_is_cheap, used_arrays))
 
-    def _doubt(self, columns: list[Column], at: int, end: int) -> str | None:
-        """Return why one of these rows might be refused; None if none is."""
+    def _why_unreadable(self, columns: list[Column], start: int, end: int) -> str | None:
+        """Return why a row from `start` to `end` might have a value that Python cannot hold; None if no row has."""
         for name, _, arrays in columns:
-            if name in self._doubtful and isinstance(arrays[0], pa.Array):
-                array, *finer = (each[at:end] for each in arrays)
-                if finer and int96_has_nanoseconds(array, finer[0]):
+            if name in self._risky_names and isinstance(arrays[0], pa.Array):
+                array, *in_nanoseconds = (each[start:end] for each in arrays)
+                if in_nanoseconds and int96_has_nanoseconds(array, in_nanoseconds[0]):
                     return f"{name!r} has INT96 times with nanoseconds"
-                if doubt := doubt_about(self._fields[name], array):
-                    return f"{name!r} {doubt}"
+                if reason := doubt_about(self._fields[name], array):
+                    return f"{name!r} {reason}"
         return None
 
-    def _odd_time(self, items: Columns) -> str | None:
-        """Return why these columns cannot be merged with other files. Their split would make the rows on the loop."""
+    def _why_no_event_times(self, items: Columns) -> str | None:
+        """Return why the event times for a merge of files cannot be computed from these columns; None if they can.
+
+        The merge would then make the rows on the event loop. It is better to make them here, in the thread.
+        """
         source = self._source
         if source.time is not None and self._is_merged:
             try:
@@ -95,26 +117,30 @@ class ColumnarBlocks(ColumnarRows):
         return None
 
 
-def _is_quick(values: Any) -> bool:
+def _is_cheap(values: Any) -> bool:
+    """Return whether a column is cheap to work with: it has plain numbers or times, or few different values."""
     if isinstance(values, pa.DictionaryArray):
         return len(values.dictionary) <= BLOCK_ROWS
     return not isinstance(values, pa.Array) or bool(pa.types.is_primitive(values.type))
 
 
-def _columns_of(columns: list[Column], at: int, count: int) -> Columns:
+def _columns_of(columns: list[Column], start: int, count: int) -> Columns:
+    """Return `count` rows from the index `start` on, as Columns."""
     by_name = {each.name: each for each in columns}
-    column = partial(_column, by_name, slice(at, at + count))
-    return Columns(Block(count, column, partial(_rows, columns, at), tuple(by_name)))
+    column = partial(_column, by_name, slice(start, start + count))
+    return Columns(Block(count, column, partial(_rows, columns, start), tuple(by_name)))
 
 
 def _column(columns: Mapping[str, Column], rows: slice, name: str) -> Any | None:
+    """Return a slice of the column `name` as an Arrow array; None if there is no such column."""
     if name not in columns:
         return None
     values = columns[name].arrays[0][rows]
-    if isinstance(values, range):
+    if isinstance(values, range):  # a pandas index
         return _integers(np.arange(len(values)) * values.step + values.start)
     if not isinstance(values, list):
         return values
+    # A list repeats one value, such as the name of the file.
     if values[0] is None:
         return pa.nulls(len(values))
     if not isinstance(values[0], str):  # the number or date in the name of a folder
@@ -123,33 +149,40 @@ def _column(columns: Mapping[str, Column], rows: slice, name: str) -> Any | None
         text = values[0].encode()
     except UnicodeError:
         raise NeedsRows(f"{name!r} is not valid text") from None
-    only = pa.LargeStringArray.from_buffers(1, _integers([0, len(text)]).buffers()[1], pa.py_buffer(text))
-    return pa.DictionaryArray.from_arrays(_integers(np.zeros(len(values))), only)
+    # A dictionary of one text, to which all rows point. It is built from buffers, since `pa.array` imports pandas.
+    dictionary = pa.LargeStringArray.from_buffers(1, _integers([0, len(text)]).buffers()[1], pa.py_buffer(text))
+    return pa.DictionaryArray.from_arrays(_integers(np.zeros(len(values))), dictionary)
 
 
 def _repeated(value: Any, count: int) -> Any:
     """Return an Arrow array that repeats a value. `pa.repeat` would import pandas."""
     if isinstance(value, bool):
         return _integers(np.full(count, value)).cast(pa.bool_())
-    kinds = {int: ("int64", pa.int64()), float: ("float64", pa.float64()), datetime: ("M8[us]", pa.timestamp("us"))}
-    stored, kind = kinds.get(type(value), ("M8[D]", pa.date32()))
-    numbers = np.full(count, value, stored)
-    numbers = numbers.astype(np.int32) if kind == pa.date32() else numbers.view(np.int64)
-    return pa.Array.from_buffers(kind, count, [None, pa.py_buffer(numbers)])
+    types_by_class = {
+        int: ("int64", pa.int64()),
+        float: ("float64", pa.float64()),
+        datetime: ("M8[us]", pa.timestamp("us")),
+    }
+    numpy_type, arrow_type = types_by_class.get(type(value), ("M8[D]", pa.date32()))  # the only other type is date
+    numbers = np.full(count, value, numpy_type)
+    numbers = numbers.astype(np.int32) if arrow_type == pa.date32() else numbers.view(np.int64)
+    return pa.Array.from_buffers(arrow_type, count, [None, pa.py_buffer(numbers)])
 
 
-def _rows(columns: list[Column], at: int, indexes: Sequence[int]) -> list[Any]:
+def _rows(columns: list[Column], start: int, indexes: Sequence[int]) -> list[Any]:
+    """Return dicts for the rows at `indexes`, which count from `start`."""
     rows: Any
     if isinstance(indexes, range) or len(indexes) == 1:
-        rows = slice(at + indexes[0], at + indexes[-1] + 1)
+        rows = slice(start + indexes[0], start + indexes[-1] + 1)
         cells = {name: values(*(each[rows] for each in arrays)) for name, values, arrays in columns}
     else:
-        rows = _integers(np.asarray(indexes) + at)
-        cells = {name: values(*(_taken(each, rows) for each in arrays)) for name, values, arrays in columns}
+        rows = _integers(np.asarray(indexes) + start)
+        cells = {name: values(*(_take(each, rows) for each in arrays)) for name, values, arrays in columns}
     return as_dicts(cells, len(indexes))
 
 
-def _taken(values: Any, rows: Any) -> Any:
+def _take(values: Any, rows: Any) -> Any:
+    """Return the values of a column at the indexes in the Arrow array `rows`."""
     if isinstance(values, list):  # they are all the same
         return values[: len(rows)]
     if isinstance(values, range):
@@ -161,7 +194,7 @@ def _taken(values: Any, rows: Any) -> Any:
 
 
 def _integers(numbers: Any) -> Any:
-    """Return an Arrow array. `pa.array` would import pandas."""
+    """Return an Arrow array of int64. `pa.array` would import pandas."""
     return pa.Array.from_buffers(pa.int64(), len(numbers), [None, pa.py_buffer(np.asarray(numbers, np.int64))])
 
 

@@ -1,4 +1,12 @@
-"""Open Parquet and Arrow files, and read their record batches from any row on. Both need pyarrow."""
+"""Open Parquet and Arrow files with pyarrow, and read their record batches from any row on.
+
+`open_parquet` and `open_arrow` both give a `ColumnarFile`, which hides the difference between Parquet, Arrow files and
+Arrow streams. The sources of these formats call them in a background thread; `stop` ends a wait for input.
+
+A source that merges files by event time may have hundreds open at once. So Parquet is decoded in small batches, and all
+decoders of the process share a memory budget. A file that ends too early raises CutOffError, because it may still be
+being written.
+"""
 
 from __future__ import annotations
 
@@ -18,25 +26,32 @@ from pyarrow import ipc, parquet
 
 from streamweave_lab.connectors.files.compression import PIECE, CutOffError
 from streamweave_lab.connectors.files.file_kinds import wrong_format
-from streamweave_lab.connectors.files.places import Content, is_pipe, spooled
+from streamweave_lab.connectors.files.places import Content, is_pipe, temporary_copy
 from streamweave_lab.connectors.files.read.records.batches import identify
 
 _PARQUET_ROWS = 1024
 _PARQUET_BYTES = 512 * 1024
 """A batch of Parquet has fewer rows if these would have more bytes."""
-_GROWTH, _LARGE_BYTES = 128, 8 * 2**20
-"""How many times as many rows a batch may have if they stay columns, and how many bytes at most."""
+_GROWTH = 128
+"""How many times as many rows a large batch may have. Batches are large if the graph takes columns, not dicts."""
+_LARGE_BYTES = 8 * 2**20
+"""How many bytes a large batch may have."""
 _DICTIONARY_ROWS = 4096
 """From so many rows on, dictionaries save more than a second reader costs."""
-_LARGE_READ = 512 * 1024
-"""The bytes of one read for such batches. Each read of a Python file must wait for the GIL, and switches threads."""
+_LARGE_READ_BYTES = 512 * 1024
+"""The bytes of one read for large batches. Each read of a Python file must wait for the GIL, and switches threads."""
 _COLUMN_BYTES = 2 * 2**20
-"""What the decoder of a large column holds: a page and a dictionary, which writers keep to 1 MiB each."""
+"""How many bytes the decoder of a large column holds: a page and a dictionary, which writers keep to 1 MiB each."""
 _DECODER_BUDGET = 24 * 2**20
-"""What the decoders of all open Parquet files of a process may hold. A source may have hundreds open."""
-_SMALL_FILE = 16 * 1024
-_MOST_PARTS = 32
-_decoders: dict[object, int] = {}
+"""How many bytes the decoders of all open Parquet files of a process may hold."""
+_SMALL_FILE_BYTES = 16 * 1024
+"""A file with fewer bytes is read into memory at once."""
+_MAX_PASSES = 32
+"""In about how many passes a row group is decoded at most, while the budget is used up."""
+_STREAM_MAGIC = b"\xff" * 4
+"""The first bytes of an Arrow stream."""
+_bytes_by_decoder: dict[object, int] = {}
+"""The bytes that each active decoder holds."""
 
 
 class Batch(NamedTuple):
@@ -45,10 +60,11 @@ class Batch(NamedTuple):
     first: int
     """How many rows are before them."""
     rows: Any
+    """A pyarrow RecordBatch."""
     checksum: int
-    """Of the file up to their end."""
-    finer: Any = None
-    """The columns with INT96 times again, in nanoseconds."""
+    """Identifies the file; for a stream, the bytes up to the end of these rows."""
+    in_nanoseconds: Any = None
+    """The columns of Parquet's old INT96 times, in nanoseconds; None if there are none. `rows` has microseconds."""
 
 
 class ColumnarFile(NamedTuple):
@@ -58,9 +74,9 @@ class ColumnarFile(NamedTuple):
     count_rows: Callable[[], int | None]
     """Returns the number of rows, which may take long; None for a stream."""
     batches: Callable[[list[str] | None, int, bool], Generator[Batch, None, None]]
-    """Yields at least the given columns, by default all, and at least the rows after the given number.
+    """`batches(columns, start, may_grow)` yields at least these columns (None for all) and the rows after `start`.
 
-    With True as the third argument, batches may be large, and texts may come as dictionaries.
+    With `may_grow`, batches may be large, and texts may come as dictionaries.
     """
 
 
@@ -68,152 +84,205 @@ class ColumnarFile(NamedTuple):
 def open_parquet(content: Content, stop: Event) -> Iterator[ColumnarFile]:
     """Give a Parquet file. Raises: ValueError for another format; CutOffError; OSError."""
     with content.seekable(stop) as file:
-        checksum = _checksum(content, file, b"PAR1", partial(wrong_format, wanted="a Parquet file", own="Parquet"))
+        checksum = _checksum(
+            content, file, b"PAR1", partial(wrong_format, wanted="a Parquet file", own_source="Parquet")
+        )
         with _explain_damage(content):
-            if file.seek(0, os.SEEK_END) < _SMALL_FILE:  # pyarrow is slow to call a Python file
+            if file.seek(0, os.SEEK_END) < _SMALL_FILE_BYTES:  # pyarrow is slow to call a Python file
                 file.seek(0)
-                opened = partial(parquet.ParquetFile, pa.BufferReader(file.read()), pre_buffer=False)
+                new_reader = partial(parquet.ParquetFile, pa.BufferReader(file.read()), pre_buffer=False)
             else:
-                opened = partial(parquet.ParquetFile, file, buffer_size=PIECE, pre_buffer=False)
-            stored = _ParquetFile(content, opened, checksum)
-            content.records = stored.rows
-        yield ColumnarFile(stored.schema, lambda: stored.rows, stored.batches)
+                new_reader = partial(parquet.ParquetFile, file, buffer_size=PIECE, pre_buffer=False)
+            parquet_file = _ParquetFile(content, new_reader, checksum)
+            content.estimated_records = parquet_file.rows
+        yield ColumnarFile(parquet_file.schema, lambda: parquet_file.rows, parquet_file.batches)
 
 
 class _ParquetFile:
-    def __init__(self, content: Content, opened: Callable[..., Any], checksum: int) -> None:
-        self._content, self._checksum = content, checksum
-        self._reader = reader = opened(coerce_int96_timestamp_unit="us")
-        self._again = partial(opened, metadata=reader.metadata)
-        self.schema, self.rows = reader.schema_arrow, reader.metadata.num_rows
+    """An open Parquet file. `new_reader` makes a pyarrow ParquetFile for it, with the options that it is given."""
+
+    def __init__(self, content: Content, new_reader: Callable[..., Any], checksum: int) -> None:
+        self._content = content
+        self._checksum = checksum
+        self._reader = reader = new_reader(coerce_int96_timestamp_unit="us")
+        self._new_reader = partial(new_reader, metadata=reader.metadata)
+        """Makes another reader, without parsing the metadata again."""
+        self.schema = reader.schema_arrow
+        self.rows = reader.metadata.num_rows
         self._leaves = list(map(reader.schema.column, range(len(reader.schema))))
-        self._fine: Any = self._again() if any(each.physical_type == "INT96" for each in self._leaves) else None
+        """The columns as Parquet stores them, with nested ones taken apart."""
+        has_int96 = any(each.physical_type == "INT96" for each in self._leaves)
+        self._nanosecond_reader: Any = self._new_reader() if has_int96 else None
         self._row_bytes = inf
-        """What a row of the last batch took in memory. The file tells only its encoded size."""
+        """The memory of one row of the last batch; inf before the first. The file tells only the encoded size."""
 
     def batches(self, columns: list[str] | None, start: int, may_grow: bool = False) -> Generator[Batch, None, None]:
+        """Yield the batches of all row groups that have rows after the first `start`."""
         first = 0
         with _explain_damage(self._content):
             for number in range(self._reader.num_row_groups):
                 group = self._reader.metadata.row_group(number)
                 if first + group.num_rows > start:
-                    size = max(8, min(_PARQUET_ROWS, _PARQUET_BYTES * group.num_rows // max(1, group.total_byte_size)))
-                    width = len(columns) if columns else group.num_columns
+                    rows_that_fit = _PARQUET_BYTES * group.num_rows // max(1, group.total_byte_size)
+                    batch_rows = max(8, min(_PARQUET_ROWS, rows_that_fit))
+                    column_count = len(columns) if columns else group.num_columns
                     is_large = may_grow and group.num_rows >= _DICTIONARY_ROWS
-                    buffers = min(group.total_byte_size, _LARGE_READ * width) if is_large else 0
-                    held = min(group.total_byte_size + PIECE * width, _COLUMN_BYTES * width) + buffers
-                    part = max(4, group.num_rows // size // _MOST_PARTS)
+                    decoder_bytes = min(group.total_byte_size + PIECE * column_count, _COLUMN_BYTES * column_count)
+                    if is_large:  # its read buffers
+                        decoder_bytes += min(group.total_byte_size, _LARGE_READ_BYTES * column_count)
+                    batches_per_pass = max(4, group.num_rows // batch_rows // _MAX_PASSES)
                     reader = self._for_large_batches(group) if is_large else self._reader
-                    decode = partial(self._decode, reader, columns, number, first, size)
-                    yield from _within_budget(decode, start, held, part, may_grow=may_grow)
+                    decode = partial(self._decode, reader, columns, number, first, batch_rows)
+                    yield from _within_budget(decode, start, decoder_bytes, batches_per_pass, may_grow=may_grow)
                 first += group.num_rows
 
     def _decode(
-        self, reader: Any, columns: list[str] | None, group: int, first: int, least: int, start: int, may_grow: bool
+        self, reader: Any, columns: list[str] | None, group: int, first: int, min_rows: int, start: int, may_grow: bool
     ) -> Iterator[Batch]:
-        twice, size = self._with_int96(columns), self._grown(least) if may_grow else least
-        readers = [reader, self._fine] if twice else [reader]
-        finer = readers[1].iter_batches(size, [group], twice, use_threads=False) if twice else None
+        """Yield the batches of one row group, which begins at row `first` of the file, from the row `start` on.
+
+        A batch has `min_rows` rows, or more if it `may_grow`. A second reader reads the INT96 columns in nanoseconds.
+        """
+        int96_columns = self._int96_columns(columns)
+        batch_rows = self._large_batch_rows(min_rows) if may_grow else min_rows
+        readers = [reader, self._nanosecond_reader] if int96_columns else [reader]
+        nanosecond_batches = (
+            readers[1].iter_batches(batch_rows, [group], int96_columns, use_threads=False) if int96_columns else None
+        )
+        # The two readers may cut their batches differently, so this has the rows by which the second one is ahead.
         ahead: Any = None
-        for rows in reader.iter_batches(size, [group], columns, use_threads=False):
-            if finer and not ahead:
-                ahead = next(finer)
+        for rows in reader.iter_batches(batch_rows, [group], columns, use_threads=False):
+            if nanosecond_batches and not ahead:
+                ahead = next(nanosecond_batches)
             if first + rows.num_rows > start:
                 yield Batch(first, rows, self._checksum, ahead and ahead[: rows.num_rows])
-            first, ahead = first + rows.num_rows, ahead and ahead[rows.num_rows :]  # other columns may cut it short
+            first += rows.num_rows
+            if ahead:
+                ahead = ahead[rows.num_rows :]
             if may_grow and not ahead:
                 self._row_bytes = (1 + rows.get_total_buffer_size()) / max(1, rows.num_rows)
                 for each in readers:
-                    each.reader.set_batch_size(self._grown(least))
+                    each.reader.set_batch_size(self._large_batch_rows(min_rows))
 
-    def _grown(self, least: int) -> int:
-        return max(least, min(_GROWTH * least, int(_LARGE_BYTES / self._row_bytes), 2 * self._content.room))
+    def _large_batch_rows(self, min_rows: int) -> int:
+        """Return the rows of the next large batch, judging by the memory that the last one took."""
+        return max(
+            min_rows,
+            min(_GROWTH * min_rows, int(_LARGE_BYTES / self._row_bytes), 2 * self._content.max_records_at_once),
+        )
 
-    def _with_int96(self, columns: list[str] | None) -> list[str]:
-        pairs = () if self._fine is None else zip(self.schema, self._fine.schema_arrow, strict=True)
+    def _int96_columns(self, columns: list[str] | None) -> list[str]:
+        """Return the names of those of `columns` (None for all) that have INT96 times."""
+        if self._nanosecond_reader is None:
+            return []
+        # Only those columns have different types in the two readers.
+        pairs = zip(self.schema, self._nanosecond_reader.schema_arrow, strict=True)
         names = (one.name for one, other in pairs if one != other)
         return list(dict.fromkeys(name for name in names if columns is None or name in columns))
 
     def _for_large_batches(self, group: Any) -> Any:
-        """Return a reader that leaves the texts of a row group as numbers where it has few different ones."""
-        texts = {each.name for each in self.schema if each.type in (pa.string(), pa.large_string())}
-        stored = (index for index, leaf in enumerate(self._leaves) if leaf.name == leaf.path and leaf.name in texts)
-        chunks = ((index, group.column(index)) for index in stored)
-        few = [
-            i for i, each in chunks if each.has_dictionary_page and each.total_uncompressed_size < 3 * group.num_rows
-        ]
-        return self._again(coerce_int96_timestamp_unit="us", read_dictionary=few or None, buffer_size=_LARGE_READ)
+        """Return a reader that keeps the text columns of a row group dictionary-encoded, where they have few values."""
+        text_columns = {each.name for each in self.schema if each.type in (pa.string(), pa.large_string())}
+        dictionary_columns = []
+        for index, leaf in enumerate(self._leaves):
+            if leaf.name == leaf.path and leaf.name in text_columns:  # not nested
+                column = group.column(index)
+                # Under 3 bytes for a row means that the dictionary is small, and most rows only point into it.
+                if column.has_dictionary_page and column.total_uncompressed_size < 3 * group.num_rows:
+                    dictionary_columns.append(index)
+        return self._new_reader(
+            coerce_int96_timestamp_unit="us", read_dictionary=dictionary_columns or None, buffer_size=_LARGE_READ_BYTES
+        )
 
 
 def _within_budget(
-    decode: Callable[[int, bool], Iterator[Batch]], start: int, held: int, part: int, *, may_grow: bool
+    decode: Callable[[int, bool], Iterator[Batch]],
+    start: int,
+    decoder_bytes: int,
+    batches_per_pass: int,
+    *,
+    may_grow: bool,
 ) -> Iterator[Batch]:
-    """Yield the batches of a row group from the row `start` on. Its decoder holds about `held` bytes.
+    """Yield the batches of a row group from the row `start` on. Its decoder holds about `decoder_bytes` bytes.
 
-    While other files have used up the budget, `part` batches are decoded at once and the decoder is dropped. That takes
-    more time, because Parquet can only be decoded from the beginning of a row group.
+    While other files have used up the budget, `batches_per_pass` batches are decoded at once and the decoder is
+    dropped. That takes more time, because Parquet can only be decoded from the beginning of a row group.
     """
-    while _decoders and sum(_decoders.copy().values()) + held > _DECODER_BUDGET:
-        if not (batches := list(islice(decode(start, False), part))):
+    while _bytes_by_decoder and sum(_bytes_by_decoder.copy().values()) + decoder_bytes > _DECODER_BUDGET:
+        batches = list(islice(decode(start, False), batches_per_pass))  # these may not grow
+        if not batches:
             return
         start = batches[-1].first + batches[-1].rows.num_rows
         yield from batches
-        if len(batches) < part:
+        if len(batches) < batches_per_pass:
             return
-    _decoders[key := object()] = held
+    key = object()
+    _bytes_by_decoder[key] = decoder_bytes
     try:
         yield from decode(start, may_grow)
     finally:
-        del _decoders[key]
+        del _bytes_by_decoder[key]
 
 
 @contextmanager
 def open_arrow(content: Content, stop: Event) -> Iterator[ColumnarFile]:
     """Give an Arrow file or stream. Raises: as `open_parquet`."""
     with ExitStack() as stack:
-        pieces = stack.enter_context(closing(content.pieces(stop)))
-        stream = _Stream(pieces)
-        refusal = partial(wrong_format, wanted="an Arrow file or stream", own="Arrow")
-        if stream.peek(8).startswith(b"\xff" * 4):
+        chunks = stack.enter_context(closing(content.pieces(stop)))
+        stream = _Stream(chunks)
+        format_error = partial(wrong_format, wanted="an Arrow file or stream", own_source="Arrow")
+        if stream.peek(8).startswith(_STREAM_MAGIC):
             with _explain_end(content, stream):
                 reader = ipc.open_stream(stream, options=ipc.IpcReadOptions(use_threads=False))
             yield ColumnarFile(reader.schema, lambda: None, lambda *_: _stream_batches(content, reader, stream))
             return
         if not stream.peek(8).startswith(b"ARROW1"):
-            raise refusal(content.name, stream.peek(8))
+            raise format_error(content.name, stream.peek(8))
         if isinstance(content.place, Path) and not is_pipe(content.place):
-            pieces.close()
+            chunks.close()
             file = stack.enter_context(content.seekable(stop))
         else:
-            file = stack.enter_context(spooled(iter(lambda: stream.read(PIECE), b""), stop))
-        opened = _ArrowFile(content, file, _checksum(content, file, b"ARROW1", refusal))
+            file = stack.enter_context(temporary_copy(iter(lambda: stream.read(PIECE), b""), stop))
+        opened = _ArrowFile(content, file, _checksum(content, file, b"ARROW1", format_error))
         yield ColumnarFile(opened.schema, opened.count, opened.batches)
 
 
 class _ArrowFile:
+    """An open Arrow IPC file, whose batches can be read in any order."""
+
     def __init__(self, content: Content, file: IO[bytes], checksum: int) -> None:
-        self._content, self._file, self._checksum = content, file, checksum
+        self._content = content
+        self._file = file
+        self._checksum = checksum
         with _explain_damage(content):
             self.schema = self._reader(None).schema
-            self._narrow = self._reader([0] if len(self.schema) else None)
-            """The index of the file does not say how many rows a batch has, but one column does."""
+            self._first_column_reader = self._reader([0] if len(self.schema) else None)
+            """Reads only the first column. That is the cheapest way to learn how many rows a batch has."""
 
     def _reader(self, fields: list[int] | None) -> Any:
+        """Return a pyarrow reader for the columns with these indexes; None means all."""
         return ipc.open_file(self._file, options=ipc.IpcReadOptions(use_threads=False, included_fields=fields))
 
     def _rows_in(self, number: int) -> int:
-        return int(self._narrow.get_batch(number).num_rows)
+        return int(self._first_column_reader.get_batch(number).num_rows)
 
     def count(self) -> int:
         with _explain_damage(self._content):
-            return sum(map(self._rows_in, range(self._narrow.num_record_batches)))
+            return sum(map(self._rows_in, range(self._first_column_reader.num_record_batches)))
 
-    def batches(self, columns: list[str] | None, start: int, _: bool) -> Generator[Batch, None, None]:
+    def batches(self, columns: list[str] | None, start: int, _may_grow: bool) -> Generator[Batch, None, None]:
         with _explain_damage(self._content):
-            reader = self._reader(None if columns is None else [*map(self.schema.get_field_index, columns)] or [0])
-            first, rest, last = 0, 0, reader.num_record_batches - 1
+            fields = None
+            if columns is not None:
+                fields = [self.schema.get_field_index(name) for name in columns]
+                if not fields:
+                    fields = [0]  # for pyarrow, an empty list means all columns
+            reader = self._reader(fields)
+            last = reader.num_record_batches - 1
+            first = 0  # how many rows are before the current batch
+            rows_in_last = 0
             with suppress(Exception):  # damage is reported when that batch is read
-                rest = self._rows_in(last) if last > 0 else 0  # the others mostly have one size
+                rows_in_last = self._rows_in(last) if last > 0 else 0  # the others mostly have one size
             for number in range(last + 1):
                 if first < start and first + (count := self._rows_in(number)) <= start:
                     first += count
@@ -221,7 +290,8 @@ class _ArrowFile:
                 rows = reader.get_batch(number)
                 rows.validate(full=True)  # a damaged offset would crash the process
                 count = rows.num_rows
-                self._content.records = first + count + (count * (last - number - 1) + rest) * (number < last)
+                rows_to_come = count * (last - number - 1) + rows_in_last if number < last else 0
+                self._content.estimated_records = first + count + rows_to_come
                 yield Batch(first, rows, self._checksum)
                 first += count
 
@@ -239,35 +309,39 @@ def _stream_batches(content: Content, reader: Any, stream: _Stream) -> Generator
 
 
 class _Stream:
-    """Pieces as a file for pyarrow, with a checksum of the bytes that were read."""
+    """Wraps an iterator of byte chunks as a file for pyarrow, and keeps a checksum of the bytes that were read."""
 
     closed = False
 
-    def __init__(self, pieces: Iterator[bytes]) -> None:
-        self._pieces, self._held = pieces, bytearray()
-        self.checksum, self.offset, self.ended = 0, 0, False
+    def __init__(self, chunks: Iterator[bytes]) -> None:
+        self._chunks = chunks
+        self._buffer = bytearray()
+        self.checksum = 0
+        self.offset = 0
+        self.ended = False
 
-    def peek(self, least: int) -> bytes:
-        while len(self._held) < least and not self.ended:
-            piece = next(self._pieces, b"")
-            self._held += piece
-            self.ended = not piece
-        return bytes(self._held)
+    def peek(self, min_bytes: int) -> bytes:
+        """Return the buffered bytes without consuming them: `min_bytes` or more, unless the stream ends."""
+        while len(self._buffer) < min_bytes and not self.ended:
+            chunk = next(self._chunks, b"")
+            self._buffer += chunk
+            self.ended = not chunk
+        return bytes(self._buffer)
 
     def read(self, size: int) -> bytes:
         data = self.peek(size)[:size]
-        del self._held[:size]
+        del self._buffer[:size]
         self.offset += len(data)
         self.checksum = zlib.crc32(data, self.checksum)
         return data
 
 
-def _checksum(content: Content, file: IO[bytes], mark: bytes, refusal: Callable[[str, bytes], Exception]) -> int:
-    """Check that a file begins and ends with the mark of its format, and return what identifies it."""
+def _checksum(content: Content, file: IO[bytes], magic: bytes, format_error: Callable[[str, bytes], Exception]) -> int:
+    """Check that a file begins and ends with the magic bytes of its format, and return its checksum."""
     head, tail, checksum = identify(file)
-    if not head.startswith(mark):
-        raise refusal(content.name, head)
-    if not tail[len(mark) :].endswith(mark):
+    if not head.startswith(magic):
+        raise format_error(content.name, head)
+    if not tail[len(magic) :].endswith(magic):
         raise _cut_off(content)
     return checksum
 
@@ -278,6 +352,7 @@ def _cut_off(content: Content) -> CutOffError:
 
 @contextmanager
 def _explain_end(content: Content, stream: _Stream) -> Iterator[None]:
+    """Like `_explain_damage`, but an error at the end of the stream becomes a CutOffError."""
     try:
         with _explain_damage(content):
             yield
@@ -289,6 +364,7 @@ def _explain_end(content: Content, stream: _Stream) -> Iterator[None]:
 
 @contextmanager
 def _explain_damage(content: Content) -> Iterator[None]:
+    """Turn pyarrow's errors into an OSError that names the file."""
     try:
         yield
     except (pa.ArrowException, OSError, UnicodeError) as error:

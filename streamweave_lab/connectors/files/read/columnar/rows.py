@@ -1,4 +1,9 @@
-"""ColumnarRows: turns the record batches of one Parquet or Arrow file into dicts. It needs pyarrow."""
+"""ColumnarRows: turns the record batches of one Parquet or Arrow file into dicts. It needs pyarrow.
+
+The sources `Parquet` and `Arrow` make one for each file, and call `read` in their background thread. Besides the stored
+columns, a row may get constants (such as the file's name), and a pandas RangeIndex, which a file has only as start,
+stop and step in its metadata.
+"""
 
 from __future__ import annotations
 
@@ -15,10 +20,10 @@ from streamweave_lab.connectors.formats.arrow.values import Values, fields_in, i
 from streamweave_lab.connectors.formats.headers import unique_names
 from streamweave_lab.graph.items.dict_rows import as_dicts
 
-_CELLS = 4096
+_CELLS_PER_STEP = 4096
 """How many cells become Python objects at once. The event loop cannot run meanwhile."""
 _FEWEST_ROWS = 16
-"""So many rows come first, for a reader that only wants a look, and at least so many in each step."""
+"""The fewest rows that are converted at once. The first step has no more, since a merge may only need one row."""
 
 
 class Column(NamedTuple):
@@ -26,82 +31,98 @@ class Column(NamedTuple):
 
     name: str
     values: Values
-    """Gives the values of equal slices of `arrays`."""
+    """Converts to Python values. It is called with the same slice of each of `arrays`."""
     arrays: list[Any]
-    """Arrow arrays; or one range; or one list that repeats a value."""
+    """One Arrow array; or two for INT96 times (in micro- and nanoseconds); or a range; or a list of one constant."""
 
 
 class ColumnarRows:
     """The rows of an open file."""
 
     _in_large_batches = False
+    """Whether to decode large batches, which pays only for a subclass that keeps the columns."""
 
     def __init__(self, file: ColumnarFile, content: Content) -> None:
-        self._file, self._content, self._name = file, content, content.name
+        self._file = file
+        self._content = content
+        self._name = content.name
         self._fields = dict(zip(unique_names(file.schema.names), file.schema, strict=True))
-        # A program that filters or divides a table keeps its metadata, whose numbers are then those of other rows.
+        # A program that filters a table may keep its metadata. So an index of the wrong length is stale, and ignored.
         indexes = range_indexes(file.schema)
         count = file.count_rows() if indexes else None
-        self._indexes = {name: numbers for name, numbers in indexes.items() if count in (None, len(numbers))}
-        self.names = [*self._fields, *self._indexes]
-        """The names of the columns. One that comes again has a number."""
-        self._step = _FEWEST_ROWS
+        self._range_indexes = {name: numbers for name, numbers in indexes.items() if count in (None, len(numbers))}
+        self.names = [*self._fields, *self._range_indexes]
+        """The names of the columns. A repeated name gets a number as a suffix."""
+        self._rows_per_step = _FEWEST_ROWS
+        """How many rows to convert next."""
 
     def keys(self) -> str:
         """Return all names, also the nested ones, each in double quotes."""
         nested = (each.name for field in self._fields.values() for each in fields_in(field))
         return "".join(f'"{name}"' for name in (*self.names, *nested))
 
-    def read(self, names: Sequence[str], same: Mapping[str, Any], start: int) -> Generator[Records, None, None]:
-        """Yield the rows after `start` with the columns `names`. Those in `same` have that value in each row."""
-        stored = {name: values_for(self._fields[name]) for name in names if name in self._fields}
+    def read(self, names: Sequence[str], constants: Mapping[str, Any], start: int) -> Generator[Records, None, None]:
+        """Yield the rows after the first `start`, with the columns `names`. `constants` has the constant ones."""
+        converters = {name: values_for(self._fields[name]) for name in names if name in self._fields}
         has_repeats = len(set(self._file.schema.names)) < len(self._fields)
-        wanted = None if has_repeats or len(stored) == len(self._fields) else list(stored)
+        reads_all = has_repeats or len(converters) == len(self._fields)
+        wanted = None if reads_all else list(converters)
         with closing(self._file.batches(wanted, start, self._in_large_batches)) as batches:
             for batch in batches:
-                if (at := max(0, start - batch.first)) < batch.rows.num_rows:
-                    yield from self._records(batch, list(self._columns(batch, names, stored, same)), at)
-                    start = batch.first + batch.rows.num_rows  # a decoder that begins again may cut them elsewhere
+                offset = max(0, start - batch.first)
+                if offset < batch.rows.num_rows:
+                    yield from self._records(batch, list(self._columns(batch, names, converters, constants)), offset)
+                    start = batch.first + batch.rows.num_rows  # the next batch may overlap this one
 
-    def _records(self, batch: Batch, columns: list[Column], at: int) -> Iterator[Records]:
-        """Yield the rows of a batch from the index `at` on."""
-        while count := min(self._step, batch.rows.num_rows - at):
-            yield Records(batch.first + at, self._rows(columns, batch.first, at, count), [batch.checksum] * count, {})
-            at += count
-            self._step = max(_FEWEST_ROWS, min(_CELLS // max(4, len(columns)), self._content.room))
+    def _records(self, batch: Batch, columns: list[Column], offset: int) -> Iterator[Records]:
+        """Yield the rows of a batch from the index `offset` on."""
+        while count := min(self._rows_per_step, batch.rows.num_rows - offset):
+            yield Records(
+                batch.first + offset, self._rows(columns, batch.first, offset, count), [batch.checksum] * count, {}
+            )
+            offset += count
+            self._rows_per_step = max(
+                _FEWEST_ROWS, min(_CELLS_PER_STEP // max(4, len(columns)), self._content.max_records_at_once)
+            )
 
     def _columns(
-        self, batch: Batch, names: Sequence[str], stored: Mapping[str, Values], same: Mapping[str, Any]
+        self, batch: Batch, names: Sequence[str], converters: Mapping[str, Values], constants: Mapping[str, Any]
     ) -> Iterator[Column]:
-        arrays, finer = _by_name(batch.rows), {} if batch.finer is None else _by_name(batch.finer)
+        """Yield a Column for each of `names`. `converters` has the function that converts each stored column."""
+        arrays = _by_name(batch.rows)
+        in_nanoseconds = {} if batch.in_nanoseconds is None else _by_name(batch.in_nanoseconds)
         count = batch.rows.num_rows
         for name in names:
-            if name in same:
-                yield Column(name, list, [[same[name]] * count])
-            elif name in self._indexes:
-                if len(numbers := self._indexes[name][batch.first : batch.first + count]) == count:
+            if name in constants:
+                yield Column(name, list, [[constants[name]] * count])
+            elif name in self._range_indexes:
+                numbers = self._range_indexes[name][batch.first : batch.first + count]
+                if len(numbers) == count:
                     yield Column(name, list, [numbers])
-            elif name in finer:
-                yield Column(name, partial(int96_values, stored[name]), [arrays[name], finer[name]])
+            elif name in in_nanoseconds:
+                yield Column(name, partial(int96_values, converters[name]), [arrays[name], in_nanoseconds[name]])
             else:
-                yield Column(name, stored[name], [arrays[name]])
+                yield Column(name, converters[name], [arrays[name]])
 
-    def _rows(self, columns: list[Column], first: int, at: int, count: int) -> list[Any]:
-        """Return rows as dicts. A row with a value that Python cannot hold, such as the year 10000, is refused."""
+    def _rows(self, columns: list[Column], first: int, offset: int, count: int) -> list[Any]:
+        """Return `count` rows as dicts, from the index `offset` on, of a batch that begins at row `first` of the file.
+
+        A row with a value that Python cannot hold, such as the year 10000, becomes a bad record.
+        """
         cells, problems = {}, {}
         for name, values, arrays in columns:
             try:
-                cells[name] = values(*(array[at : at + count] for array in arrays))
-            except (ValueError, OverflowError):
+                cells[name] = values(*(array[offset : offset + count] for array in arrays))
+            except (ValueError, OverflowError):  # convert the cells one by one, to find the bad ones
                 cells[name] = [None] * count
                 for index in range(count):
                     try:
-                        [cells[name][index]] = values(*(array[at + index : at + index + 1] for array in arrays))
+                        [cells[name][index]] = values(*(array[offset + index : offset + index + 1] for array in arrays))
                     except (ValueError, OverflowError) as error:
                         problems[index] = f"the value of {name!r} cannot be read ({error}); leave it out with columns="
         rows = as_dicts(cells, count)
         for index, problem in problems.items():
-            rows[index] = bad_record(rows[index], f"{self._name}, row {first + at + index + 1}: {problem}")
+            rows[index] = bad_record(rows[index], f"{self._name}, row {first + offset + index + 1}: {problem}")
         return rows
 
 

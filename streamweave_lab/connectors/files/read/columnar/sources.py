@@ -1,4 +1,9 @@
-"""Parquet and Arrow: sources for the rows of files that are stored by columns."""
+"""Parquet and Arrow: sources for the rows of files that are stored by columns.
+
+Both share `_ColumnarSource`, which chooses the columns of each file and applies `types=`; they differ only in how they
+open a file. The files of a folder may have different columns. pyarrow is an optional package, so the modules that need
+it are imported inside functions.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +34,8 @@ _NAMES_SHOWN = 50
 
 
 class _ColumnarSource(RecordSource, GivesColumns):
+    """The base of Parquet and Arrow. It sends arrays instead of dicts if the graph can calculate on columns."""
+
     _reads_subfolders = True
 
     def __init__(
@@ -64,8 +71,9 @@ class _ColumnarSource(RecordSource, GivesColumns):
         if columns is not None and (isinstance(columns, str) or not len(columns)):
             raise GraphError(f"{self!r}: columns must be a list of one or more names, not {columns!r}")
         check_types(self, types)
-        self.columns, self.types = None if columns is None else list(dict.fromkeys(columns)), types
-        self._judges_together = self._has_several
+        self.columns = None if columns is None else list(dict.fromkeys(columns))
+        self.types = types
+        self._samples_first_files = self._has_several
         with needing(f"connectors.{type(self).__name__}", "tables"):
             import pyarrow  # noqa: F401 - a missing extra is reported when the graph is drawn
 
@@ -73,6 +81,7 @@ class _ColumnarSource(RecordSource, GivesColumns):
         raise NotImplementedError
 
     def _why_rows(self, wanted: Wanted) -> str | None:
+        """Return why this source must send rows although the graph wants columns; None if it can send columns."""
         return None if self.types is None else "types= makes an object of each row"
 
     def _rows_or_blocks(self, file: ColumnarFile, content: Content) -> ColumnarRows:
@@ -83,69 +92,92 @@ class _ColumnarSource(RecordSource, GivesColumns):
         return ColumnarBlocks(file, content, self)
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
+        """Yield the rows of the file `name` in batches, after the first `start`. This runs in a background thread."""
         with self._open(content, stop) as file:
             rows = self._rows_or_blocks(file, content)
-            own, every_added = dict.fromkeys(rows.names), content.added
-            self._check_columns(content, name, [*own, *every_added], stop)
-            listed = dict.fromkeys(self.columns or [*own, *every_added])
+            file_columns = dict.fromkeys(rows.names)  # dicts serve as ordered sets here
+            path_columns = content.added_columns  # from the file's path
+            self._check_columns(content, name, [*file_columns, *path_columns], stop)
+            output_columns = dict.fromkeys(self.columns or [*file_columns, *path_columns])
             if self.file_column:
-                listed[self.file_column] = None
-            names = [each for each in listed if each in own]
-            added = {each: every_added[each] for each in listed if each in every_added and each not in own}
+                output_columns[self.file_column] = None
+            names = [each for each in output_columns if each in file_columns]
+            added = {
+                each: path_columns[each] for each in output_columns if each in path_columns and each not in file_columns
+            }
             self._findings.note_columns(content.name, names)
             if isinstance(self.types, type):
                 typed = TypedRows(self.types, added)
                 typed.note_defaults(self._findings, content.name, dict.fromkeys(names))
-                is_plain = typed.is_plain(rows.keys())
-                optional = [field.column for field in typed.optional() if not self.columns or field.column in listed]
-                same = dict.fromkeys(self._in_other_files(optional, name, own | added, stop))
+                is_plain = typed.is_plain(rows.keys())  # whether a whole batch can be converted at once
+                optional = [
+                    field.column for field in typed.optional() if not self.columns or field.column in output_columns
+                ]
+                # An optional field that only other files have is None here, and does not get its default.
+                constants = dict.fromkeys(self._in_other_files(optional, name, file_columns | added, stop))
             else:
                 typed, is_plain = None, False
-                same = {each: None for each in self.columns or () if each not in own} | added
-            with closing(rows.read([*names, *same], same, start)) as batches:
+                constants = {each: None for each in self.columns or () if each not in file_columns} | added
+            with closing(rows.read([*names, *constants], constants, start)) as batches:
                 for records in batches:
-                    if typed and is_plain and (items := typed.convert_all(records.items)):
+                    items = typed.convert_all(records.items) if typed and is_plain else None
+                    if items:
                         yield records._replace(items=items)
                     else:
                         yield with_types(records, typed.convert if typed else None, f"{content.name}, row")
 
-    def _check_columns(self, content: Content, name: str, there: list[str], stop: Event) -> None:
+    def _check_columns(self, content: Content, name: str, present: list[str], stop: Event) -> None:
         """Raise ValueError if `columns` has a name that no file has."""
-        known = {*there, *self._in_other_files(self.columns or (), name, set(there), stop)}
+        known = {*present, *self._in_other_files(self.columns or (), name, set(present), stop)}
         if unknown := [each for each in self.columns or () if each not in known]:
-            nor = ", nor has any other file" if self._has_several else ""
-            shown = ", ".join(there[:_NAMES_SHOWN]) + (", …" if there[_NAMES_SHOWN:] else "")
-            raise ValueError(f"{content.name} has no column {unknown[0]!r}{nor}; choose columns= from {shown}")
+            about_others = ", nor has any other file" if self._has_several else ""
+            shown = ", ".join(present[:_NAMES_SHOWN]) + (", …" if len(present) > _NAMES_SHOWN else "")
+            raise ValueError(f"{content.name} has no column {unknown[0]!r}{about_others}; choose columns= from {shown}")
 
-    def _in_other_files(self, wanted: Sequence[str], name: str, own: Collection[str], stop: Event) -> list[str]:
-        """Return those of the `wanted` columns that the file `name` lacks and another one has."""
-        lacking = [each for each in wanted if each not in own]
-        found = dict(self._findings.known.get("in some file", {})) | {each: True for each in wanted if each in own}
-        if sought := {each for each in lacking if each not in found}:
-            for other, place in reversed(self._list().items() if self._has_several else ()):  # new columns come late
+    def _in_other_files(
+        self, wanted: Sequence[str], name: str, file_columns: Collection[str], stop: Event
+    ) -> list[str]:
+        """Return those of the `wanted` columns that the file `name` lacks and another file has.
+
+        This may open all other files, so the answers are cached in the source's findings, which checkpoints save.
+        """
+        lacking = [each for each in wanted if each not in file_columns]
+        is_in_some_file = dict(self._findings.known.get("in some file", {})) | {
+            each: True for each in wanted if each in file_columns
+        }
+        if sought := {each for each in lacking if each not in is_in_some_file}:
+            place_by_name = self._list() if self._has_several else {}
+            for other, place in reversed(place_by_name.items()):  # new columns are likeliest in the last files
                 if sought and other != name:
                     content = Content(place)
-                    with suppress(OSError, ValueError), self._open(content, stop) as file:  # reported in its turn
-                        found |= dict.fromkeys(there := sought.intersection(_rows_of(file, content).names), True)
-                        sought -= there
+                    # An unreadable file is reported when its own rows are read.
+                    with suppress(OSError, ValueError), self._open(content, stop) as file:
+                        present = sought.intersection(_rows_of(file, content).names)
+                        is_in_some_file |= dict.fromkeys(present, True)
+                        sought -= present
             if stop.is_set():
                 raise InterruptedError("the source was closed")
             # A name in `columns` that no file has fails the run, and a resumed run must look for it again.
-            found |= dict.fromkeys(sought.difference(self.columns or ()), False)
-        if found:
-            self._findings.known["in some file"] = found
-        return [each for each in lacking if found.get(each)]
+            is_in_some_file |= dict.fromkeys(sought.difference(self.columns or ()), False)
+        if is_in_some_file:
+            self._findings.known["in some file"] = is_in_some_file
+        return [each for each in lacking if is_in_some_file.get(each)]
 
 
 class Parquet(_ColumnarSource):
     """Reads the rows of Parquet files as dicts. Needs the extra "tables".
 
-    `path` is a file, folder, pattern or URL. A folder includes its subfolders, and one named `year=2024` adds that
-    column, here as a number. `columns` chooses those to read; one that only other files have is None. `types` is a
-    dataclass, TypedDict, Struct or pydantic model for the rows; a row that does not fit leaves by `error`. With
-    `follow`, new files are read as they arrive.
+    - `path` is a file, folder, pattern or URL. A folder includes its subfolders, and one named `year=2024` adds that
+      column, here as a number. A Delta table is refused.
+    - `columns` chooses the columns to read; one that only other files have is None. Without it, each row has the
+      columns of its own file, and the event `source.columns_changed` warns if files differ.
+    - `types` is a dataclass, TypedDict, Struct or pydantic model for the rows; a row that does not fit leaves by
+      `error`.
+    - With `follow`, new files are read as they arrive.
+    - Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`.
 
-    Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`.
+    A row with a value that Python cannot hold, such as a date after the year 9999, leaves by `error`. Periods and
+    nanoseconds need pandas.
     """
 
     def _open(self, content: Content, stop: Event) -> AbstractContextManager[ColumnarFile]:

@@ -1,1 +1,1 @@
-"""The base of the sources for files that are not made of lines, and its reader."""
+"""The shared code of the sources for Parquet, Arrow, Excel and JSON array files. Read `source.py` first."""

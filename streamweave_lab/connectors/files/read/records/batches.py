@@ -1,4 +1,9 @@
-"""Records: what the readers of Parquet, Arrow, XLSX and JSON arrays yield."""
+"""Records: a batch of consecutive records, as the parsers of Parquet, Arrow, XLSX and JSON array files yield it.
+
+Each record has a checksum. A checkpoint saves that of the last record that was sent, and a resumed run compares it, to
+notice a file that has been replaced. A record that cannot become an item stays in its batch as a `Refused`, which later
+leaves the source by the port `error`.
+"""
 
 from __future__ import annotations
 
@@ -17,17 +22,18 @@ def bad_record(raw: Any, reason: str) -> Refused:
 
 
 class Repeated(Sequence[int]):
-    """One checksum for many records."""
+    """A sequence that has the same checksum `count` times, without the memory of a list."""
 
     def __init__(self, checksum: int, count: int) -> None:
-        self._checksum, self._indexes = checksum, range(count)
+        self._checksum = checksum
+        self._indexes = range(count)
 
     def __len__(self) -> int:
         return len(self._indexes)
 
     def __getitem__(self, index: Any) -> Any:
-        found = self._indexes[index]
-        return Repeated(self._checksum, len(found)) if isinstance(found, range) else self._checksum
+        selected = self._indexes[index]
+        return Repeated(self._checksum, len(selected)) if isinstance(selected, range) else self._checksum
 
 
 class Records(NamedTuple):
@@ -36,10 +42,11 @@ class Records(NamedTuple):
     first: int
     """How many records of the file are before them."""
     items: Any
-    """A list, or a Columns."""
+    """A list, or a `Columns`, which holds the same rows as arrays."""
     checksums: Sequence[int]
-    """For each record, a number that differs if the file is another one up to there."""
+    """For each record, a checksum that changes if the file's content up to that record does."""
     detected: Mapping[str, str]
+    """The findings about the format, such as the encoding, for the run's status."""
 
     def after(self, count: int) -> Records:
         """Return the records without the first `count`."""
@@ -47,7 +54,10 @@ class Records(NamedTuple):
 
 
 def identify(file: IO[bytes]) -> tuple[bytes, bytes, int]:
-    """Return the first and the last bytes of a file that has its index at its end, and a checksum with its size."""
+    """Return the first bytes of a file, its last bytes, and a checksum of both and of its size.
+
+    This identifies a file whose format has its index at the end. The file must be at its beginning, and is left there.
+    """
     head, size = file.read(PIECE), file.seek(0, os.SEEK_END)
     file.seek(max(0, size - PIECE))
     tail = file.read(PIECE)
@@ -56,7 +66,10 @@ def identify(file: IO[bytes]) -> tuple[bytes, bytes, int]:
 
 
 def with_types(records: Records, convert: Callable[[Any], Any] | None, place: str) -> Records:
-    """Convert the items, and refuse those that do not fit. `place` is a text such as "a.parquet, row"."""
+    """Convert the items in place, and refuse those that do not fit.
+
+    `place` begins the error message, before the record's number, as in "a.parquet, row".
+    """
     if convert is not None:
         for index, item in enumerate(records.items):
             try:

@@ -1,4 +1,9 @@
-"""RecordFile: reads one file of records from where it was left. Everything here happens in the source's thread."""
+"""RecordFile: reads one Parquet, Arrow, XLSX or JSON array file, beginning after the records that were read before.
+
+`RecordReader` calls it, usually in a background thread. The format's own parser is passed in as a `ReadRecords`. To
+continue a file, the last record that was read is parsed again, and its checksum shows whether the file is still the
+same one.
+"""
 
 from __future__ import annotations
 
@@ -14,22 +19,25 @@ from streamweave_lab.connectors.files.read.records.batches import Records
 from streamweave_lab.connectors.files.urls import Url
 
 ReadRecords = Callable[[Content, str, int, Event], Generator[Records, None, None]]
+"""A parser. It gets the content, the file's name, how many records it may skip, and the event that stops it."""
 
 
 class Progress(NamedTuple):
     """How far one file was read."""
 
     taken: int = 0
+    """How many records were read."""
     checksum: int = 0
+    """The checksum of the last of them."""
     version: str | None = None
-    """The version of the file that was read to its end; "" if that is unknown; None if it was not read to its end."""
+    """None until the file has been read to its end. Then its `version_of` at that time, or "" if that is unknown."""
 
 
 class OtherFileError(Exception):
     """The file is not the one of which some records were read."""
 
 
-class Piece(NamedTuple):
+class ReadResult(NamedTuple):
     """The result of one read."""
 
     batches: list[Records]
@@ -38,16 +46,20 @@ class Piece(NamedTuple):
     """The error that came after these batches."""
 
 
-class Glance(NamedTuple):
-    """The first record of a file whose turn has not come, and some more in a tenth of their memory."""
+class Peek(NamedTuple):
+    """The result of a brief read at the start of a file, to learn its first event time.
 
-    first: Piece
-    packed: bytes = b""
+    Thousands of files may wait like this for their turn in a merge by time. So the records after the first are kept
+    pickled, which takes about a tenth of the memory.
+    """
 
-    def rest(self) -> Piece:
-        """Return the other records."""
-        piece: Piece = pickle.loads(self.packed)  # noqa: S301 - this process has just packed them
-        return piece
+    first: ReadResult
+    pickled_others: bytes = b""
+
+    def others(self) -> ReadResult:
+        """Return the records after the first. Call this only if `pickled_others` is not empty."""
+        result: ReadResult = pickle.loads(self.pickled_others)  # noqa: S301 - this process has pickled them
+        return result
 
 
 class RecordFile:
@@ -55,56 +67,65 @@ class RecordFile:
 
     def __init__(self, read: ReadRecords, content: Content, name: str, progress: Progress, stop: Event) -> None:
         self.content = content
-        self._batches = self._after(read(content, name, max(0, progress.taken - 1), stop), progress, stop)
+        may_skip = max(0, progress.taken - 1)
+        self._batches = self._batches_after(read(content, name, may_skip, stop), progress, stop)
 
-    def read(self, records: int, room: int) -> Piece:
-        """Return batches until they have so many records, or the file ends. Each has at most about `room`."""
-        self.content.room, batches = room, []
+    def read(self, min_records: int, max_batch_records: int) -> ReadResult:
+        """Read batches until they have at least `min_records` records, or the file ends. An error is returned too."""
+        self.content.max_records_at_once = max_batch_records
+        batches = []
+        count = 0
         try:
             for batch in self._batches:
                 batches.append(batch)
-                if (records := records - len(batch.items)) <= 0:
-                    return Piece(batches, has_ended=False)
+                count += len(batch.items)
+                if count >= min_records:
+                    return ReadResult(batches, has_ended=False)
         except Exception as error:  # the records before it are sent first
-            return Piece(batches, has_ended=True, error=error)
-        return Piece(batches, has_ended=True)
+            return ReadResult(batches, has_ended=True, error=error)
+        return ReadResult(batches, has_ended=True)
 
-    def glance(self, records: int) -> Glance:
-        """Read about so many records and close the file. A small file then need not be opened again."""
+    def peek(self, min_records: int) -> Peek:
+        """Read about `min_records` records and close the file. A small file then need not be opened again."""
         with closing(self):
-            piece = self.read(records, records)
-        batches = [batch for batch in piece.batches if batch.items]
+            result = self.read(min_records, min_records)
+        batches = [batch for batch in result.batches if batch.items]
         if not batches:
-            return Glance(piece)
+            return Peek(result)
         head = batches[0]
-        first = Piece([head._replace(items=list(head.items[:1]), checksums=head.checksums[:1])], has_ended=False)
-        with suppress(Exception):  # a user's class may refuse it
-            if records > 1 and piece.error is None and all(isinstance(each.items, list) for each in batches):
-                return Glance(first, pickle.dumps(piece._replace(batches=[head.after(1), *batches[1:]]), -1))
-        return Glance(first)
+        first = ReadResult([head._replace(items=list(head.items[:1]), checksums=head.checksums[:1])], has_ended=False)
+        are_rows = all(isinstance(each.items, list) for each in batches)
+        if min_records > 1 and result.error is None and are_rows:
+            with suppress(Exception):  # a user's class may refuse to be pickled
+                others = result._replace(batches=[head.after(1), *batches[1:]])
+                return Peek(first, pickle.dumps(others, pickle.HIGHEST_PROTOCOL))
+        return Peek(first)  # the other records will be read again
 
     def close(self) -> None:
         """Close the file."""
         self._batches.close()
 
-    def _after(
+    def _batches_after(
         self, batches: Generator[Records, None, None], progress: Progress, stop: Event
     ) -> Generator[Records, None, None]:
-        is_same = progress.taken == 0
+        """Yield the records that follow `progress`. Raises: OtherFileError if the last one before them differs."""
+        is_verified = progress.taken == 0
         with closing(batches):
             for records in batches:
                 if stop.is_set():
                     raise InterruptedError("the source was closed")
-                if not is_same:
-                    if (sent := progress.taken - records.first) > len(records.items):
+                if not is_verified:
+                    already_read = progress.taken - records.first
+                    if already_read > len(records.items):
                         continue
-                    if records.checksums[sent - 1] != progress.checksum:
+                    if records.checksums[already_read - 1] != progress.checksum:
                         break
-                    is_same, records = True, records.after(sent)
+                    is_verified = True
+                    records = records.after(already_read)
                 if compression := self.content.compression:
                     records = records._replace(detected={**records.detected, "compression": compression})
                 yield records
-        if not is_same:
+        if not is_verified:
             raise OtherFileError
 
 
@@ -113,7 +134,7 @@ def version_of(place: Path | Url) -> str:
     if isinstance(place, Url):
         return place.version
     try:
-        facts = place.stat()
+        status = place.stat()
     except OSError:  # its reader reports that
         return ""
-    return f"{facts.st_size}:{facts.st_mtime_ns}"
+    return f"{status.st_size}:{status.st_mtime_ns}"

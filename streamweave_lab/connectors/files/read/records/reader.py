@@ -1,4 +1,13 @@
-"""RecordReader: brings the records of Parquet, Arrow, XLSX and JSON files into their splits. A thread reads them."""
+"""RecordReader: reads the Parquet, Arrow, XLSX or JSON array files of a source, mostly in a background thread.
+
+Each file has a *split*, a queue of the records that were read and not sent. `Splits` merges those, by event time or one
+file after the other, and runs a split's `steps` when it needs more records. Steps are generators on the event loop that
+yield the seconds to wait. Here they request reads from the thread, and put the results into the split. `_Mode` says how
+much a request reads, so that thousands of files can be merged in bounded memory.
+
+A file is known by its name, and has a *version* (such as size and modification time) that shows when it changes. With
+`follow`, the folder is listed again every second.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +16,7 @@ from collections.abc import Callable, Collection
 from concurrent.futures import Future, wait
 from contextlib import closing
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from functools import partial
 from itertools import islice
 from math import inf
@@ -18,13 +28,13 @@ from streamweave_lab.connector_base.splits.split import Refused, Split, Steps
 from streamweave_lab.connectors.files import file_set
 from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.input_size import InputSize
-from streamweave_lab.connectors.files.read.reader import JUDGED_TOGETHER, Reader, result_of
+from streamweave_lab.connectors.files.read.reader import SAMPLED_FILES, Reader, result_of
 from streamweave_lab.connectors.files.read.records.file import (
-    Glance,
     OtherFileError,
-    Piece,
+    Peek,
     Progress,
     ReadRecords,
+    ReadResult,
     RecordFile,
     version_of,
 )
@@ -39,67 +49,106 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _READS_AHEAD = 3
-"""How many pieces of a file that is read alone are asked for at once, and how many of the next files."""
-_RECORDS = 128
-"""How many records a piece has at least. A file with fewer is read in one go."""
-_GLANCED, _MOST_KEPT = 400, 100 * 2**20
-"""How many records a file whose turn has not come may keep, and how many bytes all of them."""
-_MOST_WAITING, _MOST_URLS_WAITING = 512, 16
-"""Up to so many files stay open from the first look at them until their turn."""
+"""How many reads are pending for a file that is read alone. Also how many of the next files are begun early."""
+_RECORDS_PER_READ = 128
+"""How many records a normal read returns at least. A file with fewer is read in one go."""
+_PEEKED_RECORDS = 400
+"""How many records are read, and kept until its turn, before a file is closed again."""
+_MAX_KEPT_BYTES = 100 * 2**20
+"""How many bytes all such records may take. Beyond that, only the first record of each file is kept."""
+_MAX_OPEN_FILES = 512
+"""With up to so many local files, each stays open from its first record until its turn."""
+_MAX_OPEN_URLS = 16
+"""The same for remote files."""
 _SMALL_PORTION = 1 / 16
-"""Below this, a piece of an open local file is read on the event loop, which takes less than asking the thread."""
-_LOOK_AGAIN = 1.0
+"""A file with a smaller share of the memory is one of many."""
+_POLL_SECONDS = 1.0
 """After how many seconds a followed folder is listed again."""
-_LISTING_LASTS = 5.0
+_MAX_LISTING_AGE = 5.0
 """After how many seconds of reading it is listed for the backlog."""
 
 
+class _Mode(Enum):
+    """How a file is read. That depends on how many files are being merged with it."""
+
+    PEEK = auto()
+    """Only its first event time is needed for now. Read one batch; with very many files, close the file again."""
+    AMONG_MANY = auto()
+    """It takes turns with more than 16 files. Read one small batch at a time, and nothing ahead."""
+    AMONG_FEW = auto()
+    """It takes turns with a few files. Keep one normal read pending."""
+    ALONE = auto()
+    """No other file is being read. Keep several normal reads pending."""
+
+
+def _mode_of(split: Split) -> _Mode:
+    """Return the mode for a split's share of the memory, which the merge sets to 1 / the files read in turns, or 0."""
+    if split.portion == 0:
+        return _Mode.PEEK
+    if split.portion < _SMALL_PORTION:
+        return _Mode.AMONG_MANY
+    if split.portion < 1:
+        return _Mode.AMONG_FEW
+    return _Mode.ALONE
+
+
 @dataclass(eq=False)
-class _Known:
+class _FileState:
     """A file that was listed once, and how far it was read."""
 
     split: Split
     progress: Progress
     """After the last record that the split got."""
     file: File | None = None
+    """None if only a checkpoint has named it so far, or it needs no reading."""
     version: str = ""
-    cut_off: str | None = None
+    """The version that is being read; "" if unknown."""
+    cut_off_version: str | None = None
     """The version at which a followed file ended too early."""
-    open: RecordFile | None = None
-    coming: deque[Future[Any]] = field(default_factory=deque)
-    is_glanced: bool = False
-    """Whether `coming` has a Glance, after which the file is closed."""
+    open_file: RecordFile | None = None
+    pending_reads: deque[Future[Any]] = field(default_factory=deque)
+    """The requested reads, oldest first. Each gives a ReadResult or a Peek."""
+    is_peeking: bool = False
+    """Whether `pending_reads` has a Peek, after which the file is closed."""
 
     @property
-    def records(self) -> float:
-        """How many records the file says that it has, or else has had so far."""
-        said = self.open.content.records if self.open is not None else None
-        return max(said or 0, self.progress.taken)
+    def record_count(self) -> float:
+        """How many records the file is estimated to have, or else how many were read so far; 0 if unknown."""
+        estimate = self.open_file.content.estimated_records if self.open_file is not None else None
+        return max(estimate or 0, self.progress.taken)
 
-    def sent(self) -> Progress:
+    def sent_progress(self) -> Progress:
         """Return the progress as of the last record that was sent."""
         if (unsent := self.split.unsent()) is None:
             return self.progress
-        (before, first, checksums), count = unsent
+        (before, first, checksums), count = unsent  # as `_put_records` gave them, and how many of that batch were sent
         return Progress(first + count, checksums[count - 1]) if count else before
 
 
 class RecordReader(Reader):
-    """Reads the files that are known first, and then the new ones."""
+    """Reads the files of one source. After a resume, the files of the checkpoint rank before new ones."""
 
     def __init__(self, files: FileSet, splits: Splits, findings: Findings, read: ReadRecords) -> None:
         super().__init__(files, splits, findings)
-        self._read_records, self._is_pipe = read, files.is_pipe
+        self._read_records = read
+        self._is_pipe = files.is_pipe
         self._is_local = files.is_local
-        self._known: dict[str, _Known] = {}
+        self._state_by_name: dict[str, _FileState] = {}
+        """By name. The name of a source's only file is ""."""
         self._thread = OwnThread("streamweave-read-ahead")
-        self._next: deque[_Known] = deque()
+        self._upcoming: deque[_FileState] = deque()
         """The files that will probably be opened next."""
         self._detected: dict[str, str] = {}
         self._size: InputSize | None = None
-        self._sent_before = self._kept = self._ranks = 0
+        """Estimates the total number of records; None with `follow`."""
+        self._sent_before = 0
+        """How many records of the unfinished files were sent before a resume."""
+        self._kept_bytes = 0
+        """How many bytes of pickled records the peeks since the last listing have kept."""
+        self._last_rank = 0
+        """The rank of the file that was added last. Without event times, files are sent in the order of their ranks."""
         self._listed_at: float | None = None
-        self._arrived = 0
+        self._arrived_count = 0
         """How many files a listing for the backlog has found that are not known yet."""
 
     @property
@@ -107,7 +156,7 @@ class RecordReader(Reader):
         """The findings about the file that was read last."""
         return self._detected
 
-    def items_in_all(self) -> float | None:
+    def estimate_total_items(self) -> float | None:
         """Estimate the records from what the files say of themselves, and from the sizes of the others."""
         total = None if self._size is None else self._size.records({})
         return None if total is None else total - self._sent_before
@@ -116,27 +165,35 @@ class RecordReader(Reader):
         """Estimate the unread records. A file that was not opened counts as the mean of the others."""
         if self._listed_at is None:
             return None
-        if self._node.clock.now() - self._listed_at > _LISTING_LASTS:
+        if self._node.clock.now() - self._listed_at > _MAX_LISTING_AGE:
             self._listed_at = self._node.clock.now()
-            _, versions = yield from result_of(self._call(self._list))
-            self._arrived = len(versions.keys() - self._known.keys())
-        sizes = {known: known.records for known in self._known.values()}
-        told = [size for size in sizes.values() if size]
-        mean = sum(told) / len(told) if told else 1
-        due = (known for known in sizes if known.split.steps is not None)
-        return self._arrived * mean + sum(max(0, (sizes[known] or mean) - known.progress.taken) for known in due)
+            _, versions = yield from result_of(self._in_thread(self._list))
+            self._arrived_count = len(versions.keys() - self._state_by_name.keys())
+        sizes = {tracked: tracked.record_count for tracked in self._state_by_name.values()}
+        known_sizes = [size for size in sizes.values() if size]
+        mean = sum(known_sizes) / len(known_sizes) if known_sizes else 1
+        unfinished = (tracked for tracked in sizes if tracked.split.steps is not None)
+        return self._arrived_count * mean + sum(
+            max(0, (sizes[tracked] or mean) - tracked.progress.taken) for tracked in unfinished
+        )
 
     def snapshot(self) -> dict[str, Any]:
         """Return how far each file was read."""
-        timed = (known.split for known in self._known.values() if known.split.newest > -inf)
-        high = self._splits.high  # other shards need it after a resume
-        marks = {each.name: each.marks() for each in timed if each.items or not each.has_ended or each.newest == high}
-        files = [[name, *known.sent()] for name, known in self._known.items()]
+        # Event times are saved for unfinished files, and for the newest one, which other shards need after a resume.
+        marks = {}
+        for tracked in self._state_by_name.values():
+            split = tracked.split
+            is_unfinished = split.items or not split.has_ended
+            if split.newest > -inf and (is_unfinished or split.newest == self._splits.high):
+                marks[split.name] = split.marks()
+        files = [[name, *tracked.sent_progress()] for name, tracked in self._state_by_name.items()]
         return {"files": files} | ({"marks": marks} if marks else {})
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue from a `snapshot`. If a file was replaced since then, a later step raises StateError."""
-        for name, *progress in () if self._is_pipe else state["files"]:
+        if self._is_pipe:
+            return
+        for name, *progress in state["files"]:
             self._add(name, Progress(*progress), state.get("marks", {}).get(name))
 
     def close(self) -> None:
@@ -144,24 +201,26 @@ class RecordReader(Reader):
         if self._stop.is_set():
             return
         if self._is_pipe:
-            self._tell_of_rest_of_pipe()
+            self._report_unsent_from_pipe()
         self._stop.set()
-        closing_ = [future for known in self._known.values() if (future := self._shut(known))]
+        closings = [self._close_file(tracked) for tracked in self._state_by_name.values()]
         self._thread.release()
-        wait(closing_, 0.05)
+        wait([future for future in closings if future is not None], timeout=0.05)
 
-    def _tell_of_rest_of_pipe(self) -> None:
-        for known in self._known.values():
-            pieces = [future.result() for future in known.coming if future.done()]
-            items = len(known.split.items) + sum(len(batch.items) for piece in pieces for batch in piece.batches)
+    def _report_unsent_from_pipe(self) -> None:
+        """Report the records that were read from a pipe and not sent. A pipe cannot be read again."""
+        for tracked in self._state_by_name.values():
+            results = [future.result() for future in tracked.pending_reads if future.done()]
+            items = len(tracked.split.items) + sum(len(batch.items) for result in results for batch in result.batches)
             if items:
                 self._node._outbox_for("tell").left_in_pipe(items)
-            if items or not known.split.has_ended:
+            if items or not tracked.split.has_ended:
                 pipe = self._files.places[0]
                 text = f"the run has ended before the pipe {pipe}, so records that were read ahead are lost"
                 self._node.tell("source.lines_lost", f"{text}; to lose nothing, end its writer first", "warning")
 
-    def _call(self, call: Callable[[], T]) -> Future[T]:
+    def _in_thread(self, call: Callable[[], T]) -> Future[T]:
+        """Run a function in the thread. In virtual time run it at once, so that results do not depend on timing."""
         # In virtual time, results must not depend on the speed of a thread.
         is_direct = isinstance(self._node.clock, VirtualClock) and not self._is_pipe
         return outcome_of(call) if is_direct else self._thread.submit(call)
@@ -171,180 +230,229 @@ class RecordReader(Reader):
     def read(self) -> Steps[None]:
         """Read the files that are there; with `follow`, again and again."""
         while True:
-            self._kept = 0
-            heard, now = self._splits.hear(), self._node.clock.now()
-            listing, versions = yield from result_of(self._call(self._list))
-            has_arrivals = yield from self._take_listing(listing, versions)
-            self._listed_at, self._arrived = now, 0
+            self._kept_bytes = 0
+            peer_progress = self._splits.hear()  # the event times of the other shards, which must predate the listing
+            now = self._node.clock.now()
+            listing, versions = yield from result_of(self._in_thread(self._list))
+            has_arrivals = yield from self._apply_listing(listing, versions)
+            self._listed_at = now
+            self._arrived_count = 0
             if not self._files.follow:
                 yield from super().read()
                 return
-            self._splits.looked(heard, now, has_arrivals=has_arrivals)
+            self._splits.looked(peer_progress, now, has_arrivals=has_arrivals)
             yield from self._splits.merged()
-            yield _LOOK_AGAIN
+            yield _POLL_SECONDS
 
     def _list(self) -> tuple[Listing, dict[str, str]]:
-        """Return the files of all parts, and the versions of this part's. In the thread."""
+        """Return the files of all shards, and the version of each file of this shard. This runs in the thread."""
         listing = self._find()
         if not self._files.follow:
             self._files.check_found(listing)
-        if getattr(self._node, "_judges_together", False) and len(listing.files) > 1 and not self._findings.known:
-            for file in islice(listing.files.values(), JUDGED_TOGETHER):
-                with closing(self._opened(file, Progress())) as opened:
-                    opened.read(1, 1)  # its own reader reports an error
-        mine = (file for file in listing.files.values() if self._files.is_mine(file.name))
-        return listing, {file.name: "" if self._is_pipe else version_of(file.place) for file in mine}
+        if getattr(self._node, "_samples_first_files", False) and len(listing.files) > 1 and not self._findings.known:
+            # Every shard samples the same first files, so that all of them detect the same columns and types.
+            for file in islice(listing.files.values(), SAMPLED_FILES):
+                with closing(self._open_file(file, Progress())) as opened:
+                    opened.read(1, 1)  # an error is reported later, when the file is really read
+        own_files = (file for file in listing.files.values() if self._files.is_mine(file.name))
+        return listing, {file.name: "" if self._is_pipe else version_of(file.place) for file in own_files}
 
-    def _take_listing(self, listing: Listing, versions: dict[str, str]) -> Steps[bool]:
-        """Wake the files that have something new. Return whether some were not known."""
-        files = {(name if self._are_several else ""): (listing.files[name], each) for name, each in versions.items()}
+    def _apply_listing(self, listing: Listing, versions: dict[str, str]) -> Steps[bool]:
+        """Schedule reading for the files that are new or have changed. Return whether any file is new."""
+        files: dict[str, tuple[File, str]] = {}
+        for name, version in versions.items():
+            key = name if self._is_multi_file else ""
+            files[key] = listing.files[name], version
         self._forget_gone(files.keys())
-        if has_arrivals := bool(new := files.keys() - self._known.keys()):
-            begun = {name for name, known in self._known.items() if known.progress.taken}
-            self._files.tell_of_renamed(begun, new, listing.files)
-        self._files.tell_of_listing(listing)
-        for count, name in enumerate({**self._known, **files}, 1):
+        new_names = files.keys() - self._state_by_name.keys()
+        if new_names:
+            started_names = {name for name, tracked in self._state_by_name.items() if tracked.progress.taken}
+            self._files.report_renamed(started_names, new_names, listing.files)
+        self._files.report_listing(listing)
+        for count, name in enumerate({**self._state_by_name, **files}, 1):  # the known names first
             if name in files:
-                self._wake(self._known.get(name) or self._add(name, Progress(), None), *files[name])
-            if not count % 256:
+                file, version = files[name]
+                tracked = self._state_by_name.get(name) or self._add(name, Progress(), None)
+                self._wake(tracked, file, version)
+            if count % 256 == 0:
                 yield 0
         if not self._files.follow:
-            due = {name: known for name, known in self._known.items() if known.file and not known.split.has_ended}
-            self._size = InputSize({name: files[name][0].place for name in due})
-            self._sent_before = sum(known.progress.taken for known in due.values())
-        return has_arrivals
+            unfinished = {
+                name: tracked
+                for name, tracked in self._state_by_name.items()
+                if tracked.file and not tracked.split.has_ended
+            }
+            self._size = InputSize({name: files[name][0].place for name in unfinished})
+            self._sent_before = sum(tracked.progress.taken for tracked in unfinished.values())
+        return bool(new_names)
 
-    def _add(self, name: str, progress: Progress, marks: list[Any] | None) -> _Known:
-        self._ranks += 1
-        self._known[name] = known = _Known(self._splits.add(name, self._ranks, marks or [progress.taken]), progress)
-        known.split.has_ended = progress.version is not None
-        return known
+    def _add(self, name: str, progress: Progress, marks: list[Any] | None) -> _FileState:
+        """Begin to track a file. `marks` is its split's saved state: the count of sent records, and event times."""
+        self._last_rank += 1
+        split = self._splits.add(name, self._last_rank, marks or [progress.taken])
+        self._state_by_name[name] = tracked = _FileState(split, progress)
+        tracked.split.has_ended = progress.version is not None
+        return tracked
 
-    def _forget_gone(self, there: Collection[str]) -> None:
+    def _forget_gone(self, listed_names: Collection[str]) -> None:
+        """Report and end the files that are no longer listed. Their progress is kept while there is room for it."""
         gone = [
-            name for name, known in self._known.items() if name not in there and not self._splits.is_due(known.split)
+            name
+            for name, tracked in self._state_by_name.items()
+            if name not in listed_names and not self._splits.is_due(tracked.split)
         ]
-        unread = [name for name in gone if self._known[name].progress.version is None]
-        self._files.tell_of_removed(unread)
+        unread = [name for name in gone if self._state_by_name[name].progress.version is None]
+        self._files.report_removed(unread)
         for name in unread:
-            self._end(self._known[name], "")
-        for name in gone[: max(0, len(gone) + len(there) - file_set.MOST_FILES)]:  # the others may come back
-            self._splits.remove(self._known.pop(name).split)
+            self._mark_ended(self._state_by_name[name], "")
+        excess = max(0, len(gone) + len(listed_names) - file_set.MAX_FILES)
+        for name in gone[:excess]:  # the others may come back
+            self._splits.remove(self._state_by_name.pop(name).split)
 
-    def _wake(self, known: _Known, file: File, version: str) -> None:
-        split = known.split
-        if split.steps is None and not (version and version in (known.progress.version, known.cut_off)):
-            known.file, known.version, split.has_ended, split.idle_at = file, version, False, inf
-            split.steps = self._read(known, file)
-            self._next.append(known)
+    def _wake(self, tracked: _FileState, file: File, version: str) -> None:
+        """Schedule reading for a file, unless it is being read, or this version has been read already."""
+        split = tracked.split
+        was_read = version and version in (tracked.progress.version, tracked.cut_off_version)
+        if split.steps is None and not was_read:
+            tracked.file = file
+            tracked.version = version
+            split.has_ended = False
+            split.idle_at = inf
+            split.steps = self._read(tracked, file)
+            self._upcoming.append(tracked)
             self._splits.wake(split)
 
     # --- Reading ---
 
-    def _read(self, known: _Known, file: File) -> Steps[None]:
-        split, glance = known.split, None
+    def _read(self, tracked: _FileState, file: File) -> Steps[None]:
+        """Put the records of a file into its split, the result of one read in each step."""
+        split = tracked.split
+        peek: Peek | None = None
         while True:
-            if glance is not None and glance.packed:
-                piece, glance = glance.rest(), None
+            if peek is not None and peek.pickled_others:
+                result = peek.others()
+                peek = None
             else:
-                self._ask(known, split.portion)
-                answer = yield from result_of(known.coming[0])
-                known.coming.popleft()
-                if isinstance(answer, Glance):
-                    piece, glance, known.open = answer.first, answer, None
-                    self._kept += len(glance.packed)
+                self._request_reads(tracked, _mode_of(split))
+                answer = yield from result_of(tracked.pending_reads[0])
+                tracked.pending_reads.popleft()
+                if isinstance(answer, Peek):
+                    peek = answer
+                    result = peek.first
+                    tracked.open_file = None  # the peek has closed it
+                    self._kept_bytes += len(peek.pickled_others)
                 else:
-                    piece = answer
-            self._put(known, piece)
-            if piece.has_ended:
-                self._shut(known)
-                if piece.error is not None and split.items and not self._files.follow:
+                    result = answer
+            self._put_records(tracked, result)
+            if result.has_ended:
+                self._close_file(tracked)
+                if result.error is not None and split.items and not self._files.follow:
                     yield 0  # the records before the error are sent first
-                if self._after_end(known, file, piece.error):
+                if self._handle_end(tracked, file, result.error):
                     return
-            elif known.open is not None and split.portion >= _SMALL_PORTION:
-                self._ask(known, split.portion)
+            elif tracked.open_file is not None and _mode_of(split) in (_Mode.AMONG_FEW, _Mode.ALONE):
+                self._request_reads(tracked, _mode_of(split))  # the thread reads on while these records are sent
             yield 0
 
-    def _ask(self, known: _Known, portion: float) -> None:
+    def _request_reads(self, tracked: _FileState, mode: _Mode) -> None:
         """Keep the thread busy with this file, and with the files that are next in rank."""
-        self._ask_for(known, portion, _READS_AHEAD if portion == 1 else 1)
-        if known in islice(self._next, _READS_AHEAD + 1):
-            while self._next.popleft() is not known:
-                pass
-            for each in islice(self._next, _READS_AHEAD):
-                if each.split.steps is not None and each.split.key == -inf:
-                    self._ask_for(each, portion, 1)
+        self._request_reads_of(tracked, mode, _READS_AHEAD if mode is _Mode.ALONE else 1)
+        if tracked in islice(self._upcoming, _READS_AHEAD + 1):  # the files are being read in the expected order
+            while self._upcoming.popleft() is not tracked:
+                pass  # drop this file and those before it
+            for each in islice(self._upcoming, _READS_AHEAD):
+                has_no_event_time = each.split.key == -inf
+                if each.split.steps is not None and has_no_event_time:
+                    self._request_reads_of(each, mode, 1)
 
-    def _ask_for(self, known: _Known, portion: float, pieces: int) -> None:
-        is_small = 0 < portion < _SMALL_PORTION and isinstance(known.split.items, list)  # pieces of columns are large
-        is_quick = known.open is not None and self._is_local and is_small
-        if known.open is None and known.file is not None:
-            known.open = self._opened(known.file, known.progress)
-            if not portion and len(self._known) > (_MOST_WAITING if self._is_local else _MOST_URLS_WAITING):
-                known.is_glanced = True
-                known.coming.append(self._call(partial(known.open.glance, _GLANCED if self._kept < _MOST_KEPT else 1)))
-        if known.is_glanced and known.coming:
+    def _request_reads_of(self, tracked: _FileState, mode: _Mode, reads: int) -> None:
+        """Open a file if need be, and request reads until so many are pending."""
+        was_open = tracked.open_file is not None
+        if not was_open and tracked.file is not None:
+            tracked.open_file = self._open_file(tracked.file, tracked.progress)
+            max_open = _MAX_OPEN_FILES if self._is_local else _MAX_OPEN_URLS
+            if mode is _Mode.PEEK and len(self._state_by_name) > max_open:
+                peeked_records = _PEEKED_RECORDS if self._kept_bytes < _MAX_KEPT_BYTES else 1
+                tracked.is_peeking = True
+                tracked.pending_reads.append(self._in_thread(partial(tracked.open_file.peek, peeked_records)))
+        if tracked.is_peeking and tracked.pending_reads:
             return
-        known.is_glanced, records = False, 1 if self._is_pipe or portion < _SMALL_PORTION else _RECORDS
-        room = known.split.room // 2  # their libraries need more memory than parsers of text
-        while known.open is not None and len(known.coming) < pieces:
-            read = partial(known.open.read, records, room)
-            known.coming.append(outcome_of(read) if is_quick else self._call(read))
+        tracked.is_peeking = False
+        reads_one_batch = self._is_pipe or mode in (_Mode.PEEK, _Mode.AMONG_MANY)
+        min_records = 1 if reads_one_batch else _RECORDS_PER_READ
+        max_batch_records = tracked.split.room // 2  # the libraries of these formats need more memory than text parsers
+        # A small batch of rows is read sooner than it is handed to the thread. Batches of columns are never small.
+        has_rows = isinstance(tracked.split.items, list)
+        reads_on_loop = mode is _Mode.AMONG_MANY and was_open and self._is_local and has_rows
+        while tracked.open_file is not None and len(tracked.pending_reads) < reads:
+            read = partial(tracked.open_file.read, min_records, max_batch_records)
+            tracked.pending_reads.append(outcome_of(read) if reads_on_loop else self._in_thread(read))
 
-    def _opened(self, file: File, progress: Progress) -> RecordFile:
-        name = file.name if self._are_several else ""
+    def _open_file(self, file: File, progress: Progress) -> RecordFile:
+        name = file.name if self._is_multi_file else ""
         return RecordFile(self._read_records, self._content_of(file), name, progress, self._stop)
 
-    def _shut(self, known: _Known) -> Future[None] | None:
-        opened, known.open = known.open, None
-        known.coming.clear()
-        return None if opened is None else self._call(opened.close)
+    def _close_file(self, tracked: _FileState) -> Future[None] | None:
+        """Drop the pending reads of a file, and have the thread close it."""
+        opened, tracked.open_file = tracked.open_file, None
+        tracked.pending_reads.clear()
+        return None if opened is None else self._in_thread(opened.close)
 
-    def _put(self, known: _Known, piece: Piece) -> None:
-        for batch in piece.batches:
+    def _put_records(self, tracked: _FileState, result: ReadResult) -> None:
+        """Move the records of one read into the file's split."""
+        for batch in result.batches:
             if items := batch.items:
                 is_list = isinstance(items, list)
                 has_refused = is_list and Refused in map(type, items)
-                known.split.put(items, (known.progress, batch.first, batch.checksums), has_refused=has_refused)
-                known.progress = Progress(batch.first + len(items), batch.checksums[len(items) - 1])
+                tracked.split.put(items, (tracked.progress, batch.first, batch.checksums), has_refused=has_refused)
+                tracked.progress = Progress(batch.first + len(items), batch.checksums[len(items) - 1])
                 self._detected = dict(batch.detected)
                 if is_list:
                     items.clear()  # or the waiting generators of hundreds of files would keep them
-        self._note_size(known, has_ended=piece.has_ended)
+        self._note_size(tracked, has_ended=result.has_ended)
 
-    def _note_size(self, known: _Known, *, has_ended: bool) -> None:
-        records = known.progress.taken if has_ended else known.open.content.records if known.open else None
+    def _note_size(self, tracked: _FileState, *, has_ended: bool) -> None:
+        """Tell the estimate of the total how many records a file has."""
+        records: float | None = None
+        if has_ended:
+            records = tracked.progress.taken
+        elif tracked.open_file is not None:
+            records = tracked.open_file.content.estimated_records
         # A workbook may be wrong about its size.
-        if self._size is not None and records is not None and records >= known.progress.taken:
-            self._size.note(known.split.name, records)
+        if self._size is not None and records is not None and records >= tracked.progress.taken:
+            self._size.note(tracked.split.name, records)
 
-    def _after_end(self, known: _Known, file: File, error: Exception | None) -> bool:
+    def _handle_end(self, tracked: _FileState, file: File, error: Exception | None) -> bool:
         """Deal with the end of a file, or with the error that came instead. Return False to read it anew."""
         node, follow = self._node, self._files.follow
         if error is None:
-            self._end(known, known.version)
-        elif isinstance(error, FileNotFoundError) and self._are_several:
-            self._files.tell_of_removed([file.name] if known.progress.version is None else [])
-            self._end(known, "")
+            self._mark_ended(tracked, tracked.version)
+        elif isinstance(error, FileNotFoundError) and self._is_multi_file:
+            if tracked.progress.version is None:
+                self._files.report_removed([file.name])
+            self._mark_ended(tracked, "")
         elif isinstance(error, CutOffError) and follow:
-            if known.cut_off is None:
+            if tracked.cut_off_version is None:
                 node.tell("source.file_incomplete", f"{error}; it will be tried again when it changes", "warning")
-            known.cut_off, known.split.idle_at = known.version, node.clock.now() + self._node._quiet_seconds
+            tracked.cut_off_version = tracked.version
+            tracked.split.idle_at = node.clock.now() + self._node._quiet_seconds
         elif isinstance(error, OtherFileError) and follow:
             text = f"{file.place} was replaced; the new file is read from its beginning"
             node.tell("source.file_replaced", text, "warning")
-            known.progress = Progress()
+            tracked.progress = Progress()
             return False
         elif isinstance(error, OtherFileError):
             raise StateError(
                 f"{node.name}: {file.place} was changed or replaced since the checkpoint, when "
-                f"{known.progress.taken:,} of its records had been read; put the old file back, or start without "
+                f"{tracked.progress.taken:,} of its records had been read; put the old file back, or start without "
                 f"resume="
             )
         else:
             raise error
         return True
 
-    def _end(self, known: _Known, version: str) -> None:
-        known.progress, known.cut_off, known.split.has_ended = known.progress._replace(version=version), None, True
+    def _mark_ended(self, tracked: _FileState, version: str) -> None:
+        """Note that a file has been read to its end, in this version."""
+        tracked.progress = tracked.progress._replace(version=version)
+        tracked.cut_off_version = None
+        tracked.split.has_ended = True

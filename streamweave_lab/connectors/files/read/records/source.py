@@ -1,4 +1,8 @@
-"""RecordSource: the base of the sources for files that are not made of lines."""
+"""RecordSource: the base of the sources for files that are not made of lines: Parquet, Arrow, XLSX and JSONArray.
+
+A subclass only parses one file, in `_records`. The base class finds the files, and a `RecordReader` reads them in a
+thread and keeps the position in each. Such a file cannot be appended to, so `follow` only waits for whole files.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,7 @@ from streamweave_lab.graph.fields.times import Zone
 
 
 class RecordSource(FileSourceBase[Any]):
-    """The base of Parquet, Arrow, XLSX and JSONArray. A subclass reads one file in `_records`."""
+    """A source that reads files of records. `Lines` documents the arguments."""
 
     def __init__(
         self,
@@ -59,16 +63,20 @@ class RecordSource(FileSourceBase[Any]):
             )
 
     def _list(self) -> dict[str, Path | Url]:
-        """Return the files of all parts by name. This may wait for the network."""
+        """Return the location of each file by its name, for all shards. This may wait for the network."""
         return {name: file.place for name, file in self._files.find().files.items()}
 
     def _new_reader(self, files: FileSet, splits: Splits) -> Reader:
         return RecordReader(files, splits, self._findings, self._records)
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
-        """Yield the records of a file, in a thread; the first `start` may be left out. `name` is its name in the set.
+        """Parse one file, and yield its records in batches. This runs in a background thread.
 
-        The caller empties each list. Raises: CutOffError if the file ends too early.
+        `name` is the file's path inside the folder, or "" for a single file. The first `start` records were sent
+        before, and may be skipped. `stop` is set when the source closes. The caller empties the list of items of each
+        batch.
+
+        Raises: CutOffError if the file ends too early.
         """
         raise NotImplementedError
 
