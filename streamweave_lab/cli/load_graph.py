@@ -20,7 +20,7 @@ from streamweave_lab.cli.errors import LoadError, suggest
 from streamweave_lab.cli.service.early_signals import EndedBySignal
 from streamweave_lab.config.fields import leaves
 from streamweave_lab.config.model import Config
-from streamweave_lab.connector_base.checks import files_looked_for_later
+from streamweave_lab.connector_base.checks import skipping_file_checks
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
@@ -163,7 +163,7 @@ def blame_user_code(spec: Spec) -> Iterator[None]:
     deployment is written for another machine.
     """
     try:
-        with files_looked_for_later():
+        with skipping_file_checks():
             yield
     except (LoadError, EndedBySignal):
         raise

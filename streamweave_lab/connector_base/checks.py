@@ -1,4 +1,4 @@
-"""Check the arguments of sources and sinks when they are drawn."""
+"""Checks that the constructors of sources and sinks share, so that a wrong argument fails when the graph is built."""
 
 from __future__ import annotations
 
@@ -14,25 +14,25 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.node import Node
 
 
-_LOOKED_FOR_LATER = ContextVar("looked_for_later", default=False)
+_SKIP_FILE_CHECKS = ContextVar("skip_file_checks", default=False)
 
 
 @contextmanager
-def files_looked_for_later() -> Iterator[None]:
-    """Allow nodes inside this block whose files and folders do not exist.
+def skipping_file_checks() -> Iterator[None]:
+    """Switch off `check_file` and `check_folder` inside this block.
 
-    `validate` uses this because it looks for all of them at once afterwards, or draws a graph for another machine.
+    The command `validate` uses this: it checks all files at once afterwards, or builds a graph for another machine.
     """
-    token = _LOOKED_FOR_LATER.set(True)
+    token = _SKIP_FILE_CHECKS.set(True)
     try:
         yield
     finally:
-        _LOOKED_FOR_LATER.reset(token)
+        _SKIP_FILE_CHECKS.reset(token)
 
 
 def check_file(node: Node, path: Path) -> None:
     """Raise OSError if there is no file at `path` to read."""
-    if _LOOKED_FOR_LATER.get():
+    if _SKIP_FILE_CHECKS.get():
         return
     if not path.exists():
         raise FileNotFoundError(f"{node!r}: there is no file {path.absolute()}")
@@ -42,7 +42,7 @@ def check_file(node: Node, path: Path) -> None:
 
 def check_folder(node: Node, path: Path) -> None:
     """Raise FileNotFoundError if there is no folder for a file at `path`."""
-    if not _LOOKED_FOR_LATER.get() and not path.parent.is_dir():
+    if not _SKIP_FILE_CHECKS.get() and not path.parent.is_dir():
         raise FileNotFoundError(f"{node!r}: there is no folder {path.parent.absolute()}")
 
 

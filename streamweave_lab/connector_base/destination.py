@@ -1,4 +1,11 @@
-"""Destination: all that a sink must define to write each row once."""
+"""Destination: the interface that a sink implements to write each row exactly once, also after a crash.
+
+A `DestinationSink` calls `row` to turn each item into a *row* of plain data, and numbers the rows. It saves them in a
+checkpoint, and then passes them to `write` as a `Pending`. After a crash the same rows may be passed again, so the
+destination must skip those that it has stored already. The numbers make that easy.
+
+An item that cannot be written leaves the sink by its output port `error`.
+"""
 
 from __future__ import annotations
 
@@ -11,16 +18,16 @@ from streamweave_lab.errors import StateError
 
 
 class Pending(NamedTuple):
-    """Numbered rows that are not known to be written. Some or all of them may be."""
+    """The numbered rows for one `write`. Some or all of them may have been written before."""
 
     writer: str
-    """Identifies a run, and all runs that resume from it. A run that is not resumed is a new writer."""
+    """A name for the run, which runs that resume from it keep. Any other run is a new writer, with its own numbers."""
     begun: bool
     """Whether an earlier `write` of this writer is known to have succeeded."""
     first: int
     """The number of the first row. The rows of a writer count from 0."""
     rows: list[Any]
-    """None stands for a row that has left by the port `error`."""
+    """None stands for a row that was refused before, and whose item has left by the port `error`."""
     layout: Any
     """The result of the destination's `layout` for these rows; None if it has none."""
 
@@ -55,11 +62,11 @@ class Destination(Protocol):
 
     - `check()`: raise an exception if a run that is not resumed must not write here. It must change nothing.
     - `rows(items)`: return the rows of a whole batch, or None to have `row` called for each item.
-    - `item(row)`: return what stands for a refused row in its `Failure`, when the item itself went with its process.
+    - `item(row)`: return what stands for a refused row in its `Failure`, if the item itself was lost in a crash.
     - `layout(pending)`: return plain data that `write` needs for these rows. It is saved with them.
     - `restore(pending)`: continue with the layout of a checkpoint.
     - `end()`: note that no more rows will come. `write` is then also called for commits without rows.
-    - `is_commit_due()`: return True to get a commit although no row has come. A shard at rest makes none otherwise.
+    - `is_commit_due()`: return True to get a commit although no row has come. An idle shard makes none otherwise.
     - `can_refuse = False`: `write` refuses no rows, so the sink need not keep their items.
     """
 
@@ -75,8 +82,11 @@ class Destination(Protocol):
         The same rows may come again, also from a process that was thought dead, and after later ones. Then nothing
         must change, and rows that were refused must be reported again.
 
-        After Python's own ConnectionError or TimeoutError, an error that was raised because of one, or an error of a
-        database that is locked or away, the run waits, shows why, and calls this again. Any other error fails the run.
+        Return None, or `Written({number: error})` if the database refuses some rows.
+
+        After a temporary error the run waits, shows why, and calls this again. Temporary are a ConnectionError or
+        TimeoutError, an error that one of these has caused, an error of SQLite or PostgreSQL being locked or
+        unreachable, and an HTTP client's error for the status 5xx, 408 or 429. Any other error fails the run.
         """
 
     def close(self) -> None:
@@ -84,7 +94,7 @@ class Destination(Protocol):
 
 
 def optional_method(destination: Destination, name: str) -> Callable[..., Any] | None:
-    """Return one of the methods that a destination may define, or None. An attribute of that name is its own."""
+    """Return one of a destination's optional methods; None if its class has none. A plain attribute does not count."""
     return getattr(destination, name) if callable(getattr(type(destination), name, None)) else None
 
 
@@ -93,6 +103,7 @@ def check_methods(sink: object, destination: Destination) -> None:
     kind = type(destination)
     for name in ("row", "write", "close"):
         method = getattr(destination, name, None)
+        # A subclass of Destination inherits empty methods. That is enough only for `close`.
         is_stub = name != "close" and getattr(method, "__func__", None) is getattr(Destination, name)
         if not callable(method) or is_stub:
             raise TypeError(f"{sink!r}: its destination, a {kind.__name__}, must define {name}()")
@@ -121,7 +132,7 @@ def checked_answer(destination: Destination, pending: Pending, answer: object) -
 
 
 def begun_anew(sink: object, where: object) -> StateError:
-    """Return the error for a writer whose destination belongs to a later one."""
+    """Return the error for a run that cannot continue to write, because a newer run has taken over its destination."""
     return StateError(
         f"{sink!r}: another run has begun to write to {where}, so this one cannot continue there; stop one of them, "
         f"or let it write elsewhere"

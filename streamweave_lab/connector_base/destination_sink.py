@@ -1,4 +1,14 @@
-"""DestinationSink: a sink that writes each row once, on one loop and on workers."""
+"""DestinationSink: the base of sinks that write each row once, on one event loop and on the shards of a cluster.
+
+A subclass makes the `Destination`, which talks to the file, table or server. This class passes the engine's hooks on to
+a *driver*, which buffers the rows, writes them and retries. There are two drivers:
+
+- `AfterCommit` saves the rows in a checkpoint, and writes them when that is committed.
+- `AtOnce` writes them as they come. It is used without checkpoints, and for built-in sinks on one event loop that have
+  an `Undoable`, with which a resumed run removes the rows from after its checkpoint.
+
+If a run resumes on other shards than before, a `Handover` first finishes the work of the sink's earlier copies.
+"""
 
 from __future__ import annotations
 
@@ -27,22 +37,25 @@ class DestinationSink(Sink[Any], Committing):
     The rows are saved in the next checkpoint, and written when that is durable. The sink asks for a checkpoint when
     rows have waited for about a second, or when many wait. In a run without a store they are written at once.
 
-    The destination is used in a thread of its own. While it is locked or away, the run waits and shows why. Rows that
-    it refuses leave by the port `error`. With `timeout=`, a write that takes more seconds fails the run: nobody knows
-    whether its rows are stored, and a resume writes those that are not.
+    The destination is used in a thread of its own. While it is locked or unreachable, the run waits and shows why.
+    Rows that it refuses leave by the port `error`. With `timeout=`, a write that takes more seconds fails the run:
+    nobody knows whether its rows are stored, and a resume writes those that are not.
     """
 
     guarantee = "effectively once"
-    choosy = True
+    choosy = True  # the run asks `accepts` before each batch
     _can_time_out = True
 
     _can_undo: ClassVar[bool] = False
-    """Whether `_undoable` returns one."""
+    """Whether this sink has an `Undoable`."""
     _checks_each_start: ClassVar[bool] = False
     """Whether the destination's `check` is called in a resumed run too."""
     _driver: Driver
     _handover: Handover | None = None
     _is_restarting = False
+    """True during a restart after an error: `restart_from`, `closed`, `opened`, `restore`. The driver is kept."""
+    _stays_open: bool
+    """Set with `_is_restarting`. It makes the next `closed` leave the driver open."""
 
     def destination(self) -> Destination:
         """Return a new destination for one run. Do not connect yet: do that in its `write`."""
@@ -53,7 +66,9 @@ class DestinationSink(Sink[Any], Committing):
         if self._is_restarting:
             self._driver.reopened()
             return
-        self.holds, self._own_thread, self._handover = 0, get_ident(), None
+        self.holds = 0  # the number of items whose rows a stop would lose
+        self._loop_thread_id = get_ident()
+        self._handover = None
         self._driver = self._new_driver()
         self.wake_at(self.clock.now())
 
@@ -62,7 +77,7 @@ class DestinationSink(Sink[Any], Committing):
         return self._driver.has_room
 
     def on_batch(self, port: str, batch: Batch) -> None:
-        """Take the items that can be rows, and reject the others."""
+        """Turn the items into rows. Those for which that fails leave by the port `error`."""
         self._driver.take(batch)
 
     def woken(self, now: float) -> None:
@@ -97,7 +112,8 @@ class DestinationSink(Sink[Any], Committing):
 
     def restart_from(self, kept: Any) -> Any:
         """Keep all rows and the destination: a restart only tries again what has failed."""
-        self._is_restarting, self._stays_open = True, True
+        self._is_restarting = True
+        self._stays_open = True
         return self.snapshot()
 
     def finished(self) -> None:
@@ -113,55 +129,61 @@ class DestinationSink(Sink[Any], Committing):
 
     def tell(self, event: str, message: str, level: str = "info") -> None:
         """Report an event, as every node can. The destination may call this in its thread too."""
-        if get_ident() == getattr(self, "_own_thread", get_ident()):
+        this_thread = get_ident()
+        if getattr(self, "_loop_thread_id", this_thread) == this_thread:  # on the event loop, or not opened yet
             super().tell(event, message, level)
         else:
             self._driver.tell_later(event, message, level)
 
     def on_epoch(self, shard: int, epoch: int) -> Self:
         """Return this sink as it runs on a shard, where it writes rows after their checkpoint is committed."""
-        own = copy(self)
-        own._placement = Placement(shard, self._placement.shards if self._placement else frozenset(), epoch)
-        return own
+        on_shard = copy(self)
+        all_shards = self._placement.shards if self._placement else frozenset()
+        on_shard._placement = Placement(shard, all_shards, epoch)
+        return on_shard
 
     def after_commit(self, state: Any) -> None:
-        """Call `committed`, the present name of this method."""
+        """Call `committed`. This is the former name of that method."""
         self.committed(state)
 
     def _new_driver(self) -> Driver:
-        check_methods(self, destination := self.destination())
+        destination = self.destination()
+        check_methods(self, destination)
         if self._needs_commits(has_store=self._link is not None and self._link.has_store):
             return AfterCommit(self, destination)
         return AtOnce(self, destination, self._undoable(destination))
 
     def _take_over(self, state: dict[str, Any]) -> None:
+        """Restore a state that has work left from other shards or an earlier run, under the key `MOVED`."""
         self._handover = Handover(self, state[MOVED])
-        if self._can_undo:  # its destination must know the new mode
+        if self._can_undo:  # the Handover has set `mode` to "append", which a new destination must see
             self._driver.close()
             self._driver = self._new_driver()
         else:
             self._driver.follow_others()
-        if own := {name: value for name, value in state.items() if name != MOVED}:
-            self._driver.restore(own)
+        if own_state := {name: value for name, value in state.items() if name != MOVED}:
+            self._driver.restore(own_state)
+
+    # --- The built-in sinks override these. The engine asks them when it resumes or replaces a run. ---
 
     def _as_it_was_on(self, shard: int | None) -> Self:
-        """Return this open sink as it ran on one of several shards; with None, as it ran in one place."""
+        """Return a copy of this open sink as it ran on one of several shards; with None, as the only writer."""
         former = copy(self)
         former._placement = Placement(shard or 0, frozenset(), 0)
         return former
 
     def _was_continued(self, writer: str) -> bool:
-        """Return whether a start that failed later has finished the work of a former writer, and made it unknown."""
+        """Return whether an earlier start, which then failed, has finished the work of this former writer already."""
         return False
 
     def _undoable(self, destination: Any) -> Undoable | None:
-        """Return the journal with which this sink writes to `destination` on one loop."""
+        """Return the Undoable through which this sink writes to `destination` on one event loop, if it has one."""
         return None
 
     def _check_before_replacing(self) -> None:
-        """Raise FileExistsError or StateError if `mode` will refuse what a run that still works has written.
+        """Raise FileExistsError or StateError if `mode` will refuse the output of the run that is to be replaced.
 
-        This is called in a thread, on a sink that is not open, before that run is ended.
+        This is called before that run is ended, in a thread, on a sink that is not open.
         """
 
     def _place_written_to(self) -> str:
@@ -178,14 +200,14 @@ class DestinationSink(Sink[Any], Committing):
         return self._counts_rows() and not self._can_undo
 
     def _counts_rows(self) -> bool:
-        """Return whether the destination skips a row whose number it has had."""
+        """Return whether the destination remembers row numbers, and skips a row whose number it has stored."""
         return True
 
     def _cut_back(self, lengths: Mapping[str, Any]) -> None:
-        """Return to the lengths of files in a savepoint of an earlier release. This may be repeated."""
+        """Cut files back to the lengths that an old release has saved in a savepoint. This may be repeated."""
 
     def _replaces_by(self) -> tuple[str, ...]:
-        """Return the columns by which a row replaces an earlier one."""
+        """Return the key columns, if a row replaces an earlier one with the same key."""
         return ()
 
     def _removes_rows(self) -> bool:
@@ -193,14 +215,16 @@ class DestinationSink(Sink[Any], Committing):
         return self._can_undo and not self._replaces_by()
 
     def _can_write_anew(self) -> bool:
-        """Return whether rows can be numbered from 0 again. A layout may have placed them by their numbers."""
+        """Return whether rows can be numbered from 0 again. Not with a `layout`, which may place them by number."""
         try:
             return optional_method(copy(self).destination(), "layout") is None
-        except user_failure():  # it may need what `opened` prepares
+        except user_failure():  # `destination` may need what `opened` prepares
             return False
 
     def _needs_commits(self, *, has_store: bool) -> bool:
-        return self._placement is not None or (has_store and not self._can_undo)
+        """Return whether rows must wait for the commit of a checkpoint. This chooses the driver."""
+        is_on_shard = self._placement is not None
+        return is_on_shard or (has_store and not self._can_undo)
 
     def _is_commit_due(self) -> bool:
         return self._driver.is_commit_due()

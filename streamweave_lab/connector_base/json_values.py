@@ -1,4 +1,8 @@
-"""Turn items into values that files and tables can hold: named fields, and JSON."""
+"""Turn items into what sinks write: the values of a table's row, or JSON.
+
+Ordinary items are converted strictly: one that JSON cannot hold raises an error. A `Failure`, which is an item that a
+node has refused together with the error, is converted leniently, because it must be written whatever its item is.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +23,8 @@ from streamweave_lab.graph.items.item_fields import MAPPINGS, fields_of
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
 from streamweave_lab.showing import show
 
-_DEEPEST = 50
-_LONGEST_REPR = 100_000
+_MAX_DEPTH = 50
+_MAX_REPR_LENGTH = 100_000
 
 
 def with_types(columns: Sequence[str] | Mapping[str, str]) -> dict[str, str]:
@@ -49,18 +53,18 @@ def values_of(
 def to_jsonable(value: Any, *, base64: bool = False) -> Any:
     """Return `value` as JSON can hold it: named fields as an object, an error as its repr, a time as ISO 8601 text.
 
-    Bytes become text, or with `base64` that; a pydantic model decides for its own.
+    Bytes are decoded as UTF-8, or with `base64` encoded as that. A pydantic model decides for its own fields.
 
     Raises: ValueError if JSON cannot hold it.
     """
     if type(value) in PLAIN_TYPES:
         return value
     if isinstance(value, Failure):
-        return _described(value, (), set())
+        return _to_jsonable_leniently(value, (), set())
     if _has_fields(value):
         named = fields_of(value)
         if PLAIN_TYPES.issuperset(map(type, named.values())) and PLAIN_TYPES.issuperset(map(type, named)):
-            return named
+            return named  # the common case: no value and no name needs converting
         return {to_plain(name): to_jsonable(field, base64=base64) for name, field in named.items()}
     if isinstance(value, list | tuple | set | frozenset):
         return [to_jsonable(each, base64=base64) for each in value]
@@ -70,13 +74,14 @@ def to_jsonable(value: Any, *, base64: bool = False) -> Any:
         return repr(value)
     if base64 and isinstance(value, bytes | bytearray):
         return b64encode(value).decode()
-    return _single_value(value)
+    return _scalar_to_jsonable(value)
 
 
-def _single_value(value: Any) -> Any:
-    if type(plain := to_plain(value)) is not type(value):
+def _scalar_to_jsonable(value: Any) -> Any:
+    plain = to_plain(value)  # such as a Python number for one of NumPy
+    if type(plain) is not type(value):
         return to_jsonable(plain)
-    if isinstance(value, datetime | timedelta) and nanoseconds_of(value):
+    if isinstance(value, datetime | timedelta) and nanoseconds_of(value):  # pydantic would drop the nanoseconds
         return plain.isoformat()
     return to_jsonable_python(value)
 
@@ -85,32 +90,40 @@ def _has_fields(value: Any) -> bool:
     return isinstance(value, MAPPINGS) or hasattr(value, "_fields") or is_dataclass(value) or isinstance(value, Struct)
 
 
-def _described(value: Any, inside: tuple[int, ...], cycles: set[int]) -> Any:
+def _to_jsonable_leniently(value: Any, ancestor_ids: tuple[int, ...], ids_in_cycles: set[int]) -> Any:
     """Return any value as strict JSON can hold it. A part that it cannot hold becomes its repr.
 
-    Members of `cycles` are written once, because the paths through values that refer to each other are too many.
+    `ancestor_ids` are the ids of the containers around `value`, the outermost first. `ids_in_cycles` collects objects
+    that refer to each other. Each of those is written only once, because there are too many paths through them.
     """
-    if id(value) in inside or id(value) in cycles:
-        cycles.update(inside[inside.index(id(value)) :] if id(value) in inside else ())
+    if id(value) in ancestor_ids:
+        ids_in_cycles.update(ancestor_ids[ancestor_ids.index(id(value)) :])
+    if id(value) in ids_in_cycles:
         return f"<the same {type(value).__name__} again>"
-    inside = (*inside, id(value))
+    path = (*ancestor_ids, id(value))
     with suppress(Exception):  # the repr below stands for whatever fails
-        if len(inside) > _DEEPEST or isinstance(value, Iterator):  # reading an iterator would use it up, or never end
-            return show(value, _LONGEST_REPR)
+        if len(path) > _MAX_DEPTH or isinstance(value, Iterator):  # reading an iterator would use it up, or never end
+            return show(value, _MAX_REPR_LENGTH)
         if _has_fields(value):
-            pairs = [[_key_text(name), _described(field, inside, cycles)] for name, field in fields_of(value).items()]
-            return named if len(named := dict(pairs)) == len(pairs) else pairs
+            pairs = [
+                [_key_text(name), _to_jsonable_leniently(field, path, ids_in_cycles)]
+                for name, field in fields_of(value).items()
+            ]
+            as_object = dict(pairs)
+            return as_object if len(as_object) == len(pairs) else pairs  # keys such as 1 and "1" would collide
         if isinstance(value, list | tuple | set | frozenset):
-            return [_described(each, inside, cycles) for each in value]
-        _encode(plain := show(value, _LONGEST_REPR) if isinstance(value, BaseException) else to_jsonable(value))
+            return [_to_jsonable_leniently(each, path, ids_in_cycles) for each in value]
+        plain = show(value, _MAX_REPR_LENGTH) if isinstance(value, BaseException) else to_jsonable(value)
+        _encode(plain)  # raises an error for NaN, for example
         return plain
-    return repr(value) if type(value) in (bytes, bytearray) else show(value, _LONGEST_REPR)
+    return repr(value) if type(value) in (bytes, bytearray) else show(value, _MAX_REPR_LENGTH)
 
 
 def _key_text(key: Any) -> str:
+    """Return any key of a mapping as the text that a JSON object needs."""
     if isinstance(key, str):
         return key
-    return json.dumps(key) if type(key) in PLAIN_TYPES else show(key, _LONGEST_REPR)
+    return json.dumps(key) if type(key) in PLAIN_TYPES else show(key, _MAX_REPR_LENGTH)
 
 
 _encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
@@ -119,7 +132,7 @@ _encode_with_nan = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).e
 
 def to_json_line(value: Any, *, allow_nan: bool = False, base64: bool = False) -> str:
     """Return `value` as one line of JSON. Raises: ValueError or TypeError if JSON cannot hold it."""
-    with suppress(RecursionError):  # the encoder goes as deep as the decoder does, and names a cycle as such
+    with suppress(RecursionError):  # leave a very deep value to the encoder, which also names a cycle as such
         value = to_jsonable(value, base64=base64)
     return _encode_with_nan(value) if allow_nan else _encode(value)
 

@@ -1,8 +1,14 @@
-"""Which writers have continued the work of which others, so that going back finds all rows that it must remove.
+"""Name the writers of a sink so that a rollback to an old state can find all rows that were written after it.
 
-A sink gets new writers when it moves between one loop and shards, or to other shards. Their names end in a *line*: the
-root, which is the beginning of a first writer's name, and a generation, which is higher after each move. So the names
-alone say which writers came after a state, whatever has become of the checkpoints since.
+A *writer* is a sink in one run, or on one shard of a run; files and tables record which writer has added which rows. A
+resumed run keeps the name. But when a sink moves to other shards or is rolled back, it gets new writers:
+
+    a first writer    <32 random hex digits>
+    a later writer    <12 random hex digits>_<root>_<generation>
+
+The *root* is the first 16 digits of a first writer's name, and is the same for all that continue its work. The
+*generation* is a number that is higher after each move. Together they are the *line*, "<root>_<generation>". So the
+names alone say which writers came after a state, even if the checkpoints since then are gone.
 """
 
 from __future__ import annotations
@@ -20,24 +26,27 @@ _ROOT_LENGTH = 16
 
 
 def writer_in(state: Mapping[str, Any]) -> str:
-    """Return the name of the writer that has saved a state; "" if it has none."""
+    """Return the name of the writer that has saved a state; "" if it has none. Some sinks store it as "run"."""
     return str(state.get("writer") or state.get("run") or "")
 
 
 def root_of(writer: str) -> str:
-    """Return what a writer, or a line, has in common with those that continue it."""
+    """Return the root in a writer's name, or in a line."""
     return writer.split("_")[-2] if "_" in writer else writer[:_ROOT_LENGTH]
 
 
 def generation_of(writer: str) -> int:
-    """Return a number that is higher for later writers and lines; 0 for the first."""
+    """Return the generation in a writer's name, or in a line; 0 for a first writer."""
     return int(writer.rpartition("_")[2]) if "_" in writer else 0
 
 
 def next_line(writers: Sequence[str], given_up: Iterable[str] = ()) -> str:
-    """Return the line of those who continue `writers`. The clock stands in for given-up ones that are not known."""
-    known = max(map(generation_of, (*writers, *given_up)))
-    return f"{min(map(root_of, writers))}_{max(known + 1, int(SYSTEM_CLOCK.wall() * 1000))}"
+    """Return the line of the writers that continue `writers`. `given_up` are later ones that are rolled back."""
+    highest = max(map(generation_of, (*writers, *given_up)))
+    # There may be later writers that are not known. The time in milliseconds is higher than their generations too.
+    generation = max(highest + 1, int(SYSTEM_CLOCK.wall() * 1000))
+    root = min(map(root_of, writers))
+    return f"{root}_{generation}"
 
 
 def new_writer(sink: DestinationSink) -> str:
@@ -47,42 +56,48 @@ def new_writer(sink: DestinationSink) -> str:
 
 
 def may_go_back(sink: DestinationSink) -> bool:
-    """Return whether a later run can resume from an older state of this one."""
+    """Return whether the sink's run saves checkpoints that outlast it, so that it may be rolled back one day."""
     return sink._link is not None and sink._link.has_store and not sink._link.is_temporary
 
 
 class GivenUp(NamedTuple):
-    """All that was written after a state: by its writers, and by those who have continued them."""
+    """Describes a rollback. All rows from after a saved state are given up, whichever writer has added them."""
 
     states: Sequence[tuple[int | None, dict[str, Any]]]
-    """What the writers had saved, each with its shard; None if it was the only one."""
+    """The state to return to: (shard, snapshot) for each of its writers. The shard is None for an only writer."""
     writers: Sequence[str]
-    """Their names, and the lines of those who had no name yet."""
+    """The names of these writers. For one that had no name yet, this has its line."""
     line: str
-    """That of the writers who continue from the state now. Their rows stay."""
+    """The line of the writers that begin after the rollback. Their rows stay."""
 
     def is_ours(self, writer: str) -> bool:
-        """Return whether a writer belongs to the run of the state, and not to one that has begun anew."""
+        """Return whether a writer has the same root as the saved ones. Otherwise it is of an unrelated run."""
         return root_of(writer) in map(root_of, self.writers)
 
     def is_present(self, writer: str) -> bool:
-        """Return whether a writer began after the return."""
+        """Return whether a writer began after the rollback."""
         return self.is_ours(writer) and generation_of(writer) >= generation_of(self.line)
 
     def later(self, writers: Iterable[str]) -> list[str]:
         """Return those of `writers` whose rows are all given up, the newest first."""
-        saved, own = max(map(generation_of, self.writers)), {writer_in(state) for _, state in self.states}
-        ours = {each for each in writers if self.is_ours(each) and not self.is_present(each)} - own
-        lines = [each for each in self.writers if each not in own]
-        found = [each for each in ours if generation_of(each) > saved or each.partition("_")[2] in lines]
-        return sorted(found, key=generation_of, reverse=True)
+        saved_names = {writer_in(state) for _, state in self.states}
+        saved_generation = max(map(generation_of, self.writers))
+        lines_of_unnamed = [entry for entry in self.writers if entry not in saved_names]
+        before_rollback = {writer for writer in writers if self.is_ours(writer) and not self.is_present(writer)}
+        given_up = []
+        for writer in before_rollback - saved_names:
+            _, _, line = writer.partition("_")
+            if generation_of(writer) > saved_generation or line in lines_of_unnamed:
+                given_up.append(writer)
+        return sorted(given_up, key=generation_of, reverse=True)
 
 
 class TakenBack(NamedTuple):
-    """The result of removing what was given up."""
+    """The result of a rollback."""
 
     rows: int
+    """How many rows were removed."""
     kept: Sequence[str] = ()
-    """Why rows are left."""
+    """Reasons why some rows could not be removed."""
     refused: Sequence[Any] = ()
-    """The items of the state's own rows that the destination has refused just now, each with the reason."""
+    """[item, reason] for each row that the saved state still had to write, and that the destination has refused."""

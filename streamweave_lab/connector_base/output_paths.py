@@ -11,9 +11,11 @@ from typing import Literal, get_args
 from streamweave_lab.errors import GraphError
 
 Mode = Literal["new", "append", "replace"]
+"""What a sink does with output that exists already: refuse to start, add to it, or overwrite it."""
 MODES = get_args(Mode)
 COMPRESSED = frozenset({".gz", ".gzip", ".bz2", ".xz", ".zst", ".zstd", ".zip", ".lz4", ".lzma", ".br", ".7z", ".tgz"})
-_URL = re.compile(r"((?:\w+::)*[A-Za-z][\w+.-]+):/")  # one slash, because Path("s3://a") has lost the other
+_URL = re.compile(r"((?:\w+::)*[A-Za-z][\w+.-]+):/")
+"""A scheme such as "s3" or "zip::s3". Only one slash must follow, because Path("s3://a") has lost the other."""
 
 
 def local_path(node: object, path: str | os.PathLike[str]) -> Path:
@@ -27,7 +29,7 @@ def local_path(node: object, path: str | os.PathLike[str]) -> Path:
 
 
 def check_suffix(node: object, path: Path, known: Collection[str], remedy: str) -> None:
-    """Raise GraphError if the name promises a compression that is not one of `known`."""
+    """Raise GraphError with the advice `remedy` if the suffix names a compression that is not one of `known`."""
     if path.suffix.lower() in COMPRESSED.difference(known):
         raise GraphError(f"{node!r}: {path} must not end in {path.suffix}; {remedy}")
 

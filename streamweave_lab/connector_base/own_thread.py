@@ -1,4 +1,4 @@
-"""OwnThread: the one thread in which a source or sink talks to the outside."""
+"""OwnThread: the one thread in which a source or sink makes its blocking calls, so that the event loop never waits."""
 
 from __future__ import annotations
 
@@ -14,20 +14,24 @@ T = TypeVar("T")
 
 
 class OwnThread:
-    """Makes calls in their order. Unlike an executor, it does not keep the process alive while a server is silent."""
+    """Makes the submitted calls one after the other, like a ThreadPoolExecutor with one worker.
+
+    Unlike that, it uses a daemon thread. So a call that hangs on a silent server does not keep the process alive.
+    """
 
     def __init__(self, name: str) -> None:
         self._name = name
         self._calls: deque[tuple[Callable[[], Any], Future[Any]]] = deque()
         self._changed = Condition()
-        self._is_alive = self._is_released = False
+        self._is_alive = False
+        self._is_released = False
         self.ident: int | None = None
-        """That of the thread, while there is one."""
+        """The thread's identifier; None while there is no thread."""
         self.before_call: Callable[[], None] | None = None
-        """Is called in the thread before each call, for a profile."""
+        """The profiler sets this. It is called in the thread before each call."""
 
     def submit(self, call: Callable[[], T]) -> Future[T]:
-        """Return the future of a call. The first one starts the thread."""
+        """Queue a call and return its future. This starts the thread if there is none, also after `release`."""
         future: Future[T] = Future()
         future.set_running_or_notify_cancel()
         with self._changed:
@@ -50,8 +54,9 @@ class OwnThread:
             with self._changed:
                 self._changed.wait_for(lambda: self._calls or self._is_released)
                 if not self._calls:
-                    self._is_alive, self.ident = False, None
+                    self._is_alive = False
+                    self.ident = None
                     return
             if (prepare := self.before_call) is not None:
                 prepare()
-            outcome_of(*self._calls.popleft())
+            outcome_of(*self._calls.popleft())  # makes the call, and puts its result or error into the future

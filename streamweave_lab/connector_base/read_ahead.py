@@ -12,15 +12,19 @@ T = TypeVar("T")
 
 
 class ReadAhead(Generic[T]):
-    """Runs `produce(stop)` in a thread that waits while `most` values are not taken. `close` sets `stop`."""
+    """Runs the generator `produce(stop)` in a thread, and buffers its values for `take`.
+
+    The thread waits while `most` values are in the buffer. `close` sets the event `stop`, which a slow read may check.
+    """
 
     def __init__(self, produce: Callable[[Event], Generator[T, None, None]], most: int = 16) -> None:
         self.ended = False
         """Whether `take` has found that nothing more will come."""
-        self._most = most
+        self._max_waiting = most
         self._values: deque[T] = deque()
-        self._changed, self._stop = Condition(), Event()
-        self._finished = False
+        self._changed = Condition()
+        self._stop = Event()
+        self._has_thread_finished = False
         self._error: BaseException | None = None
         self._thread = Thread(target=self._work, args=(produce,), name="streamweave-read-ahead", daemon=True)
         self._thread.start()
@@ -31,13 +35,13 @@ class ReadAhead(Generic[T]):
         Raises: the error of the generator, after all values that came before it.
         """
         with self._changed:
-            self._changed.wait_for(lambda: self._values or self._finished, wait)
+            self._changed.wait_for(lambda: self._values or self._has_thread_finished, wait)
             if self._values:
                 self._changed.notify_all()
                 return self._values.popleft()
             if self._error is not None:
                 raise self._error
-            self.ended = self._finished
+            self.ended = self._has_thread_finished
             return None
 
     def close(self) -> None:
@@ -55,14 +59,14 @@ class ReadAhead(Generic[T]):
                     with self._changed:
                         self._values.append(value)
                         self._changed.notify_all()
-                        self._changed.wait_for(lambda: len(self._values) < self._most or self._stop.is_set())
+                        self._changed.wait_for(lambda: len(self._values) < self._max_waiting or self._stop.is_set())
                     if self._stop.is_set():
                         return
         except BaseException as error:
             self._error = error
         finally:
             with self._changed:
-                self._finished = True
+                self._has_thread_finished = True
                 self._changed.notify_all()
 
 

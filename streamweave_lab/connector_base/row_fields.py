@@ -1,4 +1,4 @@
-"""Find the columns of items and classes, and check that an item has no others."""
+"""For sinks that write tables: find the column names of items and their classes, and check items against them."""
 
 from __future__ import annotations
 
@@ -15,14 +15,20 @@ from streamweave_lab.typehints import annotations_of
 
 
 def row_fields(item: Any) -> dict[str, Any]:
-    """Return all fields of an item. The item in a `Failure` becomes JSON text, so that any item fits its column."""
+    """Return all fields of an item by name.
+
+    A `Failure` wraps an item that some node has refused. That item becomes JSON text, so that any item fits its column.
+    """
     if type(item) is dict:
         return item
     if isinstance(item, Failure):
-        found: dict[str, Any] = to_jsonable(item)
-        texts = {"item": to_json_line(found["item"]), "error": str(found["error"])}
-        return found | {name: text.encode(errors="backslashreplace").decode() for name, text in texts.items()}
-    return fields_of(item) | (item.model_extra or {}) if isinstance(item, BaseModel) else fields_of(item)
+        row: dict[str, Any] = to_jsonable(item)
+        texts = {"item": to_json_line(row["item"]), "error": str(row["error"])}
+        # Escape lone surrogates, which UTF-8 cannot hold.
+        return row | {name: text.encode(errors="backslashreplace").decode() for name, text in texts.items()}
+    if isinstance(item, BaseModel):
+        return fields_of(item) | (item.model_extra or {})
+    return fields_of(item)
 
 
 def names_in(kind: Any) -> tuple[str, ...]:
@@ -31,20 +37,22 @@ def names_in(kind: Any) -> tuple[str, ...]:
         return tuple(field.name for field in fields(kind))
     if is_typeddict(kind):
         return tuple(annotations_of(kind))
-    found = (getattr(kind, name, ()) for name in ("_fields", "__struct_fields__", "model_fields"))
-    return tuple(next(filter(None, found), ()))
+    for attribute in ("_fields", "__struct_fields__", "model_fields"):
+        if names := getattr(kind, attribute, ()):
+            return tuple(names)
+    return ()
 
 
-def checked_names(given: Iterable[Any]) -> tuple[str, ...]:
+def checked_names(column_names: Iterable[Any]) -> tuple[str, ...]:
     """Return the names of columns. Raises: ValueError unless they are one or more different texts."""
-    names = tuple(given)
+    names = tuple(column_names)
     if not names or not all(isinstance(name, str) for name in names) or len(set(names)) < len(names):
         raise ValueError("there must be at least one field, and the names must be texts that differ from each other")
-    return tuple(map(str.__str__, names))
+    return tuple(map(str.__str__, names))  # plain str, also for a subclass such as a StrEnum
 
 
-def check_no_others(named: Mapping[str, Any], names: Collection[str], option: str) -> None:
-    """Raise ValueError if a field has no column."""
-    for name in named:
-        if name not in names:
+def check_no_others(row: Mapping[str, Any], columns: Collection[str], option: str) -> None:
+    """Raise ValueError if a field of `row` has no column. `option` is the sink's argument that lists the columns."""
+    for name in row:
+        if name not in columns:
             raise ValueError(f"the field {name!r} has no column; remove it, or name all columns with {option}=")

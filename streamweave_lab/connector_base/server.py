@@ -1,4 +1,10 @@
-"""Server: where a live system is, and how to log in. Served: a node that talks to one."""
+"""The address and login of a live system such as Kafka, MQTT or Redis, and how a source or sink gets them.
+
+`Server` holds these settings; each system has a subclass. `Served` is the mixin for a node that talks to a server. The
+user gives such a node an address, a Server, or a function that picks one from the run's configuration:
+
+    Kafka("source", lambda config: config.broker, "orders", config=ShopConfig)
+"""
 
 from __future__ import annotations
 
@@ -16,8 +22,20 @@ from streamweave_lab.errors import AwayError, ConfigError, GraphError, ServerErr
 if TYPE_CHECKING:
     from ssl import SSLContext
 
-_LOGIN = re.compile(r"(?<=://)(?:([^/?#:@\[]*):(?!:|\d+(?:[/?#]|$))([^@]*(?:@[^/?#]*)?)|([^/?#]*))@")
-"""The user and password of a URL, also if the password has a "/", "?" or "@" that is not escaped; or a user alone."""
+_LOGIN = re.compile(
+    r"""
+    (?<=://)
+    (?:
+        (?P<user>[^/?\#:@\[]*)
+        :(?!:|\d+(?:[/?\#]|$))              # a colon, but not one of IPv6 or one before a port
+        (?P<password>[^@]*(?:@[^/?\#]*)?)   # it may have a "/", "?" or "@" that is not escaped
+      | (?P<user_alone>[^/?\#]*)
+    )
+    @
+    """,
+    re.VERBOSE,
+)
+"""Finds "user:password@" or "user@" in a URL."""
 
 
 class Server(Config):
@@ -28,7 +46,7 @@ class Server(Config):
 
     address: str
     user: str | None = None
-    password: SecretStr | None = live(None)
+    password: SecretStr | None = live(None)  # `live`: it may change while the graph runs
     ca_file: Path | None = None
     """The certificates that TLS trusts, instead of the system's."""
     cert_file: Path | None = None
@@ -38,8 +56,9 @@ class Server(Config):
 
     @model_validator(mode="before")
     @classmethod
-    def _take_login(cls, given: Any) -> Any:
-        values = {"address": given} if isinstance(given, str | SecretStr) else given
+    def _take_login(cls, raw: Any) -> Any:
+        """Accept a bare address instead of a dict, and move a login in the address to `user` and `password`."""
+        values = {"address": raw} if isinstance(raw, str | SecretStr) else raw
         if not isinstance(values, dict):
             return values
         if isinstance(address := values.get("address"), SecretStr):
@@ -50,14 +69,14 @@ class Server(Config):
         if not values["address"]:
             raise ValueError("the address is empty")
         if login := _LOGIN.search(address):
-            user, password = login[1] or login[3], login[2]
+            user, password = login["user"] or login["user_alone"], login["password"]
             for name, value in (("user", user), ("password", password)):
                 if value and values.get(name) is None:
                     values[name] = unquote(value)
         return values
 
     def __str__(self) -> str:
-        return re.split(r"[?#]", self.address, maxsplit=1)[0]
+        return re.split(r"[?#]", self.address, maxsplit=1)[0]  # without the query, which may hold a token
 
     def ssl_context(self) -> SSLContext:
         """Return settings for TLS that check the server's certificate. Raises: ServerError if a file is unusable."""
@@ -80,14 +99,17 @@ ServerArgument = str | SecretStr | Server | Callable[[Any], str | SecretStr | Se
 
 
 class Served(Generic[S]):
-    """The part of a source or sink that knows its server."""
+    """The part of a source or sink that knows its server. Its constructor must call `_set_server`."""
 
     name: str
     config_type: type[Config] | None = None
+    """The class of the configuration from which a function picks the server."""
     _server_type: type[S]
+    """Each subclass sets this to its kind of Server."""
     _server_now: S | None = None
+    """None until `configure` is called, if the server comes from the configuration."""
     _drawn_secrets: object = None
-    """The node's arguments that have secrets. The run hides these too."""
+    """Arguments of the constructor that contain secrets. The run hides them, like the secrets in its configuration."""
 
     def _set_server(self, server: ServerArgument, config: type[Config] | None) -> None:
         """Check and keep the arguments. Raises: GraphError."""
@@ -115,11 +137,11 @@ class Served(Generic[S]):
 
     @property
     def _is_reachable(self) -> bool | None:
-        """Whether the server answers; None if that is not known. From any thread."""
+        """Whether the server answers; None if that is not known. Subclasses override this, for any thread to read."""
         return None
 
     def configure(self, config: Config) -> None:
-        """Find the server for the next connection. Raises: ConfigError."""
+        """Pick the server for the next connection from a new configuration. Raises: ConfigError."""
         if self.config_type is None or isinstance(self._server, str):
             return
         if not isinstance(config, self.config_type):
@@ -131,7 +153,7 @@ class Served(Generic[S]):
             raise ConfigError(self.name, (str(error),)) from None
 
     def _as_server(self, given: object) -> S:
-        """Raises: ValueError, whose text has no secret."""
+        """Turn an address into this node's kind of Server. Raises: ValueError, whose text has no secret."""
         kind = self._server_type
         if isinstance(given, kind):
             return given

@@ -1,4 +1,11 @@
-"""Undoable: how the sinks of this package show their rows at once on one loop, and take them back at a resume."""
+"""Undoable: the interface by which built-in sinks write rows at once, and remove them again when a run resumes.
+
+An ordinary `Destination` gets its rows only after a checkpoint. On a single event loop, files and tables do better:
+they append each row at once, and a checkpoint saves a *mark* of how much is written, such as a file's length. After a
+crash, the resumed run cuts the output back to that mark, and writes the later rows again.
+
+The sink's driver, `AtOnce`, makes all calls.
+"""
 
 from __future__ import annotations
 
@@ -10,24 +17,25 @@ from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
 
 Mark = dict[str, Any]
-"""Says how much a run has written. It has no key "first", by which the state of a sink on a shard is known."""
+"""Says how much a run has written. It must have no key "first": that key identifies a saved `Pending` instead."""
 
 
 class Undoable(ABC):
-    """A destination with a journal. Making one opens nothing.
+    """A file or table that records what a run appends, so that it can be removed again. Making one opens nothing.
 
     The driver calls `check`, then `begin` or `go_back`, and then the others. After an error for which `may_pass` is
     true it repeats the call, so such an error must leave nothing half done.
     """
 
     is_quick = True
-    """Whether no call waits for another program. Then all but `sync` and chores are made on the event loop.
+    """Whether no call waits for another program, such as a database server.
 
-    Otherwise all but `mark` and `may_pass` are made in the sink's thread.
+    If so, all calls are made on the event loop, except `sync` and the work that `next_chore` returns. Otherwise all are
+    made in the sink's thread, except `mark` and `may_pass`.
     """
 
     due: float | None = None
-    """When to call `look`, on the sink's clock."""
+    """When the driver should call `look` next, on the sink's clock; None if there is no need."""
 
     @abstractmethod
     def check(self, mark: Mark | None) -> None:
@@ -35,21 +43,22 @@ class Undoable(ABC):
 
     @abstractmethod
     def begin(self) -> None:
-        """Begin a run that is not resumed, as `mode` says."""
+        """Begin a run that is not resumed. The sink's `mode` says whether existing rows are kept or replaced."""
 
     @abstractmethod
     def go_back(self, mark: Mark, *, keep: bool) -> int:
         """Remove the rows that were written after `mark`, or `keep` them and continue after them. Return their number.
 
-        A crash at any step leaves enough to do it again.
+        After a crash at any step, the call can be repeated.
         """
 
     @abstractmethod
     def take_back(self, given_up: GivenUp) -> TakenBack:
-        """Remove the rows from after a state, also those of shards, and let their writers add no more.
+        """Roll back to an older state: remove all later rows, also those of shards, and block the writers of these.
 
-        Each shard calls this instead of all others but `close`, before it writes. Others may be writing already. A
-        crash at any step leaves enough to do it again, and a second call changes nothing.
+        A shard is a copy of the graph in a cluster. Each shard calls this before it writes, on an Undoable of which it
+        otherwise only calls `close`. Other shards may be writing already. After a crash at any step the call can be
+        repeated, and a second call changes nothing.
         """
 
     def check_taking_back(self, mark: Mark) -> None:
@@ -58,17 +67,17 @@ class Undoable(ABC):
 
     @abstractmethod
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
-        """Write rows. Their numbers count from 0 at `begin` and at `go_back`, and there is no layout.
+        """Write rows. Their numbers count from 0 at `begin` and at `go_back`, and `pending.layout` is None.
 
-        Unless it is quick, it calls `is_wanted` just before its commit, and writes nothing if that is false: the run
-        was stopped, and has counted the rows as dropped.
+        Unless `is_quick`, this calls `is_wanted` just before its commit, and writes nothing if that returns False:
+        the run was stopped, and has counted the rows as dropped.
         """
 
     @abstractmethod
     def mark(self) -> Mark:
         """Return how much is written, without waiting. No other call is under way but perhaps `sync`.
 
-        If it is quick, this may also be called after `close`.
+        If `is_quick`, this may also be called after `close`.
         """
 
     @abstractmethod
@@ -83,12 +92,12 @@ class Undoable(ABC):
         """Note that no more rows will come."""
 
     def look(self) -> None:  # noqa: B027 - optional
-        """Do what is `due`, and notice a file that was moved. The sink's `reopen` leads here too."""
+        """Do timed upkeep, and check whether the file was moved. Called at the time `due`, and on a `reopen`."""
 
     def next_chore(self) -> Callable[[], None] | None:
-        """Hand over slow work for the sink's thread, if there is some. Rows and marks wait until it is done."""
+        """Return slow work that the driver should run in the sink's thread, or None. Rows and marks wait for it."""
         return None
 
     def may_pass(self, error: BaseException) -> bool:
-        """Return whether to repeat the call that has raised `error`."""
+        """Return whether `error` is temporary, so that the driver should repeat the call."""
         return False

@@ -1,5 +1,7 @@
-"""The driver of a sink: its thread, retries, refusals and backpressure.
+"""The driver of a `DestinationSink`: it keeps the rows, writes them in a thread, retries, and counts each row.
 
-It writes **at once** if a resume can take the rows back, or if nothing can be resumed. Otherwise the rows are a part of
-the checkpoint, and it writes them **after the commit**.
+There are two drivers. `at_once.py` writes rows as they come, if a resumed run can remove them again or if there are no
+checkpoints. Otherwise `after_commit.py` saves the rows in the next checkpoint, and writes them when that is committed.
+
+Read `common.py` first: it has their base class.
 """

@@ -1,7 +1,13 @@
-"""Save rows in the checkpoint, and write them when that is committed.
+"""AfterCommit: the sink driver that saves rows in a checkpoint first, and writes them when that is committed.
 
-So nothing is ever undone. Rows are numbered, and their destination knows how many it has. Any process may therefore
-write a committed checkpoint at any time: the one that took it, the next one, or one that hung and wakes up.
+So no written row ever has to be undone. The rows are numbered, and the destination (a table, file or server) remembers
+how many it has. Any process may therefore write the rows of a committed checkpoint at any time without doubling them:
+the process that took it, the next one, or one that hung and wakes up.
+
+    row numbers:  0 ... committed ... | ... in a snapshot ... | ... new ... |
+                               _secured_end            _snapshot_end   _waiting.end
+
+The driver asks the run for a checkpoint when enough rows are new, or when they have waited for about a second.
 """
 
 from __future__ import annotations
@@ -31,82 +37,96 @@ class AfterCommit(Driver):
     """Asks for checkpoints, and writes their rows when the run calls `committed`."""
 
     def __init__(self, sink: DestinationSink, destination: Destination) -> None:
-        size = WriteSize(first=1_000, most=common.MOST_KEPT // 2, seconds=1.0, growth=50)
+        size = WriteSize(first_rows=1_000, max_rows=common.MOST_KEPT // 2, target_seconds=1.0, max_growth=50)
         super().__init__(sink, destination, size, is_quick=False)
         self._waiting.writer = new_writer(sink)
         self._snapshot_end = 0
         """The rows before this number are in a snapshot."""
-        self._ask_at = inf
-        self._has_asked = self._has_finished = False
+        self._request_checkpoint_at = inf
+        """When the oldest new row has waited long enough; infinity if there is none."""
+        self._has_requested_checkpoint = False
+        self._has_finished = False
 
     def _restore(self, state: dict[str, Any]) -> None:
         super()._restore(state)
         self._snapshot_end = self._waiting.end
 
     def write_anew(self) -> None:
-        """See `Driver`."""
+        """Number the rows from 0 under a new name, so that none is skipped after a return to an old checkpoint."""
         if self._sink._can_write_anew():
-            self._waiting.writer, self._waiting.first = uuid4().hex, 0
-            self._safe_end = self._snapshot_end = self._waiting.end
+            self._waiting.writer = uuid4().hex
+            self._waiting.first = 0
+            self._secured_end = self._snapshot_end = self._waiting.end
 
     def work(self) -> None:
-        """Look at what was written, and ask for a checkpoint if one is due."""
-        self._take_results()
-        self._ask_if_due()
-        self._count()
+        """Process the finished writes, and ask for a checkpoint if one is due."""
+        self._process_results()
+        self._request_checkpoint_if_due()
+        self._update_holds()
 
     def snapshot(self) -> dict[str, Any]:
         """Return the rows that are not known to be written."""
         if not self._is_closed:
-            self._start_alone()
-        self._snapshot_end, self._ask_at, self._has_asked = self._waiting.end, inf, False
+            self._start_if_standalone()
+        self._snapshot_end = self._waiting.end
+        self._request_checkpoint_at = inf
+        self._has_requested_checkpoint = False
         return self._waiting.pending()._asdict()
 
     def committed(self, state: Any) -> None:
         """Write the rows of a committed checkpoint. From any thread.
 
-        Raises: StateError if rows are refused after the sink's end, when they cannot leave by `error` any more.
+        Raises: StateError if the destination refuses rows when the sink has ended, and its port `error` is closed.
         """
-        if (pending := _pending_in(state)) is None:
+        if (pending := _find_pending(state)) is None:
             raise StateError(f"{self._sink!r}: its snapshot() must contain what super().snapshot() returns")
-        self._safe_end = max(self._safe_end, pending.end)
-        self._count()
+        self._secured_end = max(self._secured_end, pending.end)
+        self._update_holds()
+        # A write without rows is still needed to prepare a new destination, and for one that defines `end`.
         if pending.begun and not pending.rows and optional_method(self._destination, "end") is None:
-            if self._is_closed:
-                self._call(bool)  # the run must not end before the destination is closed
+            if self._is_closed:  # wait for the sink's thread: the run must not end before the destination is closed
+                self._call_and_wait(lambda: None)
             return
-        refused = self._call(partial(self._write, pending)).refused
-        if self._has_finished and self._is_closed and (left := [*filter(self._waiting.has, refused)]):
-            raise StateError(
-                f"{self._sink!r}: {how_many(len(left), 'row')} of the last were refused "
-                f"({type(refused[left[0]]).__name__}); start the run with resume=True to send them to the port error"
-            )
+        refused = self._call_and_wait(partial(self._write, pending)).refused
+        if self._has_finished and self._is_closed:
+            unreported = [number for number in refused if self._waiting.has(number)]
+            if unreported:
+                error = refused[unreported[0]]
+                raise StateError(
+                    f"{self._sink!r}: {how_many(len(unreported), 'row')} of the last were refused "
+                    f"({type(error).__name__}); start the run with resume=True to send them to the port error"
+                )
         self._wake()
 
     def finish(self) -> None:
         """Have the destination finish with the next commit."""
-        self._start_alone()
+        self._start_if_standalone()
         self._has_finished = True
         if (end := optional_method(self._destination, "end")) is not None:
             end()
         self.work()
 
-    def is_ready(self, *, ends: bool) -> bool:
-        """Return False for the last barrier while rows may be refused, because the port `error` must stay open."""
+    def rows_allow_barrier(self, *, ends: bool) -> bool:
+        """Return whether a barrier, the signal for a checkpoint, may pass. With `ends`, it is the run's last one.
+
+        The last barrier closes the port `error`. So it waits while there are rows that the destination may refuse.
+        """
         if not (ends and self._waiting.can_refuse and self._waiting.rows):
             return True
-        if self._waiting.end > self._snapshot_end or self._snapshot_end <= self._safe_end:
-            self._ask()
+        has_new_rows = self._waiting.end > self._snapshot_end
+        is_commit_coming = self._snapshot_end > self._secured_end
+        if has_new_rows or not is_commit_coming:
+            self._request_checkpoint()
         return False
 
     @property
     def is_busy(self) -> bool:
         """Whether rows are being written, or the sink is full."""
-        return self._working_since < inf or not self.has_room
+        return self._write_began_at < inf or not self.has_room
 
     @property
     def room_needed(self) -> int:
-        """See `Driver`."""
+        """How many items the run should keep on their way to the sink: enough for two writes."""
         return 2 * self._write_size
 
     @property
@@ -114,26 +134,32 @@ class AfterCommit(Driver):
         """How many rows to gather for a write. In virtual time that must not depend on the real speed."""
         return self._size.rows if self.is_apart else common.MOST_KEPT // 2
 
-    def _ask_if_due(self) -> None:
+    def _request_checkpoint_if_due(self) -> None:
         """Ask for a checkpoint when enough rows wait for one, or when they have waited long enough."""
-        new, now = self._waiting.end - self._snapshot_end, self._sink.clock.now()
-        if self._link is None or not new:
+        new_rows = self._waiting.end - self._snapshot_end
+        now = self._sink.clock.now()
+        if self._link is None or not new_rows:
             return
-        self._ask_at = min(self._ask_at, now + self._link.longest_wait)
-        if new >= self._write_size or now >= self._ask_at:
-            self._ask()
+        self._request_checkpoint_at = min(self._request_checkpoint_at, now + self._link.longest_wait)
+        if new_rows >= self._write_size or now >= self._request_checkpoint_at:
+            self._request_checkpoint()
         else:
-            self._wake_at(self._ask_at)
+            self._wake_at(self._request_checkpoint_at)
 
-    def _ask(self) -> None:
-        if not self._has_asked:
-            self._has_asked = True
+    def _request_checkpoint(self) -> None:
+        if not self._has_requested_checkpoint:
+            self._has_requested_checkpoint = True
             self._sink.ask_for_checkpoint()
 
 
-def _pending_in(state: Any) -> Pending | None:
-    """Find the driver's part of a snapshot, to which a subclass may have added."""
+def _find_pending(state: Any) -> Pending | None:
+    """Find the driver's rows in a snapshot. A subclass of the sink may have nested them in its own dicts or lists."""
     if isinstance(state, dict) and all(name in state for name in Pending._fields):
         return Pending(*(state[name] for name in Pending._fields))
-    parts = state.values() if isinstance(state, dict) else state if isinstance(state, list | tuple) else ()
-    return next((found for part in parts if (found := _pending_in(part)) is not None), None)
+    if isinstance(state, dict):
+        state = list(state.values())
+    if isinstance(state, list | tuple):
+        for part in state:
+            if (pending := _find_pending(part)) is not None:
+                return pending
+    return None

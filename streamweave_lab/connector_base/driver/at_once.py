@@ -1,4 +1,14 @@
-"""Write rows as they come, one job after the other, and try again while the destination is locked or away."""
+"""AtOnce: the sink driver that writes rows as they come, without waiting for a checkpoint.
+
+It is used in two cases. With an `Undoable` destination, such as a file or a table on one event loop, a checkpoint saves
+a *mark* that says how much is written, and a resumed run removes the rows after that mark. With a plain destination,
+nothing is removed: either the run has no checkpoints, or the sink may repeat rows.
+
+The work is done in *jobs*, one at a time: a write, the destination's upkeep, or a step of the end. A job that fails
+because the destination is locked or unreachable is tried again later. Jobs run in the sink's thread, unless the
+destination is *quick*, which means that it never waits. Then they run on the event loop, except for its *chores*: slow
+work that a quick destination hands over. A checkpoint waits until no job is left.
+"""
 
 from __future__ import annotations
 
@@ -29,78 +39,91 @@ if TYPE_CHECKING:
 
 Job = Callable[[], object]
 
-_PAUSE = 0.001
-"""Seconds between two writes on the event loop of rows that have had to wait."""
+_PAUSE_BETWEEN_WRITES = 0.001
+"""Seconds. If many rows have piled up, this lets the event loop do other work between two writes."""
 
 
 class AtOnce(Driver):
-    """Writes to an `Undoable`, or to a plain destination in a run that saves no checkpoints."""
+    """Writes to `undoable`, or to the plain `destination` if that is None."""
 
     def __init__(self, sink: DestinationSink, destination: Destination, undoable: Undoable | None) -> None:
         is_quick = undoable is not None and undoable.is_quick
-        size = WriteSize(first=1, most=20_000, seconds=0.005 if is_quick else 0.2, growth=4)
+        size = WriteSize(first_rows=1, max_rows=20_000, target_seconds=0.005 if is_quick else 0.2, max_growth=4)
         super().__init__(sink, destination, size, is_quick=is_quick)
         self._undoable = undoable
-        self._job: tuple[Job, Future[Any]] | None = None
-        self._again: Job | None = None
-        """A job that has failed."""
+        self._running_job: tuple[Job, Future[Any]] | None = None
+        self._priority_job: Job | None = None
+        """The job that must come next: one that has failed, or a chore."""
         self._chore: Job | None = None
-        """The last job that was too slow for the event loop."""
-        self._last_jobs: deque[Job] = deque()
+        """The latest chore, so that `_begin_job` can tell it from other jobs."""
+        self._final_jobs: deque[Job] = deque()
+        """The jobs that end the sink, after its last row."""
         self._mark: Mark | None = None
         """The last mark, or the one to go back to."""
-        self._retry_at, self._job_began = -inf, 0.0
-        self._must_look = self._must_sync = False
+        self._retry_at = -inf
+        """No job begins before this time."""
+        self._job_began_at = 0.0
+        self._must_look = False
+        """Whether the destination should check its file, as `look_soon` requests."""
+        self._must_sync = False
+        """Whether the last mark is not durable yet."""
 
     # --- The start ---
 
     def _restore(self, state: dict[str, Any]) -> None:
-        if self._undoable is not None and "first" not in state:
+        is_mark = "first" not in state
+        if self._undoable is not None and is_mark:
             self._mark = state
-        else:  # the state of a shard, whose rows no journal knows
-            self._undoable, self.is_quick, self.is_apart = None, False, not self._is_virtual
+        else:  # numbered rows, as a shard saves them; only the plain destination can continue from those
+            self._undoable = None
+            self.is_quick = False
+            self.is_apart = not self._is_virtual
             super()._restore(state)
 
     def check(self) -> None:
-        """See `Driver`."""
-        super().check() if self._undoable is None else self._call(partial(self._undoable.check, self._mark))
+        """Raise an exception if the sink cannot start. This changes nothing."""
+        if self._undoable is None:
+            super().check()
+        else:
+            self._call_and_wait(partial(self._undoable.check, self._mark))
 
     def begin(self) -> None:
-        """Do what `mode` says."""
+        """Start a sink that is not resumed. The Undoable keeps or replaces old rows, as the sink's `mode` says."""
         if self._undoable is not None:
-            self._call(self._undoable.begin)
+            self._call_and_wait(self._undoable.begin)
         super().begin()
 
-    def go_back(self, lost: Sequence[str]) -> None:
-        """Remove or keep the rows after the checkpoint, and report their number."""
+    def go_back(self, unreplayable_sources: Sequence[str]) -> None:
+        """Remove the rows from after the checkpoint, or keep them if some sources cannot send their items again."""
         if self._undoable is not None and self._mark is not None:
-            rows = self._call(partial(self._undoable.go_back, self._mark, keep=bool(lost)))
-            tell_of_later_rows(self._sink, rows, lost)
-        super().go_back(lost)
+            rows = self._call_and_wait(partial(self._undoable.go_back, self._mark, keep=bool(unreplayable_sources)))
+            tell_of_later_rows(self._sink, rows, unreplayable_sources)
+        super().go_back(unreplayable_sources)
 
     # --- The hooks of the sink ---
 
     def work(self) -> None:
-        """Look at what was written, and begin the next jobs."""
-        self._take_results()
-        while self._is_free() and (job := self._next_job()) is not None:
+        """Process the finished writes, and begin the next jobs."""
+        self._process_results()
+        while self._may_begin_job() and (job := self._next_job()) is not None:
             self._begin_job(job)
-        self._count()
+        self._update_holds()
 
     def look_soon(self) -> None:
-        """Have the destination look whether its file was moved."""
+        """Have the destination check soon whether its file was moved, as by log rotation."""
         self._must_look = self._undoable is not None
         self._wake_at(self._sink.clock.now())
 
     def snapshot(self) -> dict[str, Any]:
         """Return the mark of the Undoable; without one, the number of the next row."""
         if not self._is_closed:
-            self._start_alone()
-            self._settle_alone()
+            self._start_if_standalone()
+            self._flush_if_standalone()
         if self._undoable is None:
             return self._waiting.pending()._asdict()
-        if self._is_started and (self.is_quick or not self._is_closed):
-            self._mark, self._must_sync = self._undoable.mark(), True
+        if self._is_started and (self.is_quick or not self._is_closed):  # only a quick one has a mark after `close`
+            self._mark = self._undoable.mark()
+            self._must_sync = True
         return dict(self._mark or {})
 
     def sync(self) -> None:
@@ -108,7 +131,7 @@ class AtOnce(Driver):
         if self._undoable is not None and self._must_sync:
             self._must_sync = False
             try:
-                self._call(self._undoable.sync)
+                self._call_and_wait(self._undoable.sync)
             except BaseException:
                 self._must_sync = True
                 raise
@@ -118,16 +141,16 @@ class AtOnce(Driver):
 
     def finish(self) -> None:
         """Finish the destination after the last rows."""
-        self._start_alone()
+        self._start_if_standalone()
         if self._undoable is not None:
-            self._last_jobs.append(self._undoable.finish)
+            self._final_jobs.append(self._undoable.finish)
         elif (end := optional_method(self._destination, "end")) is not None:
             end()
-            self._last_jobs.append(lambda: self._write(self._waiting.pending()))
+            self._final_jobs.append(lambda: self._write(self._waiting.pending()))
         if self.is_apart:  # so that the run does not end before the destination is closed
-            self._last_jobs.append(self._close)
+            self._final_jobs.append(self._close)
         self.work()
-        self._settle_alone()
+        self._flush_if_standalone()
 
     def reopened(self) -> None:
         """Try again at once what has failed."""
@@ -138,21 +161,23 @@ class AtOnce(Driver):
         """Return whether to try again after this error."""
         return super().may_pass(error) if self._undoable is None else self._undoable.may_pass(error)
 
-    # --- What the engine asks ---
+    # --- Questions of the engine ---
 
-    def is_ready(self, *, ends: bool) -> bool:
-        """Return whether all rows are written."""
+    def rows_allow_barrier(self, *, ends: bool) -> bool:
+        """Return whether all rows are written. Only then may a barrier, the signal for a checkpoint, pass."""
         self.work()
         return not self.is_busy
 
     @property
     def is_busy(self) -> bool:
         """Whether rows or jobs are left."""
-        return bool(self._waiting.rows or self.holds_items or self._job or self._again or self._last_jobs)
+        if self._waiting.rows or self.holds_items:
+            return True
+        return bool(self._running_job or self._priority_job or self._final_jobs)
 
     @property
     def room_needed(self) -> int | None:
-        """See `Driver`."""
+        """How many items the run should keep on their way to the sink: two writes in its thread. Otherwise None."""
         return 2 * self._size.rows if self.is_apart else None
 
     # --- Jobs ---
@@ -161,41 +186,50 @@ class AtOnce(Driver):
         if not self._append_directly():
             self.work()
 
-    def _is_free(self) -> bool:
-        """Return whether the next job may begin. Raises: the error of the last one, unless that may pass."""
-        if self._job is not None:
-            job, future = self._job
+    def _may_begin_job(self) -> bool:
+        """Return whether the next job may begin. Raises: the error of the last job, unless a retry may help."""
+        if self._running_job is not None:
+            job, future = self._running_job
             if not future.done():
-                self._watch_for_silence()
+                self._watch_running_job()
                 return False
-            self._job, now = None, self._sink.clock.now()
-            if (error := future.exception()) is None:
-                self._retry_at = -inf
-                self._outage.passed(now)
-                self._take_results()
-                if job == self._append_here and self._waiting.rows:
-                    self._retry_at = now + _PAUSE
-            else:
-                self._again = None if job == self._append_here else job
-                if not self.may_pass(error):
-                    raise error
-                self._retry_at = now + self._outage.failed(error, now, is_virtual=self._is_virtual)
+            self._running_job = None
+            self._end_job(job, future.exception())
         if self._sink.clock.now() < self._retry_at:
             self._wake_at(self._retry_at)
             return False
         return self._is_started
 
-    def _watch_for_silence(self) -> None:
-        now, due = self._sink.clock.now(), self._job_began + SILENT_SECONDS
+    def _end_job(self, job: Job, error: BaseException | None) -> None:
+        """Process the outcome of a job, and decide when the next one may begin."""
+        now = self._sink.clock.now()
+        was_write_on_loop = job == self._write_on_loop
+        if error is None:
+            self._retry_at = -inf
+            self._outage.passed(now)
+            self._process_results()
+            if was_write_on_loop and self._waiting.rows:
+                self._retry_at = now + _PAUSE_BETWEEN_WRITES
+            return
+        # The rows of a failed write on the loop are still waiting, so `_next_job` comes back to them anyway.
+        self._priority_job = None if was_write_on_loop else job
+        if not self.may_pass(error):
+            raise error
+        self._retry_at = now + self._outage.failed(error, now, is_virtual=self._is_virtual)
+
+    def _watch_running_job(self) -> None:
+        """Report an outage if the running job takes too long."""
+        now, due = self._sink.clock.now(), self._job_began_at + SILENT_SECONDS
         if now < due:
             self._wake_at(due)
         elif self.is_apart:
             self._outage.silent("its destination", SILENT_SECONDS, now)
 
     def _next_job(self) -> Job | None:
+        """Return the most urgent job; None if there is nothing to do now."""
         undoable, waiting = self._undoable, self._waiting
-        if self._again is not None:
-            job, self._again = self._again, None
+        if self._priority_job is not None:
+            job, self._priority_job = self._priority_job, None
             return job
         if undoable is not None:
             if (chore := undoable.next_chore()) is not None:
@@ -205,31 +239,38 @@ class AtOnce(Driver):
                 self._must_look = False
                 return undoable.look
         if waiting.rows and not self.is_apart:
-            return self._append_here
-        if waiting.rows or (undoable is None and not waiting.is_begun):
+            return self._write_on_loop
+        needs_first_write = undoable is None and not waiting.is_begun  # it prepares the destination, even without rows
+        if waiting.rows or needs_first_write:
             return partial(self._write, waiting.pending(self._size.rows, with_layout=undoable is None))
         if undoable is not None and undoable.due is not None:
             self._wake_at(undoable.due)
-        return self._last_jobs.popleft() if self._last_jobs and not self.holds_items else None
+        return self._final_jobs.popleft() if self._final_jobs and not self.holds_items else None
 
     def _begin_job(self, job: Job) -> None:
         if self.is_apart or (job is self._chore and not self._is_virtual):
-            self._job_began = self._sink.clock.now()
-            self._job = job, (future := self._thread.submit(job))
+            self._job_began_at = self._sink.clock.now()
+            future = self._thread.submit(job)
+            self._running_job = job, future
             future.add_done_callback(lambda _: self._wake())
         else:
-            self._job = job, outcome_of(job)
+            self._running_job = job, outcome_of(job)
 
     def _append_directly(self) -> bool:
-        """Write rows without a job, which costs more than a small batch does. Return whether no other work is left."""
+        """Write the new rows right now, if the destination is quick and free. Return whether no other work is left.
+
+        This is a shortcut for speed: a job costs more than writing a small batch does.
+        """
         undoable, waiting = self._undoable, self._waiting
-        is_free = self._is_started and self._job is None and self._again is None and self._retry_at == -inf
+        has_no_job = self._running_job is None and self._priority_job is None
+        is_free = self._is_started and has_no_job and self._retry_at == -inf
         if undoable is None or not (self.is_quick and is_free and waiting.rows):
             return False
         if (chore := undoable.next_chore()) is not None:
-            self._again = self._chore = chore
+            self._priority_job = self._chore = chore
             return False
         try:
+            # The rows have no layout. The function says that they are still wanted: nothing can stop the run meanwhile.
             written = undoable.append(Pending(waiting.writer, True, waiting.first, waiting.rows, None), lambda: True)
         except Exception as error:
             if self.may_pass(error):
@@ -238,53 +279,55 @@ class AtOnce(Driver):
         if waiting.can_refuse:
             waiting.written(waiting.end, written.refused)
         else:
-            waiting.first, waiting.rows = waiting.end, []
+            waiting.first = waiting.end
+            waiting.rows = []
         for warning in written.warnings:
             self._sink.tell("sink.file_changed", warning, "warning")
         if undoable.due is not None:
             self._wake_at(undoable.due)
-        self._again = self._chore = undoable.next_chore()
-        return self._again is None
+        self._priority_job = self._chore = undoable.next_chore()
+        return self._priority_job is None
 
-    def _append_here(self) -> None:
-        """Write as many rows as fit into a turn of the event loop. In virtual time all do."""
-        most = None if self._is_virtual else self._size.rows
-        self._write(self._waiting.pending(most, with_layout=self._undoable is None))
+    def _write_on_loop(self) -> None:
+        """Write as many rows as the event loop has time for. With a simulated clock, write all."""
+        max_rows = None if self._is_virtual else self._size.rows
+        self._write(self._waiting.pending(max_rows, with_layout=self._undoable is None))
 
-    def _settle_alone(self) -> None:
-        """Outside a run, write all rows now, because nobody will ask `is_ready`."""
+    def _flush_if_standalone(self) -> None:
+        """Outside a run, write all rows now, because no engine will wake the sink."""
         while self._link is None and self.is_busy:
             self.sync()
             self._retry_at = -inf
             self.work()
 
-    def _store(self, pending: Pending) -> Written:
+    def _write_to_destination(self, pending: Pending) -> Written:
         if self._undoable is None:
-            return super()._store(pending)
+            return super()._write_to_destination(pending)
         try:
-            return self._undoable.append(pending, partial(self._claim, pending.end))
-        except BaseException:  # its commit may have failed after the claim
-            self._safe_end = pending.first
+            return self._undoable.append(pending, partial(self._count_as_written, pending.end))
+        except BaseException:  # the rows may have been counted as written just before their commit failed
+            self._secured_end = pending.first
             raise
 
     def _close(self) -> None:
-        if self._job is not None and not self.is_apart:  # a chore
-            with suppress(Exception):  # `close` tries it again, and reports that
-                self._job[1].result()
+        if self._running_job is not None and not self.is_apart:  # a chore runs in the thread; wait for it
+            with suppress(Exception):  # the destination's `close` tries the chore again, and reports its error
+                self._running_job[1].result()
         (self._undoable or self._destination).close()
 
 
-def tell_of_later_rows(sink: DestinationSink, rows: int, lost: Sequence[str]) -> None:
-    """Report the rows from after the checkpoint: they were removed, or kept because of the sources `lost`."""
-    if rows and lost:
-        sink.tell("sink.rows_kept", _kept_text(sink.name, rows, lost), "warning")
+def tell_of_later_rows(sink: DestinationSink, rows: int, unreplayable_sources: Sequence[str]) -> None:
+    """Report the rows from after the checkpoint: removed, or kept because some sources cannot send them again."""
+    if rows and unreplayable_sources:
+        sink.tell("sink.rows_kept", _rows_kept_message(sink.name, rows, unreplayable_sources), "warning")
     elif rows:
-        said = f"{sink.name} removed {how_many(rows, 'row')} from after the checkpoint, to write again"
-        sink.tell("sink.rows_removed", said)
+        message = f"{sink.name} removed {how_many(rows, 'row')} from after the checkpoint, to write again"
+        sink.tell("sink.rows_removed", message)
 
 
-def _kept_text(sink: str, rows: int, lost: Sequence[str]) -> str:
+def _rows_kept_message(sink: str, rows: int, unreplayable_sources: Sequence[str]) -> str:
+    sources = ", ".join(unreplayable_sources)
     return (
-        f"{sink} keeps {how_many(rows, 'row')} from after the checkpoint, because {', '.join(lost)} cannot go back; "
+        f"{sink} keeps {how_many(rows, 'row')} from after the checkpoint, because {sources} cannot go back; "
         f"rows that do come again, from other sources, waiting items or open windows, will be there twice"
     )

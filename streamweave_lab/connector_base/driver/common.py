@@ -1,4 +1,17 @@
-"""The base of both drivers. It keeps rows, uses the sink's thread, and accounts for each row."""
+"""Driver: the base of `AtOnce` and `AfterCommit`, the two ways in which a `DestinationSink` writes its rows.
+
+The sink passes its hooks on to its driver. The driver turns items into numbered rows, keeps these until they are
+written, and calls the *destination*, which is the object that talks to the file, table or server. After an error that
+"may pass", such as a lost connection, it tries again later. A run makes these calls, in this order:
+
+1. `restore`, if it resumes from a checkpoint; then `check`; then `begin`, or `go_back` if it resumes.
+2. `take` for each batch, and `woken` for timers and finished writes. Both lead to `work`, which starts the next write.
+3. For each checkpoint, when its barrier (a signal between the batches) may pass: `snapshot`, `sync` and `committed`.
+4. `finish` and `close`.
+
+Methods run on the event loop, unless they say otherwise. A sink that is *standalone*, which means outside a run as in a
+unit test, has no `_link` to an engine; its driver then makes the calls of step 1 by itself.
+"""
 
 from __future__ import annotations
 
@@ -33,86 +46,109 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 MOST_KEPT = 100_000
-"""With so many rows that are not written yet, the sink takes no more items, except to let a barrier pass."""
+"""With this many unwritten rows, the sink takes no more items, except those that are in the way of a barrier."""
 
 
-class _Result(NamedTuple):
-    """The result of writing the rows before number `end`."""
+class _WriteResult(NamedTuple):
+    """A finished write of the rows before number `end`, on its way from the writing thread to the event loop."""
 
     end: int
     written: Written
-    rows: int
+    row_count: int
     seconds: float
 
 
 class Driver(ABC):
-    """Drives the destination of one sink in one run. Only the methods that say so work from other threads."""
+    """Writes the rows of one sink in one run. `size` adapts how many rows go into one write."""
 
     def __init__(self, sink: DestinationSink, destination: Destination, size: WriteSize, *, is_quick: bool) -> None:
-        self._sink, self._link, self._destination, self._size = sink, sink._link, destination, size
-        self._is_virtual = sink.clock is not SYSTEM_CLOCK or self._link is None
-        self.is_quick = is_quick
-        """Whether rows are written on the event loop."""
-        self.is_apart = not is_quick and not self._is_virtual
-        """Whether they are written in the sink's thread."""
+        self._sink = sink
+        self._link = sink._link
+        self._destination = destination
+        self._size = size
         self._waiting = WaitingRows(destination, lambda *failure: sink.reject(*failure))
         self._outage = self._link.outage if self._link else Outage("sink", sink.name, show_error, sink.tell)
-        self._thread = OwnThread(f"sink {sink.name}")
-        self._results: deque[_Result] = deque()
-        self._told: deque[tuple[str, str, str]] = deque()
-        self._counting = Lock()
-        self._safe_end = 0
-        """The rows before this number are written, or in a checkpoint."""
-        self.closing: Future[None] | None = None
-        """Done when the sink's thread has ended its last write and closed the destination."""
-        self._alarm = self._working_since = inf
-        self._add_held_at = -inf
-        self._seconds = 0.0
-        self.is_resumed = self._is_started = self._is_closed = False
+        """Counts failed attempts, chooses the pauses between them, and shows the user why the sink waits."""
 
-    # --- The start. Without a run these steps are taken when the sink is first used. ---
+        # Where the writes happen.
+        self._is_virtual = sink.clock is not SYSTEM_CLOCK or self._link is None
+        """Whether the run's clock is simulated, or there is no run. Then no thread is used."""
+        self.is_quick = is_quick
+        """Whether the destination never waits for another program, so that it is called on the event loop."""
+        self.is_apart = not is_quick and not self._is_virtual
+        """Whether rows are written in the sink's own thread."""
+        self._thread = OwnThread(f"sink {sink.name}")
+
+        # What that thread shares with the event loop.
+        self._results: deque[_WriteResult] = deque()
+        self._pending_events: deque[tuple[str, str, str]] = deque()
+        """(event, message, level) of each event that the event loop has yet to report."""
+        self._count_lock = Lock()
+        self._secured_end = 0
+        """The rows before this number are written or in a checkpoint, so a stop would not lose them."""
+        self._write_began_at = inf
+        """Infinity unless the thread is writing."""
+        self._thread_seconds = 0.0
+        """The total time of the thread's finished writes."""
+        self.closing: Future[None] | None = None
+        """Done when the thread has ended its last write and closed the destination; None until `close`."""
+
+        self._wake_time = inf
+        """When the sink's timer is due; infinity if none is set."""
+        self._retry_held_at = -inf
+        """When to try again with items that could not become rows."""
+        self.is_resumed = False
+        self._is_started = False
+        self._is_closed = False
+
+    # --- The start ---
 
     def restore(self, state: dict[str, Any]) -> None:
-        """Note what to continue from. In a run, nothing outside changes before `go_back`."""
+        """Remember the snapshot to continue from. In a run, the destination is not changed before `go_back`."""
         self._restore(state)
-        self.is_resumed, self._is_started = True, False
-        self._start_alone()
+        self.is_resumed = True
+        self._is_started = False
+        self._start_if_standalone()
 
     def follow_others(self) -> None:
-        """Begin as a writer that adds to the rows of earlier ones: its destination must not prepare anything anew."""
+        """Add to the rows that other shards or runs have written: the destination must not be prepared anew."""
         self._waiting.is_begun = True
 
     def check(self) -> None:
         """Raise an exception if the sink cannot start. This changes nothing. From any thread, unless `is_quick`."""
         is_new = not (self.is_resumed or self._waiting.is_begun)
-        if (is_new or self._sink._checks_each_start) and (
-            check := optional_method(self._destination, "check")
-        ) is not None:
-            self._call(check)
+        if is_new or self._sink._checks_each_start:
+            check = optional_method(self._destination, "check")
+            if check is not None:
+                self._call_and_wait(check)
 
     def begin(self) -> None:
-        """Begin a sink that is not resumed. From any thread, unless `is_quick`."""
+        """Start a sink that is not resumed. From any thread, unless `is_quick`."""
         self._is_started = True
 
-    def go_back(self, lost: Sequence[str]) -> None:
-        """Remove the rows after the checkpoint, unless the sources `lost` feed them. From any thread, unless quick."""
+    def go_back(self, unreplayable_sources: Sequence[str]) -> None:
+        """Start a resumed sink. From any thread, unless `is_quick`.
+
+        `AtOnce` removes the rows from after the checkpoint here, unless some sources cannot send their items again.
+        """
         self._is_started = True
 
-    def write_anew(self) -> None:  # noqa: B027 - a journal takes rows back instead
-        """Continue as a new writer after going back to a savepoint, so that the destination skips no row."""
+    def write_anew(self) -> None:  # noqa: B027 - only AfterCommit needs this
+        """Number the rows from 0 under a new name, so that none is skipped after a return to an old checkpoint."""
 
     def _restore(self, state: dict[str, Any]) -> None:
-        if "first" not in state:
+        if "first" not in state:  # not a `Pending`, but the state of a sink that writes at once
             raise StateError(f"{self._sink!r}: its state was saved on one event loop; resume it there")
         self._waiting.restore(Pending(**state))
-        self._safe_end = self._waiting.end
+        self._secured_end = self._waiting.end
 
-    def _start_alone(self) -> None:
+    def _start_if_standalone(self) -> None:
         if self._link is None and not self._is_started:
-            self._insist(self.check)
-            self._insist(partial(self.go_back, ()) if self.is_resumed else self.begin)
+            self._retry_until_done(self.check)
+            self._retry_until_done(partial(self.go_back, ()) if self.is_resumed else self.begin)
 
-    def _insist(self, call: Callable[[], None]) -> None:
+    def _retry_until_done(self, call: Callable[[], None]) -> None:
+        """Repeat a call until it succeeds, for a standalone sink. `_outage` raises the error when it has had enough."""
         while (error := outcome_of(call).exception()) is not None:
             if not self.may_pass(error):
                 raise error
@@ -123,71 +159,71 @@ class Driver(ABC):
 
     def take(self, batch: Batch) -> None:
         """Keep the rows of a batch, and write what can be written."""
-        self._start_alone()
-        before = self._waiting.end
-        self._add(partial(self._waiting.add, batch))
+        self._start_if_standalone()
+        first_new = self._waiting.end
+        self._make_rows(partial(self._waiting.add, batch))
         try:
             self._after_batch()
-        except BaseException:  # the run counts the items of a failed turn as lost
-            self._waiting.drop_from(before)
-            self._count()
+        except BaseException:  # the run counts this batch as lost, so its rows must not be written later
+            self._waiting.drop_from(first_new)
+            self._update_holds()
             raise
 
-    def _add(self, add: Callable[[], None]) -> None:
-        """Make rows. If that needs a server which is away, such as a schema registry, try again later."""
+    def _make_rows(self, add: Callable[[], None]) -> None:
+        """Call `add`, which turns items into rows. If it cannot reach a server, such as a schema registry, wait."""
         try:
             add()
         except AwayError as error:
             if self._link is None:
-                self._insist(self._waiting.add_held)
+                self._retry_until_done(self._waiting.add_held)
                 return
             now = self._sink.clock.now()
-            self._add_held_at = now + self._outage.failed(error, now, is_virtual=self._is_virtual)
-            self._wake_at(self._add_held_at)
+            self._retry_held_at = now + self._outage.failed(error, now, is_virtual=self._is_virtual)
+            self._wake_at(self._retry_held_at)
 
-    def _add_held(self, now: float) -> None:
-        if now < self._add_held_at:
-            self._wake_at(self._add_held_at)
+    def _retry_held_items(self, now: float) -> None:
+        if now < self._retry_held_at:
+            self._wake_at(self._retry_held_at)
             return
-        self._add(self._waiting.add_held)
+        self._make_rows(self._waiting.add_held)
         if not self.holds_items:
             self._outage.passed(now)
 
     def woken(self, now: float) -> None:
-        """Go on, because a timer is due or another thread has news."""
-        if self._alarm <= now:
-            self._alarm = inf
-        self._start_alone()
+        """Continue, because a timer is due or the sink's thread has finished something."""
+        if self._wake_time <= now:
+            self._wake_time = inf
+        self._start_if_standalone()
         if self.holds_items:
-            self._add_held(now)
+            self._retry_held_items(now)
         self.work()
 
     @abstractmethod
     def work(self) -> None:
-        """Look at what was written, and begin the next write or ask for its checkpoint."""
+        """Process the finished writes, and start the next write or ask for the checkpoint that it needs."""
 
     @abstractmethod
     def snapshot(self) -> dict[str, Any]:
-        """Return the mark of an Undoable, or else the rows that are not known to be written."""
+        """Return the sink's state: how much is written, or else the rows that are not known to be written."""
 
     @abstractmethod
     def finish(self) -> None:
         """Note that no more items will come."""
 
-    def sync(self) -> None:  # noqa: B027 - only an Undoable has marks
-        """Make the last mark durable. From any thread."""
+    def sync(self) -> None:  # noqa: B027 - only AtOnce needs this
+        """Make the rows before the last snapshot durable. From any thread."""
 
-    def committed(self, state: Any) -> None:  # noqa: B027 - rows that were written at once need nothing
+    def committed(self, state: Any) -> None:  # noqa: B027 - only AfterCommit needs this
         """Write the rows of a committed checkpoint. From any thread."""
 
-    def look_soon(self) -> None:  # noqa: B027 - only an Undoable keeps a file open
-        """Have the destination look whether its file was moved."""
+    def look_soon(self) -> None:  # noqa: B027 - only AtOnce keeps a file open
+        """Have the destination check soon whether its file was moved, as by log rotation."""
 
     def close(self) -> None:
         """Release the destination. The sink's thread is not waited for."""
         if self._is_closed:
             return
-        with self._counting:
+        with self._count_lock:
             self._is_closed = True
         try:
             if self.is_apart:
@@ -203,32 +239,34 @@ class Driver(ABC):
         return is_due is not None and bool(is_due())
 
     def reopened(self) -> None:
-        """Go on after supervision has restarted the sink. It has lost its timers, and no row."""
-        self._alarm = inf
+        """Continue after the sink was restarted because of an error. The restart has kept all rows, but no timer."""
+        self._wake_time = inf
         self._wake_at(self._sink.clock.now())
 
     def tell_later(self, event: str, message: str, level: str) -> None:
-        """Report an event in the sink's next turn. From any thread."""
-        self._told.append((event, message, level))
+        """Have the event loop report an event. From any thread."""
+        self._pending_events.append((event, message, level))
         self._wake()
 
     def may_pass(self, error: BaseException) -> bool:
         """Return whether to try again after this error."""
         return may_pass(error)
 
-    # --- What the engine asks. From any thread, except the first two. ---
+    # --- Questions of the engine ---
 
     def lets_pass(self, *, ends: bool) -> bool:
-        """Return whether the barrier of a checkpoint may pass; or the last one, if the sink `ends`."""
-        return not self.holds_items and self.is_ready(ends=ends)
+        """Return whether a checkpoint's barrier may pass the sink now. With `ends`, it is the run's last barrier."""
+        return not self.holds_items and self.rows_allow_barrier(ends=ends)
 
     @abstractmethod
-    def is_ready(self, *, ends: bool) -> bool:
-        """Return whether the rows allow that."""
+    def rows_allow_barrier(self, *, ends: bool) -> bool:
+        """Return whether the pending rows let such a barrier pass."""
+
+    # Any thread may ask the following.
 
     @property
     def holds_items(self) -> bool:
-        """Whether some items cannot become rows yet. No snapshot would have them."""
+        """Whether some items cannot become rows yet, because a server is unreachable. A snapshot would lack them."""
         return bool(self._waiting.held)
 
     @property
@@ -239,7 +277,7 @@ class Driver(ABC):
     @property
     @abstractmethod
     def room_needed(self) -> int | None:
-        """How many rows may be on their way: those of two writes. None if they are written in the sink's turns."""
+        """How many items the run should keep on their way to the sink: enough for two writes. None if any will do."""
 
     @property
     def unwritten(self) -> int:
@@ -254,85 +292,93 @@ class Driver(ABC):
     @property
     def writing_since(self) -> float:
         """When the write began that is under way in the sink's thread; infinity if there is none."""
-        return self._working_since
+        return self._write_began_at
 
     def seconds_apart(self) -> float:
         """Return for how long the sink's thread has written."""
-        return self._seconds + max(0.0, SYSTEM_CLOCK.now() - self._working_since)
+        return self._thread_seconds + max(0.0, SYSTEM_CLOCK.now() - self._write_began_at)
 
     # --- Writing ---
 
     def _after_batch(self) -> None:
+        """Handle the rows that `take` has just added. `AtOnce` has a shortcut for this."""
         self.work()
 
-    def _store(self, pending: Pending) -> Written:
+    def _write_to_destination(self, pending: Pending) -> Written:
         return checked_answer(self._destination, pending, self._destination.write(pending))
 
     def _write(self, pending: Pending) -> Written:
+        """Write rows, measure the time, and queue the result for `_process_results`. From any thread."""
         began = SYSTEM_CLOCK.now()
         if self.is_apart:
-            self._working_since = began
+            self._write_began_at = began
         try:
-            written = self._store(pending)
+            written = self._write_to_destination(pending)
         finally:
             seconds = SYSTEM_CLOCK.now() - began
             if self.is_apart:
-                self._seconds, self._working_since = self._seconds + seconds, inf
+                self._thread_seconds += seconds
+                self._write_began_at = inf
         if self.is_apart:
-            self._claim(pending.end)
-        self._results.append(_Result(pending.end, written, len(pending.rows), seconds))
+            self._count_as_written(pending.end)
+        self._results.append(_WriteResult(pending.end, written, len(pending.rows), seconds))
         return written
 
-    def _claim(self, end: int) -> bool:
-        """Count rows as written, unless the sink is closed and they were counted as dropped."""
-        with self._counting:
+    def _count_as_written(self, end: int) -> bool:
+        """Count the rows before `end` as written. Return False if the sink is closed: they then count as dropped."""
+        with self._count_lock:
             if self._is_closed:
                 return False
-            self._safe_end = max(self._safe_end, end)
-        self._count()
+            self._secured_end = max(self._secured_end, end)
+        self._update_holds()
         return True
 
-    def _count(self) -> None:
-        with self._counting:
+    def _update_holds(self) -> None:
+        """Set `sink.holds`, the number of items that would be lost if the run stopped now."""
+        with self._count_lock:
             waiting = self._waiting
-            self._sink.holds = max(0, waiting.end - max(waiting.first, self._safe_end)) + len(waiting.held)
+            self._sink.holds = max(0, waiting.end - max(waiting.first, self._secured_end)) + len(waiting.held)
 
-    def _take_results(self) -> None:
-        while self._told:
-            self._sink.tell(*self._told.popleft())
+    def _process_results(self) -> None:
+        """Report queued events, drop the rows that were written, and reject those that the destination refused."""
+        while self._pending_events:
+            self._sink.tell(*self._pending_events.popleft())
         while self._results:
             result = self._results.popleft()
-            if result.rows:
-                self._size.note(result.rows, result.seconds)
+            if result.row_count:
+                self._size.note(result.row_count, result.seconds)
             for warning in result.written.warnings:
                 self._sink.tell("sink.file_changed", warning, "warning")
             try:
                 self._waiting.written(result.end, result.written.refused)
             finally:
-                self._count()
+                self._update_holds()
 
-    def _call(self, call: Callable[[], T]) -> T:
-        """Make a call where the destination expects it, and wait for it."""
-        work = call if self.is_quick else partial(self._and_close, call)
+    def _call_and_wait(self, call: Callable[[], T]) -> T:
+        """Make a call of the destination, in the sink's thread if that is used, and wait for its result."""
+        work = call if self.is_quick else partial(self._call_and_close_again, call)
         return self._thread.submit(work).result() if self.is_apart else work()
 
-    def _and_close(self, call: Callable[[], T]) -> T:
+    def _call_and_close_again(self, call: Callable[[], T]) -> T:
+        """Make a call. One that comes after `close`, as the last commit does, connects again; so close once more."""
         try:
             return call()
         finally:
-            if self._is_closed:  # the call has connected again
+            if self._is_closed:
                 self._close()
 
     def _close(self) -> None:
         self._destination.close()
 
     def _wake(self) -> None:
+        """Have `woken` called soon. From any thread."""
         if self._link is not None:
             self._link.wake()
         else:
             self._wake_at(self._sink.clock.now())
 
     def _wake_at(self, when: float) -> None:
-        if when < self._alarm:
-            self._alarm = when
+        """Have `woken` called at `when`, unless an earlier timer is set."""
+        if when < self._wake_time:
+            self._wake_time = when
             self._sink.wake_at(when)

@@ -1,8 +1,15 @@
-"""Hand a destination over to new writers, when its sink moves between one loop and shards, or to other shards.
+"""Hand the output of a sink over to new writers, when a run resumes on other shards or goes back to an old state.
 
-What a former writer has left is finished when the next run starts: rows after its mark are removed, rows in its
-checkpoint are written, and its last file is completed. That can be repeated until a checkpoint without it is saved.
-Only then do the new writers add rows, whatever `mode` says.
+A *writer* is the sink on one shard (a copy of the graph in a cluster) or on a single event loop. It has a name and its
+own state. A writer that cannot continue becomes a *former writer*, and may have left work: rows from after its
+checkpoint must be removed, rows in its checkpoint written, and its last file completed. This happens in two stages:
+
+1. Before the next run, `handed_over` or `taken_back` rewrites the saved states. The state of each new writer gets
+
+       "moved": {"former": [writers to finish], "refused": [items for the port error], "line": "end of new names"}
+
+2. When that run starts, a `Handover` does this work. That can be repeated, until a checkpoint without it is saved. Only
+   then do the new writers add rows. They append, whatever the sink's `mode` says.
 """
 
 from __future__ import annotations
@@ -22,116 +29,171 @@ if TYPE_CHECKING:
 MOVED = "moved"
 """The key of a `Handover` in the state of a sink."""
 _GIVEN_UP = "given up"
+"""The key of a *rollback*: an entry among the former writers that removes all rows from after an older state."""
 _LENGTHS = "lengths of files"
-"""These stand in the state of a former writer for a return to an older state. Only earlier releases measured files."""
+"""The key of a rollback to a savepoint of an earlier release, which had saved the length of each file."""
 
 _Former = dict[str, Any]
-"""A former writer: its "state"; its "shard", or None if it was the only one; whether it "appends"; and the sources
-before it that are "lost", because they cannot go back."""
+"""A former writer or a rollback, with these keys:
+
+- "state": the writer's snapshot. It has numbered rows (a `Pending`), or else says how much was written at once.
+- "shard": the writer's shard, which is a part of its files' names; None if it was the only writer.
+- "appends": whether it had taken over from others itself, and so ignored the sink's `mode`.
+- "lost": the sources before the sink that cannot send their items again. If there are some, later rows are kept.
+"""
 
 
 def handed_over(
-    sink: DestinationSink, states: Mapping[int, Any], before: Sequence[int], after: Sequence[int], lost: Sequence[str]
+    sink: DestinationSink,
+    states: Mapping[int, Any],
+    before: Sequence[int],
+    after: Sequence[int],
+    unreplayable_sources: Sequence[str],
 ) -> dict[int, dict[str, Any]]:
-    """Return the state of a sink for each of the shards `after` a move. No shards stand for one loop, with the key 0.
+    """Return the new state of a sink by shard, when it moves from the shards `before` to the shards `after`.
 
-    A writer goes on if its files keep their names, and it still writes in the same way.
+    An empty list of shards stands for a single event loop, whose state has the key 0.
     """
-    homes: dict[int | None, int] = {shard: shard for shard in after} if after[1:] else {None: after[0] if after else 0}
-    first = min(homes.values())
-    owns = {shard: _own(state) for shard, state in states.items()}
-    names = {shard: shard if before[1:] else None for shard in states}
-    staying = [shard for shard, own in owns.items() if names[shard] in homes and own.get("begun")]
+    # A writer's *label* is the shard number in the names of its files; None if it is the only writer.
+    old_labels = {shard: shard if len(before) > 1 else None for shard in states}
+    new_shard_by_label = _shards_by_label(after)
+    first_shard = min(new_shard_by_label.values())
+    own_states = {shard: _without_handover(state) for shard, state in states.items()}
     writers = writers_in(states.values()) if sink._can_undo else []
-    if sink._can_undo and not after:
-        staying = []
-    elif len(staying) == len(homes) and _newest(writers_in(owns[shard] for shard in staying)) < _newest(writers):
-        staying = staying[1:]  # or the writers that end now would seem to come after the next savepoint
-    going_on = {homes[names[shard]]: owns[shard] for shard in staying}
-    left: dict[int, dict[str, list[Any]]] = {shard: {"former": [], "refused": []} for shard in homes.values()}
+
+    # A writer continues if its files keep their names, and it still writes in the same way.
+    continuing = [
+        shard for shard, own in own_states.items() if old_labels[shard] in new_shard_by_label and own.get("begun")
+    ]
+    if sink._can_undo and not after:  # on one event loop, such a sink writes at once instead of after commits
+        continuing = []
+    elif len(continuing) == len(new_shard_by_label):
+        continuing_writers = writers_in(own_states[shard] for shard in continuing)
+        if _newest_generation(continuing_writers) < _newest_generation(writers):
+            # One writer must get a new name, or those that end now would seem to come after the next savepoint.
+            continuing = continuing[1:]
+
+    work: dict[int, dict[str, Any]] = {shard: {"former": [], "refused": []} for shard in new_shard_by_label.values()}
     for shard, state in states.items():
-        former = list(state.get(MOVED, {}).get("former", ()))
-        if owns[shard] and shard not in staying:
-            former.append({"state": owns[shard], "shard": names[shard], "appends": MOVED in state, "lost": list(lost)})
-        for each in former:
-            if not _is_return(each):  # the shard that writes the same files next must finish them first
-                left[homes.get(each["shard"], first)]["former"].append(each)
-                continue
-            for tasks in left.values():
-                if each not in tasks["former"]:
-                    tasks["former"].insert(0, each)
-        left[first]["refused"] += state.get(MOVED, {}).get("refused", ())
+        formers = _formers_in(state)
+        if own_states[shard] and shard not in continuing:
+            formers.append(
+                {
+                    "state": own_states[shard],
+                    "shard": old_labels[shard],
+                    "appends": MOVED in state,
+                    "lost": list(unreplayable_sources),
+                }
+            )
+        for former in formers:
+            if _is_rollback(former):  # every shard does that, before all else
+                for tasks in work.values():
+                    if former not in tasks["former"]:
+                        tasks["former"].insert(0, former)
+            else:  # the shard that writes the same files next must finish them first
+                work[new_shard_by_label.get(former["shard"], first_shard)]["former"].append(former)
+        work[first_shard]["refused"] += _refused_in(state)
+
+    continued_states = {new_shard_by_label[old_labels[shard]]: own_states[shard] for shard in continuing}
     line = {"line": next_line(writers)} if writers else {}
-    return {
-        shard: going_on.get(shard, {}) | ({MOVED: each | line} if shard not in going_on or any(each.values()) else {})
-        for shard, each in left.items()
-    }
+    new_states = {}
+    for shard, tasks in work.items():
+        new_states[shard] = dict(continued_states.get(shard, {}))
+        if shard not in continued_states or tasks["former"] or tasks["refused"]:
+            new_states[shard][MOVED] = tasks | line
+    return new_states
 
 
 def taken_back(
     states: Mapping[int, Any], before: Sequence[int], after: Sequence[int], newest: Iterable[Any]
 ) -> dict[int, dict[str, Any]]:
-    """Return for each shard the state of a sink that removes all rows from after `states`. See `handed_over`.
+    """Return the new state of a sink by shard, with a rollback that removes all rows from after `states`.
 
-    `newest` are the states that are given up, as far as they are known. `states` must name a writer.
+    `states` were saved on the shards `before`, and must name a writer. The next run has the shards `after`. `newest`
+    are the later states that are given up, as far as they are known.
     """
     saved: list[tuple[int | None, dict[str, Any]]] = []
-    unfinished: list[_Former] = []
+    unfinished_rollbacks: list[_Former] = []
     refused: list[Any] = []
     for shard, state in states.items():
-        for each in state.get(MOVED, {}).get("former", ()):
-            if not _is_return(each):
-                saved.append((each["shard"], each["state"]))
-            elif each not in unfinished:
-                unfinished.append(each)
-        if own := _own(state):
-            saved.append((shard if before[1:] else None, own))
-        refused += state.get(MOVED, {}).get("refused", ())
+        for former in _formers_in(state):
+            if not _is_rollback(former):
+                saved.append((former["shard"], former["state"]))
+            elif former not in unfinished_rollbacks:
+                unfinished_rollbacks.append(former)
+        if own := _without_handover(state):
+            saved.append((shard if len(before) > 1 else None, own))
+        refused += _refused_in(state)
     writers = writers_in(states.values())
     line = next_line(writers, writers_in(newest))
-    former = [_return({_GIVEN_UP: [saved, writers, line]}), *unfinished]
+    rollbacks = [_rollback({_GIVEN_UP: [saved, writers, line]}), *unfinished_rollbacks]
     shards = after or (0,)
-    return {n: {MOVED: {"former": former, "refused": refused if n == shards[0] else [], "line": line}} for n in shards}
+    return {
+        shard: {MOVED: {"former": rollbacks, "refused": refused if shard == shards[0] else [], "line": line}}
+        for shard in shards
+    }
 
 
 def cut_back_to(lengths: Mapping[str, Any], shards: Sequence[int]) -> dict[int, dict[str, Any]]:
-    """Return for each shard the state of a sink that returns to the lengths in a savepoint of an earlier release."""
-    return {shard: {MOVED: {"former": [_return({_LENGTHS: dict(lengths)})], "refused": []}} for shard in shards or (0,)}
+    """Return the new state of a sink by shard, with a rollback to the file lengths that an old release has saved."""
+    shards = shards or (0,)
+    return {shard: {MOVED: {"former": [_rollback({_LENGTHS: dict(lengths)})], "refused": []}} for shard in shards}
 
 
 def writers_in(states: Iterable[Any]) -> list[str]:
-    """Return the names of the present and former writers in states of a sink; for those without one yet, their line."""
-    found = []
+    """Return the names of the present and former writers in a sink's states. One without a name gives its "line"."""
+    names = []
     for state in states:
-        found.append(writer_in(state) or state.get(MOVED, {}).get("line"))
-        found += [writer_in(each["state"]) for each in state.get(MOVED, {}).get("former", ())]
-    return sorted(set(filter(None, found)))
+        names.append(writer_in(state) or state.get(MOVED, {}).get("line"))
+        names += [writer_in(former["state"]) for former in _formers_in(state)]
+    return sorted(set(filter(None, names)))
 
 
-def _newest(writers: Iterable[str]) -> int:
+def _shards_by_label(shards: Sequence[int]) -> dict[int | None, int]:
+    if len(shards) > 1:
+        return {shard: shard for shard in shards}
+    return {None: shards[0] if shards else 0}
+
+
+def _newest_generation(writers: Iterable[str]) -> int:
+    """Return the highest generation in these names. Each handover gives its new writers a higher one."""
     return max(map(generation_of, writers), default=0)
 
 
-def _own(state: Mapping[str, Any]) -> dict[str, Any]:
+def _without_handover(state: Mapping[str, Any]) -> dict[str, Any]:
     return {key: value for key, value in state.items() if key != MOVED}
 
 
-def _return(state: dict[str, Any]) -> _Former:
+def _formers_in(state: Mapping[str, Any]) -> list[_Former]:
+    return list(state.get(MOVED, {}).get("former", ()))
+
+
+def _refused_in(state: Mapping[str, Any]) -> list[Any]:
+    return list(state.get(MOVED, {}).get("refused", ()))
+
+
+def _has_numbered_rows(state: Mapping[str, Any]) -> bool:
+    """Return whether a writer's snapshot is a `Pending`. Otherwise it says how much was written at once."""
+    return "first" in state
+
+
+def _rollback(state: dict[str, Any]) -> _Former:
     return {"state": state, "shard": None, "appends": True, "lost": []}
 
 
-def _is_return(former: _Former) -> bool:
+def _is_rollback(former: _Former) -> bool:
     return _GIVEN_UP in former["state"] or _LENGTHS in former["state"]
 
 
 class Handover:
-    """What former writers have left to a sink. Making one lets the sink add to their rows."""
+    """The work that former writers have left to a sink. Making one sets the sink's `mode` to "append"."""
 
     def __init__(self, sink: DestinationSink, state: Mapping[str, Any]) -> None:
-        self._sink, self._mode = sink, getattr(sink, "mode", None)
+        self._sink = sink
+        self._original_mode = getattr(sink, "mode", None)
         self._former: list[_Former] = list(state["former"])
         self._refused: list[Any] = list(state["refused"])
-        """The items of their rows that the destination has refused, each with the reason."""
+        """[item, reason] for each row of a former writer that the destination has refused."""
         self.line: str = state.get("line", "")
         """How the name of a new writer ends."""
         if sink._can_undo:
@@ -140,21 +202,22 @@ class Handover:
     @property
     def goes_back(self) -> bool:
         """Whether `finish` removes rows that a newer checkpoint may count on."""
-        return any(map(_is_return, self._former))
+        return any(map(_is_rollback, self._former))
 
     def added_to(self, state: dict[str, Any]) -> dict[str, Any]:
         """Return the state of the sink's own writer, with what is left to do."""
-        if not self._former and not self._refused and state.get("begun", True):
+        is_done = not self._former and not self._refused
+        if is_done and state.get("begun", True):  # until its first write, a writer must remember to append
             return state
         return state | {MOVED: {"former": list(self._former), "refused": list(self._refused), "line": self.line}}
 
     def check(self) -> None:
         """Raise an exception if a former writer's rows cannot be taken back. This changes nothing."""
-        for each in self._former:
-            sink, state = self._sink_of(each), each["state"]
+        for former in self._former:
+            sink, state = self._sink_of(former), former["state"]
             if _GIVEN_UP in state:
                 self._check_taking_back(GivenUp(*state[_GIVEN_UP]))
-            if "first" in state or _is_return(each) or sink._was_continued(state.get("writer", "")):
+            if _has_numbered_rows(state) or _is_rollback(former) or sink._was_continued(state.get("writer", "")):
                 continue
             if (undoable := sink._undoable(sink.destination())) is not None:
                 with closing(undoable):
@@ -163,72 +226,79 @@ class Handover:
     def finish(self) -> None:
         """Finish the work of the former writers. After an error, the next call does the rest."""
         while self._former:
-            each = self._former[0]
-            sink, state = self._sink_of(each), each["state"]
+            former = self._former[0]
+            sink, state = self._sink_of(former), former["state"]
             if _GIVEN_UP in state:
                 self._take_back(GivenUp(*state[_GIVEN_UP]))
             elif _LENGTHS in state:
                 self._sink._cut_back(state[_LENGTHS])
             elif sink._was_continued(state.get("writer", "")):
-                pass
-            elif "first" in state:
-                self._refused += _write_rest(sink, Pending(**state))
+                pass  # an earlier start has finished this writer already
+            elif _has_numbered_rows(state):
+                self._refused += _write_last_rows(sink, Pending(**state))
             elif (undoable := sink._undoable(sink.destination())) is not None:
                 with closing(undoable):
-                    tell_of_later_rows(sink, undoable.go_back(state, keep=bool(each["lost"])), each["lost"])
+                    later_rows = undoable.go_back(state, keep=bool(former["lost"]))
+                    tell_of_later_rows(sink, later_rows, former["lost"])
             del self._former[0]
 
     def reject(self) -> None:
-        """Send the refused items to the port `error`. Call this in a turn of the sink."""
+        """Send the refused items to the port `error`. Call this only from a hook of the sink."""
         while self._refused:
             item, why = self._refused.pop(0)
             self._sink.reject(item, ValueError(why))
 
     def _check_taking_back(self, given_up: GivenUp) -> None:
+        """Raise an exception if the destination cannot return to the states of a rollback."""
         for shard, state in given_up.states:
             sink = self._sink._as_it_was_on(shard)
             with closing(destination := sink.destination()):
-                if "first" not in state:
+                if not _has_numbered_rows(state):
                     with closing(_undoable_of(sink)) as undoable:
                         undoable.check_taking_back(state)
                 elif (restore := optional_method(destination, "restore")) is not None:
                     restore(Pending(**state))
 
     def _take_back(self, given_up: GivenUp) -> None:
+        """Do a rollback, and report how many rows were removed, and why some are left."""
         sink = self._sink
         with closing(_undoable_of(sink)) as undoable:
             taken = undoable.take_back(given_up)
         self._refused += taken.refused
         for why in dict.fromkeys(taken.kept):
-            said = f"{sink.name} cannot remove all later rows, because {why}; those that come again are there twice"
-            sink.tell("sink.rows_kept", said, "warning")
+            text = f"{sink.name} cannot remove all later rows, because {why}; those that come again are there twice"
+            sink.tell("sink.rows_kept", text, "warning")
         tell_of_later_rows(sink, taken.rows, ())
 
     def _sink_of(self, former: _Former) -> DestinationSink:
+        """Return a copy of the sink with the file names and the mode of a former writer."""
         sink = self._sink._as_it_was_on(former["shard"])
         if sink._can_undo and not former["appends"]:
-            vars(sink)["mode"] = self._mode
+            vars(sink)["mode"] = self._original_mode
         return sink
 
 
 def _undoable_of(sink: DestinationSink) -> Undoable:
     undoable = sink._undoable(sink.destination())
-    assert undoable is not None  # noqa: S101 - only such sinks are told to take rows back
+    assert undoable is not None  # noqa: S101 - only sinks with an Undoable get a rollback
     return undoable
 
 
-def _write_rest(sink: DestinationSink, pending: Pending) -> list[Any]:
+def _write_last_rows(sink: DestinationSink, pending: Pending) -> list[Any]:
     """Write the rows of a writer's last checkpoint, and end it. Return the refused items, each with the reason."""
     with closing(sink.destination()) as destination:
-        restore, layout, end, item = (optional_method(destination, n) for n in ("restore", "layout", "end", "item"))
+        restore = optional_method(destination, "restore")
+        layout = optional_method(destination, "layout")
+        end = optional_method(destination, "end")
+        item_of_row = optional_method(destination, "item")
         if restore is not None:
             restore(pending)
         written = checked_answer(destination, pending, destination.write(pending))
         if end is not None:
             end()
-            last = Pending(pending.writer, True, pending.end, [], None)
+            last = Pending(pending.writer, begun=True, first=pending.end, rows=[], layout=None)
             destination.write(last if layout is None else last._replace(layout=layout(last)))
         for warning in written.warnings:
             sink.tell("sink.file_changed", warning, "warning")
-        rows = [(row, written.refused[number]) for number, row in pending.since(0) if number in written.refused]
-        return [[row if item is None else item(row), str(error)] for row, error in rows]
+        refused = [(row, written.refused[number]) for number, row in pending.since(0) if number in written.refused]
+        return [[row if item_of_row is None else item_of_row(row), str(error)] for row, error in refused]

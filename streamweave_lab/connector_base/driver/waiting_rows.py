@@ -1,4 +1,11 @@
-"""The rows that a sink has taken and not yet written, and how many of them to write at a time."""
+"""The rows that a sink has taken and not yet written, and how many of them to write at a time.
+
+A sink's driver gives each batch of items to `WaitingRows`. The destination's `row` method turns an item into a *row*,
+which is plain data that can be saved and written. Rows are numbered from 0, in their order.
+
+An item is *rejected*, which sends it to the sink's port `error`, in two cases: `row` raises an exception for it, or the
+destination later *refuses* its row in a write. For the second case the item is kept until its row is written.
+"""
 
 from __future__ import annotations
 
@@ -14,24 +21,34 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.status.diagnosis.call_times import CallTimes
 
 Reject = Callable[[Any, BaseException, float | None], None]
+"""Sends an item to the port `error`. The arguments are the item, the error and the item's event time."""
 
-_GONE = object()
-"""Stands for an item that an earlier process has received."""
+_ITEM_UNKNOWN = object()
+"""Stands for the item of a row that was restored from a checkpoint, which saves only rows."""
 
 
 class WaitingRows:
     """Numbered rows, and their items as long as the destination may refuse them."""
 
     def __init__(self, destination: Destination, reject: Reject) -> None:
-        self._destination, self._reject = destination, reject
+        self._destination = destination
+        self._reject = reject
         self.can_refuse: bool = getattr(destination, "can_refuse", True)
-        self.writer, self.is_begun, self.first = uuid4().hex, False, 0
+        self.writer = uuid4().hex
+        """The name under which the destination counts these rows. A resumed run keeps it."""
+        self.is_begun = False
+        """Whether a write of this writer is known to have succeeded."""
+        self.first = 0
+        """The number of `rows[0]`."""
         self.rows: list[Any] = []
+        """A row that was refused is replaced by None."""
+        # The item and the event time of each row. Both lists stay empty unless `can_refuse`.
         self._items: list[Any] = []
         self._times: list[float | None] = []
         self.held: list[tuple[Any, float | None]] = []
-        """Items and their times that cannot become rows yet, because `row` needs a server that is away."""
-        self._all_rows = optional_method(destination, "rows")
+        """Items and their times that cannot become rows yet, because `row` needs a server that is unreachable."""
+        self._rows_of_batch = optional_method(destination, "rows")
+        """The destination's faster way to convert a whole batch, if it has one."""
 
     @property
     def end(self) -> int:
@@ -39,11 +56,18 @@ class WaitingRows:
         return self.first + len(self.rows)
 
     def add(self, batch: Batch) -> None:
-        """Keep the items that can be rows, and reject the others. Raises: AwayError, and the rest is `held`."""
-        if self.held:
+        """Turn the items of a batch into rows, and reject those for which that fails.
+
+        Raises: AwayError if `row` cannot reach its server. The remaining items are then `held`.
+        """
+        if self.held:  # the new items must not overtake those
             self.held += zip_longest(batch.items, batch.times or ())
+        elif batch.times:
+            self._add(batch.items, batch.times)
+        elif self.can_refuse:
+            self._add(batch.items, (None,) * len(batch.items))
         else:
-            self._add(batch.items, batch.times or (None,) * (len(batch.items) * self.can_refuse))
+            self._add(batch.items, ())
 
     def add_held(self) -> None:
         """Try again to make rows of the items that are held. Raises: AwayError."""
@@ -51,99 +75,119 @@ class WaitingRows:
         self._add([item for item, _ in held], [time for _, time in held])
 
     def _add(self, items: list[Any], times: Sequence[float | None]) -> None:
-        rows, away = self._all_rows(items) if self._all_rows else None, None
+        rows = self._rows_of_batch(items) if self._rows_of_batch else None
+        away_error = None
         if rows is None:
-            rows, refused, away = self._rows_of(items, times)
-            if away is not None:
-                done = len(rows) + len(refused)
+            rows, rejected, away_error = self._convert_one_by_one(items, times)
+            if away_error is not None:
+                done = len(rows) + len(rejected)
                 self.held = list(zip_longest(items[done:], times[done:]))
                 items, times = items[:done], times[:done]
-            if refused:
-                items = [item for place, item in enumerate(items) if place not in refused]
-                times = [time for place, time in enumerate(times) if place not in refused]
+            if rejected:
+                items = [item for index, item in enumerate(items) if index not in rejected]
+                times = [time for index, time in enumerate(times) if index not in rejected]
         self.rows += rows
         if self.can_refuse:
             self._items += items
             self._times += times
-        if away is not None:
-            raise away
+        if away_error is not None:
+            raise away_error
 
-    def _rows_of(self, items: list[Any], times: Sequence[float | None]) -> tuple[list[Any], set[int], AwayError | None]:
+    def _convert_one_by_one(
+        self, items: list[Any], times: Sequence[float | None]
+    ) -> tuple[list[Any], set[int], AwayError | None]:
+        """Return the rows, the indexes of the rejected items, and the AwayError that ended the work early, if any."""
         rows: list[Any] = []
-        refused, row_for = set[int](), self._destination.row
+        rejected: set[int] = set()
+        row_for = self._destination.row
         for item in items:
             try:
                 if (row := row_for(item)) is None:
                     raise TypeError(f"{type(self._destination).__name__}.row must return the row, not None")
                 rows.append(row)
             except AwayError as error:
-                return rows, refused, error
-            except ServerError:
+                return rows, rejected, error
+            except ServerError:  # not the fault of the item, so the sink fails
                 raise
             except user_failure() as error:
-                refused.add(place := len(rows) + len(refused))
-                self._reject(item, error, times[place] if times else None)
-        return rows, refused, None
+                index = len(rows) + len(rejected)
+                rejected.add(index)
+                self._reject(item, error, times[index] if times else None)
+        return rows, rejected, None
 
-    def pending(self, most: int | None = None, *, with_layout: bool = True) -> Pending:
-        """Return the oldest rows, by default all."""
-        pending = Pending(self.writer, self.is_begun, self.first, self.rows[:most], None)
+    def pending(self, max_rows: int | None = None, *, with_layout: bool = True) -> Pending:
+        """Return the oldest rows, by default all. The layout is extra data that some destinations need for a write."""
+        pending = Pending(self.writer, self.is_begun, self.first, self.rows[:max_rows], None)
         layout = optional_method(self._destination, "layout") if with_layout else None
         return pending if layout is None else pending._replace(layout=layout(pending))
 
     def restore(self, pending: Pending) -> None:
         """Continue with the rows of a checkpoint."""
-        self.writer, self.is_begun, self.first = pending.writer, pending.begun, pending.first
+        self.writer = pending.writer
+        self.is_begun = pending.begun
+        self.first = pending.first
         self.rows = list(pending.rows)
         if self.can_refuse:
-            self._items, self._times = [_GONE] * len(self.rows), [None] * len(self.rows)
+            self._items = [_ITEM_UNKNOWN] * len(self.rows)
+            self._times = [None] * len(self.rows)
         if (restore := optional_method(self._destination, "restore")) is not None:
             restore(pending)
 
     def has(self, number: int) -> bool:
-        """Return whether a row is here, and has not left by the port `error`."""
+        """Return whether the row with this number is waiting, and has not left by the port `error`."""
         return self.first <= number < self.end and self.rows[number - self.first] is not None
 
     def written(self, end: int, refused: Mapping[int, Exception]) -> None:
         """Forget the rows before number `end`, and reject those that were refused."""
-        failures = [self._failure(number, refused[number]) for number in sorted(refused) if self.has(number)]
+        failures = [self._take_refused(number, refused[number]) for number in sorted(refused) if self.has(number)]
         done = max(0, end - self.first)
         del self.rows[:done], self._items[:done], self._times[:done]
-        self.first, self.is_begun = self.first + done, True
+        self.first += done
+        self.is_begun = True
         for failure in failures:
             self._reject(*failure)
 
     def drop_from(self, number: int) -> None:
         """Forget the newest rows, from this number on."""
-        place = max(0, number - self.first)
-        del self.rows[place:], self._items[place:], self._times[place:]
+        index = max(0, number - self.first)
+        del self.rows[index:], self._items[index:], self._times[index:]
 
-    def _failure(self, number: int, error: Exception) -> tuple[Any, Exception, float | None]:
-        place = number - self.first
-        row, self.rows[place] = self.rows[place], None
-        item, time = (self._items[place], self._times[place]) if self.can_refuse else (_GONE, None)
-        if item is _GONE:
-            item = row if (item_of := optional_method(self._destination, "item")) is None else item_of(row)
+    def _take_refused(self, number: int, error: Exception) -> tuple[Any, Exception, float | None]:
+        """Blank a refused row, and return the arguments with which to reject its item."""
+        index = number - self.first
+        row = self.rows[index]
+        self.rows[index] = None
+        item, time = (self._items[index], self._times[index]) if self.can_refuse else (_ITEM_UNKNOWN, None)
+        if item is _ITEM_UNKNOWN:
+            item_of_row = optional_method(self._destination, "item")
+            item = row if item_of_row is None else item_of_row(row)
         return item, error, time
 
 
 class WriteSize:
-    """How many rows to write at a time, so that a write takes about `seconds`."""
+    """Adapts how many rows to write at a time, so that a write takes about `target_seconds`.
 
-    def __init__(self, first: int, most: int, seconds: float, growth: int) -> None:
-        self.rows = first
-        self._most, self._seconds, self._growth = most, seconds, growth
-        self._shortest = inf
+    After one write, the number grows at most by the factor `max_growth`.
+    """
+
+    def __init__(self, first_rows: int, max_rows: int, target_seconds: float, max_growth: int) -> None:
+        self.rows = first_rows
+        """The size of the next write."""
+        self._max_rows = max_rows
+        self._target_seconds = target_seconds
+        self._max_growth = max_growth
+        self._shortest_seconds = inf
         self.calls = CallTimes()
+        """The sizes and times of the last writes, from which the run estimates the sink's speed."""
 
     def note(self, rows: int, seconds: float) -> None:
-        """Learn from a write."""
+        """Adapt the size after a write of `rows` rows that took `seconds`."""
         self.calls.note(rows, seconds)
-        self._shortest = min(self._shortest, seconds)
+        self._shortest_seconds = min(self._shortest_seconds, seconds)
         # If even the shortest write is slow, the server is far away, and fewer rows would not make it quicker.
-        target = max(self._seconds, 2 * self._shortest)
-        fits = rows * target / seconds if seconds > 0 else inf
+        target = max(self._target_seconds, 2 * self._shortest_seconds)
+        rows_that_fit = rows * target / seconds if seconds > 0 else inf
         if rows and seconds > target:
-            self.rows = max(1, min(self.rows, int(fits)))
-        elif 2 * rows >= self.rows:
-            self.rows = int(min(self._most, self._growth * self.rows, max(self.rows, fits)))
+            self.rows = max(1, min(self.rows, int(rows_that_fit)))
+        elif 2 * rows >= self.rows:  # a write that was less than half full says little about larger ones
+            self.rows = int(min(self._max_rows, self._max_growth * self.rows, max(self.rows, rows_that_fit)))

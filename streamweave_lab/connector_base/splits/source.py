@@ -256,7 +256,8 @@ class SplitSource(InSplits[T], Committing, Divisible):
                 self._totals_future = calls.totals()
                 self._ask_totals_at = now + _ASK_BACKLOGS_EVERY
         elif self._totals_future.done():
-            answered, self._totals_future = self._totals_future, None
+            answered = self._totals_future
+            self._totals_future = None
             if (error := answered.exception()) is None:
                 self._take_totals(answered.result())
             elif self._may_pass(error):

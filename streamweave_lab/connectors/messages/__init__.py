@@ -1,1 +1,4 @@
-"""The shared parts of live connectors: servers, and messages as items."""
+"""What the connectors for Kafka, MQTT, Redis and the web share: base classes, and messages as items.
+
+Read `source.py` first, then `sink.py`.
+"""

@@ -1,4 +1,8 @@
-"""The argument `format=` of live sources and sinks."""
+"""The argument `format=` of sources and sinks for live systems such as Kafka: how an item becomes bytes, and back.
+
+It is the name of a built-in format, or a user's function. Such a function may call a server of its own, typically a
+schema registry. If that server fails, the message is not to blame, and must not be rejected.
+"""
 
 from __future__ import annotations
 
@@ -14,17 +18,20 @@ from streamweave_lab.typehints import signature_of
 Format = Literal["json", "text", "bytes"] | Callable[..., Any]
 
 
-def check_format(node: object, given: Format) -> None:
-    """Raise GraphError unless this is a format."""
-    if callable(given):
-        check_function(node, "format", given)
-    elif given not in ("json", "text", "bytes"):
-        raise GraphError(f'{node!r}: format must be "json", "text", "bytes" or a function, not {show(given)}')
+def check_format(node: object, value: Format) -> None:
+    """Raise GraphError unless `value` is a built-in format's name or a usable function."""
+    if callable(value):
+        check_function(node, "format", value)
+    elif value not in ("json", "text", "bytes"):
+        raise GraphError(f'{node!r}: format must be "json", "text", "bytes" or a function, not {show(value)}')
 
 
-def trouble_of_server(error: BaseException) -> AwayError | ServerError | None:
-    """Return what to raise if a function in `format=` has failed because of its server, and not of the message."""
-    if may_pass(error):
+def as_server_error(error: BaseException) -> AwayError | ServerError | None:
+    """Return what to raise if the server of a `format=` function has caused `error`; None if the message has.
+
+    After an AwayError the run waits and tries again. A ServerError fails it.
+    """
+    if may_pass(error):  # it is temporary, like a lost connection
         return AwayError(f"the function in format= cannot reach its server ({show_error(error)})", backoff=True)
     if http_status_of(error) in (401, 403, 407):
         return ServerError(f"the function in format= is refused by its server ({show_error(error)}); check its login")
@@ -35,7 +42,10 @@ def takes_context(function: Callable[..., Any]) -> bool:
     """Return whether a function wants a second argument, as those of a schema registry do."""
     try:
         parameters = signature_of(function).parameters.values()
-    except (TypeError, ValueError):  # many that are written in C do not tell
+    except (TypeError, ValueError):  # many that are written in C have no signature
         return False
     positional = [each for each in parameters if each.kind in (each.POSITIONAL_ONLY, each.POSITIONAL_OR_KEYWORD)]
-    return any(each.default is each.empty or each.name in ("ctx", "context") for each in positional[1:2])
+    if len(positional) < 2:
+        return False
+    second = positional[1]
+    return second.default is second.empty or second.name in ("ctx", "context")

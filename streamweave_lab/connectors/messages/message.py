@@ -1,4 +1,8 @@
-"""Message: an item with what its system says about it."""
+"""Message: an item together with its metadata, such as topic, key and headers, from a live system such as Kafka.
+
+A source sends the bare decoded value, unless it is given `envelope=True`. Then it sends Messages, and a sink that gets
+one writes as much of the metadata as its system has. A *tombstone* is a message without content, which deletes its key.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,7 @@ from typing import Any, NamedTuple
 
 
 class Origin(NamedTuple):
-    """All of a `Message` except its value."""
+    """Where a message comes from: the fields of a `Message` after `value`, in the same order."""
 
     topic: str
     position: Any = None
@@ -26,8 +30,8 @@ class Origin(NamedTuple):
 class Message(NamedTuple):
     """An item of a source with `envelope=True`. A field that its system does not have is None.
 
-    A name such as that of `time="at"` or `sw.mean("temp")` means a field of `value`, unless it is one of these.
-    Then `sw.col("value")["time"]` means the field of the value.
+    A field name, as in `time="at"` or `sw.mean("temp")`, is looked up in `value`, unless Message itself has that field.
+    To reach a field of the value that is hidden in this way, write `sw.col("value")["time"]`.
     """
 
     value: Any
@@ -44,12 +48,12 @@ class Message(NamedTuple):
     partition: int | None = None
 
     def _inner(self) -> Any:
-        """Return where names look for the fields that a Message does not have."""
+        """Return the object in which field names are looked up that a Message does not have."""
         return self.value
 
 
 class NullMessage(Message):
-    """A Message whose content is JSON's null. Unlike a tombstone, a copy of it deletes nothing."""
+    """A Message whose content is JSON's null. A sink writes it as `null`, and not as a tombstone."""
 
     __slots__ = ()
 
@@ -76,9 +80,11 @@ def is_tombstone(item: Any) -> bool:
 
 
 def headers_of(pairs: Sequence[Any] | None) -> Mapping[str, Any]:
-    """Return the headers for names and values: a dict, unless that would lose some."""
+    """Return the headers for (name, value) pairs: a dict, or RepeatedHeaders if a name comes twice."""
     headers = dict(pairs or ())
-    return RepeatedHeaders(tuple(map(tuple, pairs))) if pairs and len(headers) < len(pairs) else headers
+    if pairs and len(headers) < len(pairs):
+        return RepeatedHeaders(tuple(map(tuple, pairs)))
+    return headers
 
 
 def pairs_of(headers: Mapping[str, Any] | None) -> Iterable[tuple[str, Any]]:

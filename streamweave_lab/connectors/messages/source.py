@@ -1,4 +1,12 @@
-"""MessageSource: what the sources of all live systems share."""
+"""MessageSource: the base of sources that receive messages from a live system: Kafka, MQTT, Redis or the web.
+
+`SplitSource` does the reading: in a thread, it calls a reader of all *splits* (partitions or streams). It saves
+positions, and retries while the server is unreachable ("away"). `Served` knows the server. This class adds:
+
+- decoding, as `format=`, `types=` and `envelope=` say; the reader of each subclass calls `_items` for that;
+- `on_gap=`, which says what happens if messages are missing, for example because the server has deleted them;
+- warnings when received messages are lost at the end of a run, and when `run_to_end()` would wait for ever.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +39,7 @@ MAX_BYTES = 16 * 2**20
 """How large a message may be, unless `max_bytes` is given."""
 _ENDLESS_AFTER = 15.0
 """Seconds after which a caller who waits for the end of an endless source is warned."""
-_BYTES_AT_ONCE = 16 * 2**20
+_BYTES_PER_READ = 16 * 2**20
 """About how much is asked for in one read, of all splits together."""
 
 
@@ -42,9 +50,10 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
     """How often a message takes effect if a run resumes from a checkpoint."""
 
     _can_be_bounded = False
-    """Whether it takes `follow=False`."""
-    _lives_in_real_time = True
-    _longest_silence, _longest_acknowledging = 10.0, 3.0
+    """Whether the source accepts `follow=False`, which ends it after the messages that are there."""
+    _lives_in_real_time = True  # a read waits for the real server, even if the run's clock is simulated
+    _longest_silence = 10.0  # seconds without an answer that count as an outage
+    _longest_acknowledging = 3.0  # seconds for which a checkpoint waits for the acknowledgement of its messages
 
     def __init__(
         self,
@@ -74,7 +83,10 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
             raise GraphError(f'{self!r}: on_gap must be "fail" or "continue", not {show(on_gap)}')
         if type(max_bytes) is not int or max_bytes < 1:
             raise GraphError(f"{self!r}: max_bytes must be a whole number above 0, not {show(max_bytes)}")
-        self.format, self.envelope, self.max_bytes, self.on_gap = format, envelope, max_bytes, on_gap
+        self.format = format
+        self.envelope = envelope
+        self.max_bytes = max_bytes
+        self.on_gap = on_gap
         self.types = None if types is dict else types
         self.ahead = seconds_if_duration(self, "ahead", ahead)
 
@@ -82,19 +94,21 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
         """Begin without a connection. The reader makes one in its thread."""
         types = self.types if isinstance(self.types, type) else None
         self._decoder = Decoder(self.format, types, self._context, envelope=self.envelope, max_bytes=self.max_bytes)
-        is_awaited = self._is_endless and self._link is not None and isinstance(self.clock, VirtualClock)
-        self._warn_at = SYSTEM_CLOCK.now() + _ENDLESS_AFTER if is_awaited else inf
+        is_run_to_end = self._link is not None and isinstance(self.clock, VirtualClock)
+        waits_for_ever = is_run_to_end and self._is_endless
+        self._warn_of_no_end_at = SYSTEM_CLOCK.now() + _ENDLESS_AFTER if waits_for_ever else inf
         super().opened()
 
     def closed(self) -> None:
-        """Close the reader, and report the messages that were received in vain."""
-        is_open = self._steps is not None
+        """Close the reader, and warn if messages were received that never entered the graph and will not come again."""
+        was_open = self._steps is not None
         super().closed()
-        if is_open and self._outbox is not None and self._loses_unread():
+        is_in_run = self._outbox is not None
+        if was_open and is_in_run and self._loses_unread():
             splits = (place.split for place in self._places.values())
-            if left := sum(len(split.items) + (split.backlog or 0) for split in splits):
-                said = f"{how_many(left, 'message')} had arrived and not entered the graph when the run ended"
-                self.tell("source.gap", f"{self.name}: {said}; its server does not send messages again", "warning")
+            if lost := sum(len(split.items) + (split.backlog or 0) for split in splits):
+                problem = f"{how_many(lost, 'message')} had arrived and not entered the graph when the run ended"
+                self.tell("source.gap", f"{self.name}: {problem}; its server does not send messages again", "warning")
 
     def committed(self, state: dict[str, Any]) -> None:
         """Let the reader acknowledge, unless its server is away: that must not hold up checkpoints or a suspend."""
@@ -102,7 +116,7 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
             super().committed(state)
 
     def _items(self, payloads: Sequence[Payload], origin: OriginOf) -> list[Any]:
-        """Return one entry of a chunk for each payload. `origin` describes the message with an index, if needed."""
+        """Decode each payload to an item, or to an entry for the port `error`. `origin(index)` describes a message."""
         return self._decoder.items(payloads, origin)
 
     def _items_of_values(self, values: Sequence[Any], origin: OriginOf) -> list[Any]:
@@ -110,7 +124,7 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
         return self._decoder.items_of_values(values, origin)
 
     def _refused(self, raw: Any, error: Exception, origin: Origin) -> Any:
-        """Return an entry of a chunk that leaves by the port `error`."""
+        """Return an entry for a reader's list of items that makes `raw` leave by the port `error`."""
         return self._decoder.refused(raw, error, origin)
 
     def _context(self, origin: Origin) -> Any:
@@ -122,8 +136,10 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
         assert self._calls is not None  # noqa: S101 - the source is open
         return self._calls.reader()
 
-    def _limit_for(self, splits: int) -> int:
-        return max(1, min(super()._limit_for(splits), _BYTES_AT_ONCE // splits // self._decoder.usual_bytes))
+    def _limit_for(self, split_count: int) -> int:
+        """Return how many messages to ask of each split in one read: fewer if they are large."""
+        messages_that_fit = _BYTES_PER_READ // split_count // self._decoder.usual_bytes
+        return max(1, min(super()._limit_for(split_count), messages_that_fit))
 
     @property
     def _is_endless(self) -> bool:
@@ -133,18 +149,25 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
         return not self._is_endless
 
     def _report(self) -> None:
+        """After each read, also warn once if `run_to_end()` has waited long for a source without an end."""
         super()._report()
-        if SYSTEM_CLOCK.now() >= self._warn_at and not self._is_away:
-            self._warn_at, bounded = inf, "give follow=False, " if self._can_be_bounded else ""
-            said = f"run_to_end() waits for the end of {self.name}, which has none"
-            with suppress(RuntimeWarning):  # not an event, because such a run has no console
-                warn(f"{said}; {bounded}put a Take behind it, or use start()", RuntimeWarning, stacklevel=1)
+        if SYSTEM_CLOCK.now() >= self._warn_of_no_end_at and not self._is_away:
+            self._warn_of_no_end_at = inf
+            bounded = "give follow=False, " if self._can_be_bounded else ""
+            problem = f"run_to_end() waits for the end of {self.name}, which has none"
+            # This is a Python warning and not an event, because such a run has no console.
+            with suppress(RuntimeWarning):  # raised if warnings are errors
+                warn(f"{problem}; {bounded}put a Take behind it, or use start()", RuntimeWarning, stacklevel=1)
 
     def _note_back(self) -> None:
-        if not self._decoder.is_held_up:  # an answer of the broker does not end the outage of a schema registry
+        """End an outage, because the server has answered."""
+        if (
+            not self._decoder.is_format_server_away
+        ):  # an answer of the broker does not end the outage of a schema registry
             super()._note_back()
 
     def _may_refuse(self) -> bool:
+        """Return whether the reader's items may include entries for the port `error`."""
         return self._decoder.has_refused
 
     def _loses_unread(self) -> bool:
@@ -152,18 +175,23 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
         return not self._goes_back()
 
     def _goes_back(self) -> bool:
+        """Return whether a resumed run gets the messages from after its checkpoint again."""
         return self.guarantee != "at most once"
 
     @property
     def _is_reachable(self) -> bool | None:
-        """None until the first answer or failure. From any thread."""
-        return False if self._is_away else self._has_answered or None
+        """Whether the server answers; None until the first answer or failure. From any thread."""
+        if self._is_away:
+            return False
+        return True if self._has_answered else None
 
     def _note_beginning(self) -> None:
+        """Save the position at which a new split begins, as soon as the reader reports it."""
         if self._link is not None and self._link.has_store:
-            self.ask_for_checkpoint()  # after a crash, "the latest" would be another place
+            self.ask_for_checkpoint()  # after a crash, "begin at the latest message" would skip some
 
     def _note_gap(self, sentence: str) -> None:
+        """Fail or warn, as `on_gap` says, because the reader has found that messages are missing."""
         if self.on_gap == "fail":
             super()._note_gap(f'{sentence}; to go on without what is missing, give on_gap="continue"')
         self.tell("source.gap", f"{self.name}: {sentence}", "warning")

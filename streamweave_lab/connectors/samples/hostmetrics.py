@@ -1,4 +1,7 @@
-"""HostMetrics: the load of this machine, as readings of CPU, memory, disk and network."""
+"""HostMetrics: a source of readings of this machine's CPU, memory, disks and network.
+
+The system's counters only grow, so each reading is the difference between two samples of them, taken with psutil.
+"""
 
 from __future__ import annotations
 
@@ -53,21 +56,26 @@ class HostMetrics(Source[HostReading]):
         with needing("HostMetrics", "host"):
             import psutil  # noqa: F401 - loading takes a while, which is better spent now than in the run
 
-        self.every, self.limit, self.total = every, limit, limit
+        self.every = every
+        self.limit = limit
+        self.total = limit  # for the progress bar
         self.time = _time
 
     def _seconds_between_turns(self) -> float:
+        """Tell the run how long a silence of this source is normal."""
         return self.every
 
     def opened(self) -> None:
         """Read the counters, so that the first reading can be the difference to them."""
         self.position = 0
-        self._before, self._looked = _counts(), self.clock.now()
+        self._last_sample = _read_counters()
+        self._last_sample_at = self.clock.now()
         # This clock never goes back: if the machine's clock did, readings would be late.
         self._time_of_day = WallTime(self)
-        self._next = self._looked + self.every
+        self._next_reading_at = self._last_sample_at + self.every
 
     def _goes_back(self) -> bool:
+        """Tell the run that readings cannot be sent again after a crash."""
         return False
 
     def snapshot(self) -> int:
@@ -83,30 +91,33 @@ class HostMetrics(Source[HostReading]):
         if self.limit is not None and self.position >= self.limit:
             return END
         now = self.clock.now()
-        if now < self._next:
-            return Wait(self._next - now)
-        counts, seconds = _counts(), now - self._looked
-        reading = _reading(self._time_of_day.now(), self._before, counts, seconds)
-        self._before, self._looked = counts, now
-        self._next += self.every
-        if self._next <= now:
-            self._next = now + self.every
+        if now < self._next_reading_at:
+            return Wait(self._next_reading_at - now)
+        sample, seconds = _read_counters(), now - self._last_sample_at
+        reading = _reading_between(self._time_of_day.now(), self._last_sample, sample, seconds)
+        self._last_sample = sample
+        self._last_sample_at = now
+        self._next_reading_at += self.every
+        if self._next_reading_at <= now:  # after a pause, do not catch up
+            self._next_reading_at = now + self.every
         self.position += 1
         return [reading]
 
 
-_Bytes = dict[str, tuple[int, int]]
-"""Bytes that were read or received, and written or sent, by device."""
+_BytesByDevice = dict[str, tuple[int, int]]
+"""For each device: (bytes read or received, bytes written or sent)."""
+_IN, _OUT = 0, 1
+"""The indexes in those pairs."""
 
 
-class _Counts(NamedTuple):
-    busy: float
-    cpu: float
-    disk: _Bytes
-    network: _Bytes
+class _Counters(NamedTuple):
+    busy_cpu_seconds: float
+    total_cpu_seconds: float
+    disk: _BytesByDevice
+    network: _BytesByDevice
 
 
-def _counts() -> _Counts:
+def _read_counters() -> _Counters:
     """Return the system's counters since it started.
 
     `psutil.cpu_percent` cannot be used, because it remembers its last call for the whole process.
@@ -116,37 +127,42 @@ def _counts() -> _Counts:
     cpu = psutil.cpu_times()._asdict()
     # Linux also counts the time of guests in user and nice (man 5 proc).
     total = sum(seconds for kind, seconds in cpu.items() if kind not in ("guest", "guest_nice"))
-    return _Counts(
-        busy=total - cpu["idle"] - cpu.get("iowait", 0.0),
-        cpu=total,
-        disk=_bytes(psutil.disk_io_counters(perdisk=True), real_disks, "read_bytes", "write_bytes"),
-        network=_bytes(psutil.net_io_counters(pernic=True), real_interfaces, "bytes_recv", "bytes_sent"),
+    return _Counters(
+        busy_cpu_seconds=total - cpu["idle"] - cpu.get("iowait", 0.0),
+        total_cpu_seconds=total,
+        disk=_bytes_by_device(psutil.disk_io_counters(perdisk=True), real_disks, "read_bytes", "write_bytes"),
+        network=_bytes_by_device(psutil.net_io_counters(pernic=True), real_interfaces, "bytes_recv", "bytes_sent"),
     )
 
 
-def _bytes(counters: dict[str, Any] | None, real: Callable[[list[str]], list[str]], into: str, out: str) -> _Bytes:
+def _bytes_by_device(
+    counters: dict[str, Any] | None, select: Callable[[list[str]], list[str]], in_field: str, out_field: str
+) -> _BytesByDevice:
+    """Return two fields of psutil's counters, for the devices whose names `select` keeps."""
     counters = counters or {}
-    return {name: (getattr(counters[name], into), getattr(counters[name], out)) for name in real(list(counters))}
+    names = select(list(counters))
+    return {name: (getattr(counters[name], in_field), getattr(counters[name], out_field)) for name in names}
 
 
-def _reading(wall: float, before: _Counts, after: _Counts, seconds: float) -> HostReading:
+def _reading_between(wall: float, before: _Counters, after: _Counters, seconds: float) -> HostReading:
     import psutil
 
     memory = psutil.virtual_memory()
-    cpu = after.cpu - before.cpu
+    busy = after.busy_cpu_seconds - before.busy_cpu_seconds
+    total = after.total_cpu_seconds - before.total_cpu_seconds
     return HostReading(
         time=wall,
-        cpu_percent=min(100.0, max(0.0, 100.0 * (after.busy - before.busy) / cpu)) if cpu > 0 else 0.0,
+        cpu_percent=min(100.0, max(0.0, 100.0 * busy / total)) if total > 0 else 0.0,
         memory_percent=memory.percent,
         memory_used=memory.used,
-        disk_read=_rate(before.disk, after.disk, 0, seconds),
-        disk_written=_rate(before.disk, after.disk, 1, seconds),
-        network_received=_rate(before.network, after.network, 0, seconds),
-        network_sent=_rate(before.network, after.network, 1, seconds),
+        disk_read=_bytes_per_second(before.disk, after.disk, _IN, seconds),
+        disk_written=_bytes_per_second(before.disk, after.disk, _OUT, seconds),
+        network_received=_bytes_per_second(before.network, after.network, _IN, seconds),
+        network_sent=_bytes_per_second(before.network, after.network, _OUT, seconds),
     )
 
 
-def _rate(before: _Bytes, after: _Bytes, direction: int, seconds: float) -> float | None:
+def _bytes_per_second(before: _BytesByDevice, after: _BytesByDevice, direction: int, seconds: float) -> float | None:
     if not after or seconds <= 0:
         return None
     # A device may be new, or may have been removed and added again with new counters.
@@ -163,25 +179,27 @@ def _time(reading: HostReading) -> float:
 # Linux counts a byte that is written to a file several times: for the logical volume, the RAID array and the disk below
 # them. In the same way, it counts a byte that is sent for the bridge, the bond and the card.
 
-_BLOCK, _NET = Path("/sys/block"), Path("/sys/class/net")
-_ON_OTHERS = ("loop", "ram", "zram", "drbd", "zd")
+_SYS_BLOCK = Path("/sys/block")
+_SYS_NET = Path("/sys/class/net")
+_VIRTUAL_DISK_PREFIXES = ("loop", "ram", "zram", "drbd", "zd")
 """Disks in files, in memory, and on other disks that the system does not name."""
 
 
-def real_disks(names: Iterable[str], block: Path = _BLOCK) -> list[str]:
+def real_disks(names: Iterable[str], block: Path = _SYS_BLOCK) -> list[str]:
     """Return the disks that do not lie on other disks or in memory.
 
     That excludes partitions, logical volumes, arrays, encrypted volumes and loop devices. If the system has no
     information about any of them, as outside Linux, return all.
     """
     names = list(names)
-    known = [name for name in names if _entry(block, name).exists()]  # partitions are not listed there
+    known = [name for name in names if _disk_folder(block, name).exists()]  # partitions are not listed there
     if not known:
         return names
-    return [name for name in known if not name.startswith(_ON_OTHERS) and not _has_parts(_entry(block, name))]
+    candidates = [name for name in known if not name.startswith(_VIRTUAL_DISK_PREFIXES)]
+    return [name for name in candidates if not _has_parts(_disk_folder(block, name))]
 
 
-def real_interfaces(names: Iterable[str], net: Path = _NET) -> list[str]:
+def real_interfaces(names: Iterable[str], net: Path = _SYS_NET) -> list[str]:
     """Return the interfaces that lead out of the machine or the container.
 
     Bridges, bonds, VLANs and tunnels pass their bytes on to other interfaces, and `lo` leads nowhere.
@@ -191,12 +209,14 @@ def real_interfaces(names: Iterable[str], net: Path = _NET) -> list[str]:
     if not known:
         return [name for name in names if name not in ("lo", "lo0") and not name.startswith("Loopback")]
     cards = [name for name in known if (net / name / "device").exists()]
-    # In a container, the only interface that leads out is the end of a virtual cable.
-    return cards or [name for name in known if name != "lo" and not _lies_on_others(net / name)]
+    if cards:
+        return cards
+    # In a container, the only interface that leads out is a virtual one (veth).
+    return [name for name in known if name != "lo" and not _lies_on_others(net / name)]
 
 
-def _entry(block: Path, name: str) -> Path:
-    return block / name.replace("/", "!")
+def _disk_folder(block: Path, name: str) -> Path:
+    return block / name.replace("/", "!")  # as Linux names it
 
 
 def _has_parts(disk: Path) -> bool:
@@ -206,4 +226,5 @@ def _has_parts(disk: Path) -> bool:
 
 
 def _lies_on_others(interface: Path) -> bool:
+    """Return whether an interface passes its bytes on to others, as a bridge, a bond or a VLAN does."""
     return any((interface / kind).exists() for kind in ("bridge", "bonding")) or any(interface.glob("lower_*"))

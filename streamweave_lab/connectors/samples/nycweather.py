@@ -21,7 +21,7 @@ EASTERN = timezone(timedelta(hours=-5))
 """New York's time in winter."""
 
 _MORNING = 6
-"""The hour at which the replay begins. No first departure of a day is later, so the weather is never behind it."""
+"""The hour at which the replay begins. No day's first flight is later, so the weather never trails `NYCFlights`."""
 _ROWS_AT_ONCE = 128
 
 
@@ -78,14 +78,15 @@ class NYCWeather(Recorded[Weather]):
         return read_in_order(self._path, self.start)
 
     def _beginning(self, first: float) -> float:
+        """Return the event time at which the replay begins: the morning of the day of the first row's time."""
         day = datetime.fromtimestamp(first, EASTERN)
         return max(first, day.replace(hour=_MORNING).timestamp())
 
 
 def parse_weather(line: str) -> Weather:
     """Return the weather in a line of the table. Raises: ValueError for a line that is not valid."""
-    origin, _, _, _, _, *measured, hour = line.split(",")
-    time = datetime.fromisoformat(hour).timestamp()
+    origin, _year, _month, _day, _hour, *measured, utc_hour = line.split(",")
+    time = datetime.fromisoformat(utc_hour).timestamp()
     return Weather(origin, time, *(None if text == "NA" else float(text) for text in measured))
 
 
@@ -95,14 +96,14 @@ def read_in_order(path: Path, start: date | None = None) -> Iterator[Timed[Weath
     A day begins at midnight in New York, in winter time. The file is sorted by airport. It is small (2.3 MB), so this
     reads it whole, and parses each line when it is needed.
     """
-    _, *lines = path.read_text(encoding="ascii").splitlines()
-    airports = (_from_day(lines, origin, start) for origin in ("EWR", "JFK", "LGA"))
+    _header, *lines = path.read_text(encoding="ascii").splitlines()
+    airports = (_rows_of_airport(lines, origin, start) for origin in ("EWR", "JFK", "LGA"))
     rows = merge(*airports, key=attrgetter("time"))
-    while some := list(islice(rows, _ROWS_AT_ONCE)):
-        yield [row.time for row in some], some
+    while part := list(islice(rows, _ROWS_AT_ONCE)):
+        yield [row.time for row in part], part
 
 
-def _from_day(lines: list[str], origin: str, start: date | None) -> Iterator[Weather]:
+def _rows_of_airport(lines: list[str], origin: str, start: date | None) -> Iterator[Weather]:
     since = 0.0 if start is None else datetime(start.year, start.month, start.day, tzinfo=EASTERN).timestamp()
     for line in lines:
         if line.startswith(origin):

@@ -1,4 +1,9 @@
-"""Recorded: the base of sources that replay recorded data at a chosen speed."""
+"""Recorded: the base of the sample sources that replay a table of recorded data at a chosen speed.
+
+A subclass yields the rows in the order of their times. `Pace` maps the run's clock to the time of the replay, and a row
+is *due* once the replay has reached its time. The engine calls `poll` again and again, which returns the due rows, or
+says how long to wait for the next.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +25,12 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 Speed = float | None
+"""Seconds of recorded time per second of the clock; None for as fast as possible."""
 Timed = tuple[list[float], list[O_co]]
-"""The times at which rows are due, and those rows."""
+"""A part of the table, as two parallel lists: the times at which rows are due, and those rows."""
 
-_MOST_PIECES = 16
-"""How many pieces of the table a poll reads at most. Each empty answer costs a wait, but many pieces hold the loop."""
+_MAX_READS_PER_POLL = 16
+"""A poll reads at most this many parts of the table, so that it does not block the event loop for long."""
 
 
 class Recorded(Source[O_co]):
@@ -32,13 +38,16 @@ class Recorded(Source[O_co]):
 
     No event time passes while the run is paused.
 
-    `speed`, `start`, `limit`, `lag` and `idle_after` are as for `NYCFlights`.
+    - `speed` may be a function of the run's configuration, so that it can change while the graph runs.
+    - `start`, such as "2013-06-13", skips the days before it, and `limit` ends the replay after this many rows.
+    - `lag` is how many seconds the rows may be out of order. After `idle_after` seconds without a row, the graph no
+      longer waits for this source.
 
     Raises: GraphError for an argument out of range; MissingExtraError if the table is not installed.
     """
 
-    pauses = True
-    makes_lists = True
+    pauses = True  # `clock` stands still while the run is paused
+    makes_lists = True  # `poll` returns a new list each time, so the engine need not copy it
 
     rows_there: ClassVar[int]
     """How many rows the whole table has."""
@@ -57,9 +66,9 @@ class Recorded(Source[O_co]):
         self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
         check_limit(self, limit)
         check_callback(self, "speed", speed)
-        self.speed = speed if callable(speed) else self._checked(speed)
+        self.speed = speed if callable(speed) else self._checked_speed(speed)
         self.limit = limit
-        self.start = None if start is None else self._day(start)
+        self.start = None if start is None else self._parse_start_day(start)
         self.total = self.rows_there if start is None else None
         if limit is not None:
             self.total = limit if self.total is None else min(limit, self.total)
@@ -97,20 +106,24 @@ class Recorded(Source[O_co]):
         """Begin at the first row."""
         self._pace = Pace(None if callable(self.speed) else self.speed)
         self._configured = not callable(self.speed)
+        """Whether the speed is known."""
         self.seek(0)
 
     def configure(self, config: Any) -> None:
         """Take the speed from the configuration, if it is a function. Event time does not jump."""
         if callable(self.speed):
-            self._pace.change(self._checked(self.speed(config)), self.clock.now())
+            self._pace.change(self._checked_speed(self.speed(config)), self.clock.now())
             self._configured = True
 
     def seek(self, position: int) -> None:
         """Continue after the first `position` rows. Those are read, but not sent."""
         self.position = position
         self._skip = position
+        """How many more rows must be read and dropped."""
         self._pace = Pace(self._pace.speed)
         self._table: Iterator[Timed[O_co]] | None = self._in_order()
+        """The parts of the table that were not read yet; None at its end."""
+        # The buffer of rows that were read. `_next` is the index of the first that was not sent.
         self._times: list[float] = []
         self._rows: list[O_co] = []
         self._next = 0
@@ -126,21 +139,25 @@ class Recorded(Source[O_co]):
         self._read_ahead(limit)
         if self._next == len(self._rows):
             return END if self._table is None else Wait(0.0)
-        return self._due(limit)
+        return self._take_due_rows(limit)
 
     @property
-    def backlog(self) -> int:  # type: ignore[override]
+    def backlog(self) -> int:  # type: ignore[override]  # a plain attribute in Source, but computed here
         """How many rows are due and not sent yet, as far as this source has read ahead."""
-        if not hasattr(self, "_rows"):
+        if not hasattr(self, "_rows"):  # not opened yet
             return 0
         due = bisect_right(self._times, self._pace.due(self.clock.now()), lo=self._next) - self._next
         return due if self.limit is None else min(due, self.limit - self.position)
 
     def closed(self) -> None:
         """Close the table."""
-        self._table, self._times, self._rows, self._next = None, [], [], 0
+        self._table = None
+        self._times = []
+        self._rows = []
+        self._next = 0
 
-    def _due(self, limit: int) -> Poll[O_co]:
+    def _take_due_rows(self, limit: int) -> Poll[O_co]:
+        """Return the buffered rows that are due, or else how long to wait for the first."""
         now, first = self.clock.now(), self._times[self._next]
         if not self._pace.begun:
             self._pace.begin(self._beginning(first), now)
@@ -155,9 +172,9 @@ class Recorded(Source[O_co]):
         return rows
 
     def _read_ahead(self, wanted: int) -> None:
-        """Read until there are `wanted` rows, or one that is not due yet, but no more than some pieces."""
+        """Read until there are `wanted` rows, or one that is not due yet, up to a limit on the work."""
         due = self._pace.due(self.clock.now())
-        for _ in range(_MOST_PIECES):
+        for _ in range(_MAX_READS_PER_POLL):
             if self._table is None or len(self._rows) - self._next >= wanted:
                 return
             if self._next < len(self._times) and self._times[-1] > due:
@@ -166,9 +183,9 @@ class Recorded(Source[O_co]):
             if more is None:
                 self._table = None
             else:
-                self._add(*more)
+                self._add_to_buffer(*more)
 
-    def _add(self, times: list[float], rows: list[O_co]) -> None:
+    def _add_to_buffer(self, times: list[float], rows: list[O_co]) -> None:
         """Add rows to those that were read, except those before the position. Drop those that were sent."""
         if self._skip >= len(rows):
             self._skip -= len(rows)
@@ -178,12 +195,12 @@ class Recorded(Source[O_co]):
         self._rows += rows[self._skip :]
         self._next = self._skip = 0
 
-    def _checked(self, speed: Speed) -> Speed:
+    def _checked_speed(self, speed: Speed) -> Speed:
         if speed is not None and not speed > 0:
             raise GraphError(f"{self!r}: speed must be more than 0 seconds of event time a second, not {speed!r}")
         return speed
 
-    def _day(self, start: str) -> date:
+    def _parse_start_day(self, start: str) -> date:
         try:
             return date.fromisoformat(start)
         except ValueError:

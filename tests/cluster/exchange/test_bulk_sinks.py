@@ -71,7 +71,7 @@ def test_two_calls_or_calls_of_one_size_tell_nothing() -> None:
 
 
 def test_the_writes_of_a_destination_are_judged_in_the_same_way() -> None:
-    size = WriteSize(first=1000, most=50_000, seconds=1.0, growth=50)
+    size = WriteSize(first_rows=1000, max_rows=50_000, target_seconds=1.0, max_growth=50)
     for rows in (8, 12, 30):
         size.note(rows, 1.0)
     assert size.calls.most_each(size.rows) < 0.002

@@ -281,6 +281,6 @@ def test_a_write_that_gets_no_answer_is_reported_and_its_end_too(path, store, ha
         assert "sink.continued" in events(run)
 
     answers = threading.Event()
-    for module in ("connectors.base.driver.at_once", "engine.commits"):
+    for module in ("connector_base.driver.at_once", "engine.checkpoints.commit_calls"):
         monkeypatch.setattr(f"streamweave_lab.{module}.SILENT_SECONDS", 0.3)
     asyncio.run(main())
