@@ -1,34 +1,37 @@
-"""The Insight of a run on several workers."""
+"""Carry a question, such as that of `run.state_of`, to the shards of a run on workers.
+
+`ClusterInsight` is what `ClusterRun._insight` returns. The console and the HTTP server call its `ask` from any thread.
+"""
 
 from __future__ import annotations
 
 from asyncio import AbstractEventLoop
 from concurrent.futures import Future
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from streamweave_lab.cluster.coordinator import shard_verbs
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.engine.questions.base import Question
-from streamweave_lab.engine.questions.peek import Peek, Peeked
-from streamweave_lab.engine.questions.routing import GraphInsight, on_loop
+from streamweave_lab.engine.questions.routing import on_loop
+from streamweave_lab.engine.questions.settings import SettingsQuestion
 from streamweave_lab.threads import outcome_of
 
 T = TypeVar("T")
 
 
-class ClusterInsight(GraphInsight):
-    """Asks the shards for items. They search and redact, so only what is shown leaves a worker."""
+class ClusterInsight:
+    """Answers questions about a run on workers. The shards search and redact, so only what is shown leaves a worker."""
 
     def __init__(self, cluster: Coordinator, loop: AbstractEventLoop) -> None:
-        super().__init__(cluster.plan.graph, cluster.config, cluster.secrets)
-        self._cluster, self._loop = cluster, loop
-
-    def peek(self, asked: Peek) -> Future[Peeked]:
-        """Ask for what has passed a port, on any shard, since the reader last asked."""
-        return on_loop(self._loop, shard_verbs.peek(self._cluster, asked))
+        self._cluster = cluster
+        self._loop = loop
 
     def ask(self, question: Question[T]) -> Future[T]:
-        """Ask all shards a question about a node, and join their answers."""
-        if self._cluster.lifecycle.over or question.is_in_status:
-            return outcome_of(lambda: question.without_nodes(self._cluster.status))
-        return on_loop(self._loop, shard_verbs.ask(self._cluster, question))
+        """Answer from the graph or the Status if that is enough; else ask the shards, and join their answers."""
+        cluster = self._cluster
+        if isinstance(question, SettingsQuestion):
+            settings = outcome_of(lambda: question.from_graph(cluster.plan.graph, cluster.config, cluster.secrets))
+            return cast("Future[T]", settings)
+        if cluster.lifecycle.over or question.is_in_status:
+            return outcome_of(lambda: question.without_nodes(cluster.status))
+        return on_loop(self._loop, shard_verbs.ask(cluster, question))

@@ -1,11 +1,11 @@
-"""Send checkpoint, step, tap, peek and questions straight to each shard, and join the reports."""
+"""Send checkpoint, step, tap and questions straight to each shard, and join the reports."""
 
 from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from collections.abc import Sequence
 from contextlib import suppress
-from itertools import zip_longest
 from math import inf
 from typing import Any, TypeVar
 
@@ -14,8 +14,7 @@ from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS, Coor
 from streamweave_lab.cluster.coordinator.roster import KnownShard
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.questions.base import Question
-from streamweave_lab.engine.questions.peek import MOST_ITEMS, Peek, Peeked
+from streamweave_lab.engine.questions.base import NodeQuestion, Question
 from streamweave_lab.engine.questions.tap import Tapped, TappedPort, ports_to_tap, tap_ports
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.step import Stepped, StepTarget
@@ -28,7 +27,7 @@ _COMMIT_SECONDS = 60.0
 _TAP_SECONDS = 1.0
 """Shards are tapped for this long at a time, so that no tap stays behind on a shard without items."""
 _PEEK_SECONDS = 2.0
-"""The wait for a silent shard. It is so short that the other shards do not forget the reader."""
+"""How long a peek waits for a silent shard. It is so short that the other shards do not forget the reader."""
 _READ_SECONDS = 0.1
 """The time that a paused shard gets to read what other shards have committed."""
 
@@ -103,17 +102,27 @@ async def tap(cluster: Coordinator, pattern: str, n: int, seconds: float | None,
     return Tapped(pattern, found, SYSTEM_CLOCK.now() - began, all(len(port.items) == n for port in found.values()))
 
 
-async def peek(cluster: Coordinator, asked: Peek) -> Peeked:
-    """Return what has passed a port since the reader last asked, with a fair part of the items from each shard."""
-    shards = () if cluster.lifecycle.over else cluster.roster.answering()
-    answers = await asyncio.gather(*(cluster.ask(each, _peek, asked, seconds=_PEEK_SECONDS) for each in shards))
-    parts: list[Peeked] = [each for each in answers if each is not None]
-    newest_first = [item for row in zip_longest(*(each.items[::-1] for each in parts)) for item in row if item]
-    skipped = sum(each.skipped for each in parts) + len(newest_first[MOST_ITEMS:])
-    return Peeked(tuple(reversed(newest_first[:MOST_ITEMS])), sum(each.passed for each in parts), skipped)
-
-
 async def ask(cluster: Coordinator, question: Question[T]) -> T:
+    """Ask the shards a question, and join their answers. Raises: ValueError if it is refused."""
+    if isinstance(question, NodeQuestion):
+        return await _ask_all_shards_of_node(cluster, question)
+    # A peek shows only some of the items anyway, so it goes on without a shard that is silent.
+    shards = [] if cluster.lifecycle.over else cluster.roster.answering()
+    return question.combined(await _answers_by_shard(cluster, shards, question, _PEEK_SECONDS))
+
+
+async def _answers_by_shard(
+    cluster: Coordinator, shards: Sequence[KnownShard], question: Question[T], seconds: float
+) -> dict[int, T]:
+    """Return the answers that come within `seconds`, by shard number. Raises: ValueError if a shard refuses."""
+    answers = await asyncio.gather(*(cluster.ask(each, _answer, question, seconds=seconds) for each in shards))
+    for answer in answers:
+        if isinstance(answer, ValueError):
+            raise answer
+    return {shard.number: answer for shard, answer in zip(shards, answers, strict=True) if answer is not None}
+
+
+async def _ask_all_shards_of_node(cluster: Coordinator, question: NodeQuestion[T]) -> T:
     """Return the answer of the shards that run the node. One that has ended says only what its last Status tells.
 
     Raises: ValueError if a shard does not answer, because a part would pass for the whole.
@@ -125,11 +134,7 @@ async def ask(cluster: Coordinator, question: Question[T]) -> T:
 
     await cluster.until(have_started, MARGIN_SECONDS)
     shards = [each for each in cluster.roster.answering() if each.number in numbers and not cluster.lifecycle.over]
-    seconds = question.duration() + MARGIN_SECONDS
-    answers = await asyncio.gather(*(cluster.ask(each, _answer, question, seconds=seconds) for each in shards))
-    parts = {shard.number: each for shard, each in zip(shards, answers, strict=True) if each is not None}
-    if refused := next((each for each in parts.values() if isinstance(each, ValueError)), None):
-        raise refused
+    parts = await _answers_by_shard(cluster, shards, question, question.duration() + MARGIN_SECONDS)
     if cluster.lifecycle.over and len(parts) < len(numbers):
         return question.without_nodes(cluster.status)
     for number in sorted(set(numbers) - parts.keys()):
@@ -170,10 +175,6 @@ async def _step(run: LocalRun, items: int | None, until: float | None, timeout: 
 
 async def _tap(run: LocalRun, ports: list[str], n: int, seconds: float, every: int) -> Any:
     return await tap_ports(run.execution, "", ports, n, seconds, every)
-
-
-async def _peek(run: LocalRun, asked: Peek) -> Peeked:
-    return run.execution.peeks.take(asked)
 
 
 async def _answer(run: LocalRun, question: Question[T]) -> T | ValueError:

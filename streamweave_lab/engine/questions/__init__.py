@@ -1,19 +1,23 @@
-"""Questions about one node, which a run answers wherever its nodes are."""
+"""Look into a run while it works: the items that pass a port, and the settings, state and slow lines of a node.
+
+Each kind of question is a class that knows how to answer itself. `routing.py` carries it to the nodes, whether they
+are in this process, on workers, or behind an HTTP server.
+
+Read `base.py` first.
+"""
 
 from __future__ import annotations
 
 from typing import Any
 
-from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.engine.questions.late import LateQuestion
 from streamweave_lab.engine.questions.profile import ProfileQuestion
 from streamweave_lab.engine.questions.state import StateQuestion
 
-_KINDS: tuple[type[Question[Any]], ...] = (
-    # One on each line.
-    LateQuestion,
-    StateQuestion,
-    ProfileQuestion,
-)
+_KINDS: tuple[type[NodeQuestion[Any]], ...] = (LateQuestion, StateQuestion, ProfileQuestion)
 QUESTIONS = {kind.name: kind for kind in _KINDS}
-"""Each has an HTTP route, and the console may ask it."""
+"""The questions that a console's page may ask by name, and whose HTTP routes are generated from their classes.
+
+`Peek` and `SettingsQuestion` are not listed: they have messages of their own, and their routes are described by hand.
+"""

@@ -7,8 +7,9 @@ from enum import Enum
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.durations import Duration, as_seconds
-from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.engine.questions.profile import ProfileQuestion
+from streamweave_lab.engine.questions.routing import Insight, ask_run
 from streamweave_lab.engine.questions.state import StateQuestion
 from streamweave_lab.operators.contents.key_texts import key_text
 from streamweave_lab.status.lateness.advice import lateness_in
@@ -66,9 +67,11 @@ class Asking:
         """
         return await self._answer(ProfileQuestion(node, as_seconds("profile", "seconds", seconds)))
 
-    async def _answer(self, question: Question[A]) -> A:
-        """Raises: KeyError for an unknown node; ValueError if the run cannot answer."""
-        from streamweave_lab.engine.questions.routing import ask_run
+    def _insight(self) -> Insight | None:
+        """Return the way to the run's nodes. A run that has nodes overrides this; without, its Status answers."""
+        return None
 
+    async def _answer(self, question: NodeQuestion[A]) -> A:
+        """Raises: KeyError for an unknown node; ValueError if the run cannot answer."""
         self.status().node(question.node)
         return await asyncio.wrap_future(ask_run(self, question))

@@ -1,4 +1,12 @@
-"""The base class of questions about a node."""
+"""The base classes of the questions that a user, a console or an HTTP client can ask a run.
+
+A question is a frozen dataclass of plain values, so it can be sent to a worker or written into a URL. It also knows
+how to answer itself. Which method is called depends on where the run's nodes are:
+
+- in this process: `answer_at_once`, or else `answer` on the run's event loop;
+- on workers: `answer` on each shard (a copy of the graph that has a part of the keys), and then `combined`;
+- gone, because the run has ended and has released them: `without_nodes`, with the run's last Status.
+"""
 
 from __future__ import annotations
 
@@ -11,17 +19,22 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, Self, TypeVar
 from pydantic import TypeAdapter, ValidationError
 
 if TYPE_CHECKING:
+    from concurrent.futures import Future
+
     from streamweave_lab.engine.execution import Execution
+    from streamweave_lab.graph.graph import Graph
     from streamweave_lab.status.document import Status
 
 A = TypeVar("A")
+"""The type of a question's answer."""
 
 
 @dataclass(frozen=True)
 class Question(ABC, Generic[A]):
-    """A question about a node. Its fields are plain values, so that they fit into a URL; None means not given.
+    """A question to a run. A field that is None counts as not given.
 
-    The first line of a subclass's docstring describes its HTTP route. `__post_init__` may refuse with a ValueError.
+    The first line of a subclass's docstring may become the summary of its HTTP route. A subclass refuses invalid
+    fields with a ValueError in `__post_init__`.
     """
 
     name: ClassVar[str]
@@ -30,22 +43,33 @@ class Question(ABC, Generic[A]):
     """A frozen dataclass that can be read back from JSON."""
     is_in_status: ClassVar[bool] = False
     """Whether `without_nodes` gives the whole answer at any time, so that no shard is asked."""
-
-    node: str
+    is_quick: ClassVar[bool] = False
+    """Whether the answer is ready at hand. An HTTP client then waits only briefly, and also asks an ended run."""
 
     @classmethod
-    def read(cls, given: Mapping[str, Any]) -> Self:
+    def read(cls, fields: Mapping[str, Any]) -> Self:
         """Make the question from what a page or a client has sent. Raises: ValueError that names the field."""
         try:
-            question: Self = adapter(cls).validate_python(dict(given))
+            question: Self = adapter(cls).validate_python(dict(fields))
         except ValidationError as error:
-            first = error.errors()[0]
-            raise ValueError(": ".join([*map(str, first["loc"]), first["msg"].removeprefix("Value error, ")])) from None
+            first_error = error.errors()[0]
+            field_path = [str(part) for part in first_error["loc"]]
+            message = first_error["msg"].removeprefix("Value error, ")
+            raise ValueError(": ".join([*field_path, message])) from None
         return question
+
+    @classmethod
+    @abstractmethod
+    def why_not_found(cls, graph: Graph, fields: Mapping[str, str]) -> str | None:
+        """Return the text of an HTTP 404 if the fields name a node or port that the graph lacks; else None."""
 
     def duration(self) -> float:
         """Return the seconds that the answer may take, besides the usual wait for a run's loop."""
         return 0.0
+
+    def answer_at_once(self, run: Execution) -> Future[A] | None:
+        """Return a finished future if the calling thread can answer by itself; None if `answer` must be awaited."""
+        return None
 
     @abstractmethod
     async def answer(self, run: Execution) -> A:
@@ -54,18 +78,37 @@ class Question(ABC, Generic[A]):
         The answer is redacted here, so that only what is shown leaves the process. Raises: ValueError to refuse.
         """
 
-    @abstractmethod
     def combined(self, parts: Mapping[int, A]) -> A:
-        """Join the answers of all shards, which are given by their numbers."""
+        """Join the answers of the shards, which are given by shard number. Only questions to shards need this."""
+        raise NotImplementedError
 
+    @abstractmethod
     def without_nodes(self, status: Status) -> A:
         """Answer from the last Status of an ended run whose nodes are gone. Raises: ValueError if it cannot."""
+
+
+@dataclass(frozen=True)
+class NodeQuestion(Question[A]):
+    """A question about one node. On workers, every shard that runs the node must answer."""
+
+    node: str
+
+    @classmethod
+    def why_not_found(cls, graph: Graph, fields: Mapping[str, str]) -> str | None:
+        """Return the text of an HTTP 404 if the graph has no such node; else None."""
+        node = fields.get("node", "")
+        if node in graph.nodes:
+            return None
+        return f"there is no node {node[:80]!r}; GET /status lists the nodes"
+
+    def without_nodes(self, status: Status) -> A:
+        """Raises: ValueError, unless a subclass finds its answer in the Status."""
         raise ValueError(f"run {status.graph!r} has ended, and its node {self.node!r} cannot be asked any more")
 
 
-_adapters: Callable[[type], TypeAdapter[Any]] = cache(TypeAdapter)
+_cached_adapter: Callable[[type], TypeAdapter[Any]] = cache(TypeAdapter)
 
 
 def adapter(kind: type) -> TypeAdapter[Any]:
-    """Return what reads a question or an answer from plain values, and writes it as such."""
-    return _adapters(kind)
+    """Return the pydantic adapter that converts a question or an answer of this class from and to plain values."""
+    return _cached_adapter(kind)

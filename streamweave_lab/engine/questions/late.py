@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.status.lateness.advice import lateness_in
 from streamweave_lab.status.lateness.answer import Lateness
 
@@ -16,7 +15,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class LateQuestion(Question[Lateness]):
+class LateQuestion(NodeQuestion[Lateness]):
     """How late the items of a node come, and which lag would keep them."""
 
     name = "lateness"
@@ -28,10 +27,6 @@ class LateQuestion(Question[Lateness]):
         from streamweave_lab.engine.readings.build_status import build_status  # which imports the runs that ask
 
         return self.without_nodes(build_status(run))
-
-    def combined(self, parts: Mapping[int, Lateness]) -> Lateness:
-        """Refuse, because the Status of a cluster has joined its shards already."""
-        raise NotImplementedError
 
     def without_nodes(self, status: Status) -> Lateness:
         """Answer from a Status."""

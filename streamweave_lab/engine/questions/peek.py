@@ -1,7 +1,11 @@
-"""Follow the latest items of a port, as text. A reader asks again and again, and gets what has passed in between.
+"""Follow the latest items of a port, as text, for the console's item list and for GET /items.
 
-Unlike a tap, this misses nothing between two questions, and can search. A reader that stops asking is forgotten, and
-without readers it costs nothing.
+A *reader* is one viewer with a name of its own. It asks the same `Peek` again and again, and each answer has the items
+that have passed since its last question. Its first question attaches a listener to the port. A reader that stops asking
+is forgotten after `FORGET_SECONDS`, and without readers this costs nothing.
+
+Unlike `run.tap`, which samples values once, a peek misses nothing between two questions, and can search for a text.
+Writing items as text is slow, so all readers of a run share a time budget; items beyond it are counted as skipped.
 """
 
 from __future__ import annotations
@@ -9,52 +13,53 @@ from __future__ import annotations
 import asyncio
 import re
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from gc import get_referents
-from itertools import islice, repeat
+from itertools import islice, repeat, zip_longest
 from math import isfinite
 from operator import length_hint
-from typing import Any
+from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
 from streamweave_lab.clock import Clock
-from streamweave_lab.engine.core.turns import Core
-from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.events.item_texts import ItemTexts
+from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners, outputs_by_port
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.status.document import EventStatus
+from streamweave_lab.threads import outcome_of
 
-MOST_ITEMS = 25
+if TYPE_CHECKING:
+    from concurrent.futures import Future
+
+    from streamweave_lab.engine.core.turns import Core
+    from streamweave_lab.engine.events.event_log import Events
+    from streamweave_lab.engine.execution import Execution
+    from streamweave_lab.graph.graph import Graph
+    from streamweave_lab.graph.port import Out
+    from streamweave_lab.status.document import EventStatus, Status
+
+MAX_ITEMS = 25
 """Items in one answer."""
 LONGEST_ITEM = 1000
 """Characters of an item that are shown and searched."""
 LONGEST_TEXT = 200
 """Characters of the text that is searched for."""
-MOST_READERS = 16
+MAX_READERS = 16
 FORGET_SECONDS = 3.0
-SHARE = 0.25
+TIME_SHARE = 0.25
 """The share of the time that all readers of a run may take together."""
 _BURST_SECONDS = 0.025
+"""The most time that readers can save up while they do nothing."""
 _CHUNK_SECONDS = 0.0005
-_LARGEST_CHUNK = 256
-_HEAVY = 1_000_000
-"""Items that have more characters and elements than this together are not written whole."""
-_LONG_TIME = re.compile(r"datetime\.|Timestamp\(|Timedelta\(")
-"""Finds a time in a `repr`. Its item is shown with other text."""
-
-
-@dataclass(frozen=True)
-class Peek:
-    """The request of one reader."""
-
-    reader: str
-    port: str
-    """Such as "parse.out"; empty if the reader wants nothing any more."""
-    text: str = ""
-    """Only items whose text contains this, in upper or lower case."""
+"""A search takes items in chunks, whose size it doubles or halves so that one takes about this long."""
+_MAX_CHUNK_SIZE = 256
+_MAX_REPR_SIZE = 1_000_000
+"""A chunk with more characters and elements than this is too large for the built-in `repr`, which cuts nothing."""
+_TIME_IN_REPR = re.compile(r"datetime\.|Timestamp\(|Timedelta\(")
+"""Finds a date or a duration in a `repr`. We show these in another form, such as "2024-03-01 11:00:00"."""
 
 
 @dataclass(frozen=True)
@@ -76,125 +81,229 @@ class Peeked:
     """How many of those that passed were not looked at, because there were too many."""
 
 
+@dataclass(frozen=True)
+class Peek(Question[Peeked]):
+    """The question of one reader: which items have passed a port since it last asked?"""
+
+    name = "items"
+    answer_type = Peeked
+    is_quick = True
+
+    reader: str
+    port: str
+    """Such as "parse.out"; empty if the reader wants nothing any more."""
+    text: str = ""
+    """Only items whose text contains this, in upper or lower case."""
+
+    @classmethod
+    def read(cls, fields: Mapping[str, Any]) -> Self:
+        """Make the question from a URL's query, in which any field may be missing. Raises: ValueError."""
+        peek = cls(fields.get("reader", ""), fields.get("port", ""), fields.get("text", ""))
+        if max(len(peek.reader), len(peek.text)) > LONGEST_TEXT:
+            raise ValueError(f"reader and text may have at most {LONGEST_TEXT} characters each")
+        return peek
+
+    @classmethod
+    def why_not_found(cls, graph: Graph, fields: Mapping[str, str]) -> str | None:
+        """Return the text of an HTTP 404 if a port is given that no edge has; else None."""
+        port = fields.get("port", "")
+        if not port or port in outputs_by_port(graph):
+            return None
+        return f"no edge has the port {port[:80]!r}; GET /status lists the edges"
+
+    def answer_at_once(self, run: Execution) -> Future[Peeked] | None:
+        """Answer if the caller is on the run's own loop, or if the run has ended."""
+        if _is_running_here(run.loop):
+            return outcome_of(lambda: run.peeks.take(self))
+        if run.loop is None or run.lifecycle.over:  # its loop may be gone
+            return outcome_of(lambda: run.peeks.take_remaining(self))
+        return None
+
+    async def answer(self, run: Execution) -> Peeked:
+        """Return the reader's new items. Raises: ValueError if the run has too many readers."""
+        return run.peeks.take(self)
+
+    def combined(self, parts: Mapping[int, Peeked]) -> Peeked:
+        """Take the newest items from the shards in turn, so that each has a fair part of the answer."""
+        answers = parts.values()
+        rounds = zip_longest(*(reversed(answer.items) for answer in answers))
+        newest_first = [item for one_of_each in rounds for item in one_of_each if item is not None]
+        shown, left_out = newest_first[:MAX_ITEMS], newest_first[MAX_ITEMS:]
+        return Peeked(
+            items=tuple(reversed(shown)),
+            passed=sum(answer.passed for answer in answers),
+            skipped=sum(answer.skipped for answer in answers) + len(left_out),
+        )
+
+    def without_nodes(self, status: Status) -> Peeked:
+        """Return no items, because none pass any more."""
+        return Peeked()
+
+
+def _is_running_here(loop: asyncio.AbstractEventLoop | None) -> bool:
+    try:
+        return loop is asyncio.get_running_loop()
+    except RuntimeError:  # this thread has no loop
+        return False
+
+
 class Budget:
-    """Lets work take `SHARE` of the time. Work that took too long is paid for by a longer wait."""
+    """A token bucket of seconds, which lets work take `TIME_SHARE` of the time. An overdraft means a longer wait."""
 
     def __init__(self, clock: Clock) -> None:
-        self._clock, self._left, self._at = clock, _BURST_SECONDS, clock.now()
+        self._clock = clock
+        self._seconds_left = _BURST_SECONDS
+        self._began_at = clock.now()
 
     def begin(self) -> bool:
-        """Return whether there is time for a piece of work that begins now."""
+        """Return whether there is time for work that begins now."""
         now = self._clock.now()
-        self._left, self._at = min(_BURST_SECONDS, self._left + (now - self._at) * SHARE), now
-        return self._left > 0
+        earned = (now - self._began_at) * TIME_SHARE
+        self._seconds_left = min(_BURST_SECONDS, self._seconds_left + earned)
+        self._began_at = now
+        return self._seconds_left > 0
 
     def end(self) -> float:
-        """Pay for the time since `begin`, and return it."""
-        seconds = self._clock.now() - self._at
-        self._left -= seconds
+        """Pay for the seconds since `begin`, and return them."""
+        seconds = self._clock.now() - self._began_at
+        self._seconds_left -= seconds
         return seconds
 
 
-class _Latest:
-    """Stands among the channels of an output port, and keeps the last items."""
-
-    receiver_bit = 0
+class _LatestItems(PortListener):
+    """Counts the items of a port, and keeps the last of them."""
 
     def __init__(self) -> None:
-        self.tails: deque[Batch] = deque(maxlen=MOST_ITEMS)
-        """The ends of the last batches. Columns stay columns until somebody looks."""
+        self.tails: deque[Batch] = deque(maxlen=MAX_ITEMS)
+        """The ends of the last batches. A columnar batch is not converted to rows until somebody asks."""
         self.passed = 0
 
     def put(self, batch: Batch) -> None:
         self.passed += len(batch)
-        if len(batch) >= MOST_ITEMS:
+        if len(batch) >= MAX_ITEMS:
             self.tails.clear()
-        self.tails.append(Batch(batch.items[-MOST_ITEMS:], batch.times[-MOST_ITEMS:] if batch.times else None))
+        self.tails.append(Batch(batch.items[-MAX_ITEMS:], batch.times[-MAX_ITEMS:] if batch.times else None))
 
     def newest_first(self) -> Iterator[tuple[Any, float | None]]:
-        """Yield the last items with their event times."""
-        tails = (zip(tail.items, tail.times or repeat(None), strict=False) for tail in reversed(self.tails))
-        return islice((pair for tail in tails for pair in reversed([*tail])), MOST_ITEMS)
+        """Yield all items that are kept, each with its event time."""
+        for tail in reversed(self.tails):
+            times = tail.times or repeat(None)
+            yield from reversed(list(zip(tail.items, times, strict=False)))
 
 
-class Reader(_Latest):
-    """Keeps the last items that one reader wants."""
+class Reader(_LatestItems):
+    """The listener of one reader.
+
+    Without a search text it keeps the last items, and writes them as text in `take`. With one, it must search each
+    batch as it passes, and keeps the texts of the first matches.
+    """
 
     def __init__(self, peek: Peek, texts: ItemTexts, budget: Budget) -> None:
         super().__init__()
-        self.peek, self._texts, self._budget, self._wanted = peek, texts, budget, peek.text.lower()
-        words = re.split(r"[\s,:()\[\]{}]+", self._wanted)
-        self._may_want_time = any(not word.strip("+-.0123456789days") for word in words)
-        self._found: list[PeekedItem] = []
-        self._searched = 0
-        self._chunk = 1
+        self.peek = peek
+        self._texts = texts
+        self._budget = budget
+        self._search_text = peek.text.lower()
+        words = re.split(r"[\s,:()\[\]{}]+", self._search_text)
+        self._may_match_time = any(not word.strip("+-.0123456789days") for word in words)
+        """Whether a word of the search text could be part of a date or a duration, such as "11" or "days"."""
+        self._matches: list[PeekedItem] = []
+        self._examined = 0
+        """How many items have been searched or written since the last `take`."""
+        self._chunk_size = 1
 
     def put(self, batch: Batch) -> None:
         """Keep the last items of a batch, or search it for as long as there is time."""
-        if not self._wanted:
+        if not self._search_text:
             super().put(batch)
             return
-        items, at = batch.items, 0
+        items = batch.items
         self.passed += len(items)
-        while at < len(items) and len(self._found) < MOST_ITEMS and self._budget.begin():
-            chunk = [*items[at : at + self._chunk]]
-            for place in self._candidates(chunk):
-                self._look_at(chunk[place], batch.times[at + place] if batch.times else None)
-                if len(self._found) == MOST_ITEMS:
-                    chunk = chunk[: place + 1]
+        start = 0
+        while start < len(items) and len(self._matches) < MAX_ITEMS and self._budget.begin():
+            chunk = [*items[start : start + self._chunk_size]]
+            for index in self._candidates(chunk):
+                self._keep_if_matching(chunk[index], batch.times[start + index] if batch.times else None)
+                if len(self._matches) == MAX_ITEMS:
+                    chunk = chunk[: index + 1]
                     break
-            at += len(chunk)
-            is_quick = self._budget.end() < _CHUNK_SECONDS
-            self._chunk = min(_LARGEST_CHUNK, self._chunk * 2) if is_quick else max(1, self._chunk // 2)
-        self._searched += at
+            start += len(chunk)
+            if self._budget.end() < _CHUNK_SECONDS:
+                self._chunk_size = min(_MAX_CHUNK_SIZE, self._chunk_size * 2)
+            else:
+                self._chunk_size = max(1, self._chunk_size // 2)
+        self._examined += start
 
     def take(self) -> Peeked:
-        """Return what has passed since the last call. Only now are items written that nobody searches."""
-        searched, self._found = self._found, []
-        for item, time in self.newest_first():
+        """Return the items that have passed since the last call, and forget them."""
+        found_by_search = self._matches
+        self._matches = []
+        self._examine_tails()  # a reader that searches has tails only from steps that were taken before it came
+        items = (*reversed(self._matches), *found_by_search)
+        peeked = Peeked(items, self.passed, skipped=self.passed - self._examined)
+        self.tails.clear()
+        self._matches = []
+        self.passed = 0
+        self._examined = 0
+        return peeked
+
+    def _examine_tails(self) -> None:
+        """Write the kept items as text, newest first, for as long as there is time."""
+        for item, time in islice(self.newest_first(), MAX_ITEMS):
             if not self._budget.begin():
                 break
-            self._look_at(item, time)
-            self._searched += 1
+            self._keep_if_matching(item, time)
+            self._examined += 1
             self._budget.end()
-        taken = Peeked((*reversed(self._found), *searched), self.passed, self.passed - self._searched)
-        self.tails.clear()
-        self._found, self.passed, self._searched = [], 0, 0
-        return taken
 
-    def _look_at(self, item: Any, time: float | None) -> None:
+    def _keep_if_matching(self, item: Any, time: float | None) -> None:
         text = self._texts.item(self.peek.port, item, LONGEST_ITEM)
-        if self._wanted in text.lower():
-            self._found.append(PeekedItem(text, float(time) if time is not None and isfinite(time) else None))
+        if self._search_text in text.lower():
+            finite_time = float(time) if time is not None and isfinite(time) else None
+            self._matches.append(PeekedItem(text, finite_time))
 
     def _candidates(self, items: list[Any]) -> Sequence[int]:
-        """Return the places of items that may match. Python's own `repr` is many times faster than the careful one."""
-        redact, hide = self._texts.redact, self._texts.secrets.hide
+        """Return the indexes of the items that may match.
+
+        This filter uses the built-in `repr`, which is many times faster than the text that is shown. Where it could
+        miss a match, all indexes are returned.
+        """
+        redact, hide_secrets = self._texts.redact, self._texts.secrets.hide
+        is_redacted = redact is not show_item
+        all_indexes = range(len(items))
         try:
-            shown = items if redact is show_item else [redact(self.peek.port, item) for item in items]
-            if sum(map(length_hint, shown)) + sum(map(length_hint, get_referents(*shown))) > _HEAVY:
-                return range(len(items))
-            texts = list(map(repr if redact is show_item else str, shown))
+            shown = [redact(self.peek.port, item) for item in items] if is_redacted else items
+            size = sum(map(length_hint, shown)) + sum(map(length_hint, get_referents(*shown)))
+            if size > _MAX_REPR_SIZE:
+                return all_indexes
+            texts = list(map(str if is_redacted else repr, shown))
         except user_failure():
-            return range(len(items))
-        whole = "\n".join(texts)
-        if self._may_want_time and _LONG_TIME.search(whole):
-            return range(len(items))
-        if self._wanted not in hide(whole).lower():
+            return all_indexes
+        joined = "\n".join(texts)
+        if self._may_match_time and _TIME_IN_REPR.search(joined):
+            return all_indexes
+        if self._search_text not in hide_secrets(joined).lower():
             return ()
-        return [place for place, text in enumerate(texts) if self._wanted in hide(text).lower()]
+        return [index for index, text in enumerate(texts) if self._search_text in hide_secrets(text).lower()]
+
+
+class _Attached(NamedTuple):
+    reader: Reader
+    detach: Callable[[], None]
 
 
 class Peeks:
     """The readers of one run. Use it on the run's own event loop."""
 
     def __init__(self, core: Core, events: Events) -> None:
-        self._core, self._events = core, events
+        self._core = core
+        self._events = events
         self._budget = Budget(core.clock)
-        self._readers: dict[str, tuple[Reader, Callable[[], None]]] = {}
-        self._timers: dict[str, asyncio.TimerHandle] = {}
-        self._stepped: dict[str, _Latest] = {}
-        """By output port: the last items of the steps in this pause."""
+        self._readers: dict[str, _Attached] = {}
+        """By the name of the reader."""
+        self._forget_timers: dict[str, asyncio.TimerHandle] = {}
+        self._stepped: dict[str, _LatestItems] = {}
+        """By output port: the last items that `run.step()` has let through during the present pause."""
 
     def take(self, peek: Peek) -> Peeked:
         """Return what has passed since this reader last asked the same. A new one gets the items of recent steps.
@@ -202,75 +311,62 @@ class Peeks:
         Raises: ValueError if the run has too many readers.
         """
         name = peek.reader
-        if name in self._readers and self._readers[name][0].peek != peek:
+        if name in self._readers and self._readers[name].reader.peek != peek:
             self._forget(name)
         if name not in self._readers:
-            edges = self._core.graph.edges
-            ports = {repr(edge.source) for edge in edges if peek.port in (repr(edge.source), repr(edge.target))}
-            if not ports:
+            outputs = outputs_by_port(self._core.graph).get(peek.port)
+            if outputs is None:
                 return Peeked()
-            self._add(peek, sorted(ports))
-        taken = self._readers[name][0].take()
+            self._add_reader(peek, sorted(outputs, key=repr))
+        peeked = self._readers[name].reader.take()
         if self._core.halted:
             self._forget(name)
         else:
-            if name in self._timers:
-                self._timers[name].cancel()
-            self._timers[name] = asyncio.get_running_loop().call_later(FORGET_SECONDS, self._forget, name)
-        return taken
+            if name in self._forget_timers:
+                self._forget_timers[name].cancel()
+            self._forget_timers[name] = asyncio.get_running_loop().call_later(FORGET_SECONDS, self._forget, name)
+        return peeked
 
-    def rest(self, peek: Peek) -> Peeked:
-        """Return what a reader has not taken before the run ended. From any thread."""
-        found = self._readers.get(peek.reader)
-        return found[0].take() if found is not None and found[0].peek == peek else Peeked()
+    def take_remaining(self, peek: Peek) -> Peeked:
+        """Return the items that a reader had not taken when the run ended. May be called from any thread."""
+        attached = self._readers.get(peek.reader)
+        if attached is None or attached.reader.peek != peek:
+            return Peeked()
+        return attached.reader.take()
 
     @contextmanager
     def recording_step(self) -> Iterator[None]:
         """Keep the last items of every port during this block, for readers that come before the pause ends."""
+        outputs = {repr(edge.source): edge.source for edge in self._core.graph.edges}
         stepped = self._stepped
-        if not stepped:
-            stepped.update({repr(edge.source): _Latest() for edge in self._core.graph.edges})
+        if not stepped:  # the first step of this pause
+            stepped.update({name: _LatestItems() for name in outputs})
 
-            def forget(event: EventStatus) -> None:
+            def forget_after_pause(event: EventStatus) -> None:
                 if self._core.halted or event.event in ("run.resumed", "run.draining"):
                     stepped.clear()
                     stop_observing()
 
-            stop_observing = self._events.observe(forget)
-        remove = self._attach(stepped)
+            stop_observing = self._events.observe(forget_after_pause)
+        detach = attach_listeners(self._core, [(outputs[name], listener) for name, listener in stepped.items()])
         try:
             yield
         finally:
-            remove()
+            detach()
 
-    def _add(self, peek: Peek, ports: list[str]) -> None:
-        if len(self._readers) >= MOST_READERS:
-            raise ValueError(f"{MOST_READERS} readers already follow the items of this run; close one of them")
+    def _add_reader(self, peek: Peek, outputs: list[Out[Any]]) -> None:
+        if len(self._readers) >= MAX_READERS:
+            raise ValueError(f"{MAX_READERS} readers already follow the items of this run; close one of them")
         reader = Reader(peek, self._events.texts, self._budget)
-        for earlier in filter(None, map(self._stepped.get, ports)):
-            reader.tails.extend(earlier.tails)
-            reader.passed += earlier.passed
-        self._readers[peek.reader] = reader, self._attach(dict.fromkeys(ports, reader))
+        for output in outputs:
+            stepped = self._stepped.get(repr(output))
+            if stepped is not None:
+                reader.tails.extend(stepped.tails)
+                reader.passed += stepped.passed
+        detach = attach_listeners(self._core, [(output, reader) for output in outputs])
+        self._readers[peek.reader] = _Attached(reader, detach)
 
     def _forget(self, name: str) -> None:
-        self._readers.pop(name)[1]()
-        if name in self._timers:
-            self._timers.pop(name).cancel()
-
-    def _attach(self, listeners: dict[str, _Latest]) -> Callable[[], None]:
-        """Give each listener the batches of its output port. Return a function that ends this."""
-        core = self._core
-        places: list[tuple[list[Any], _Latest]] = []
-        for port, listener in listeners.items():
-            node, _, name = port.rpartition(".")
-            places.append((core.by_name[node].outs[name], listener))
-        core.observers += 1
-        for outs, listener in places:
-            outs.append(listener)
-
-        def remove() -> None:
-            core.observers -= 1
-            for outs, listener in places:
-                outs.remove(listener)
-
-        return remove
+        self._readers.pop(name).detach()
+        if name in self._forget_timers:
+            self._forget_timers.pop(name).cancel()

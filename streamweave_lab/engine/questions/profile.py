@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING, ClassVar
 
-from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.engine.questions.settings import code_without_passwords
 from streamweave_lab.showing import show_text
 from streamweave_lab.status.profile import Profile, ProfileLine, joined_profile, profile_of
@@ -24,7 +24,7 @@ _COMPREHENSIONS = re.compile(r"(\.<locals>)?\.<(listcomp|setcomp|dictcomp|genexp
 
 
 @dataclass(frozen=True)
-class ProfileQuestion(Question[Profile]):
+class ProfileQuestion(NodeQuestion[Profile]):
     """Profile a node for some seconds, and return the lines in which it has spent its time."""
 
     name: ClassVar[str] = "profile"

@@ -1,97 +1,79 @@
-"""Ask a run about its items and its nodes, wherever the run is."""
+"""Carry a question to the nodes of a run, wherever they are.
+
+Each kind of run returns an `Insight` from its method `_insight`: `LocalInsight` (here) for nodes in this process,
+`ClusterInsight` for nodes on workers, and `RemoteInsight` for a run behind an HTTP server. The console, the HTTP server
+and methods such as `run.state_of` all ask through it, so none of them needs to know the kind of the run.
+"""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
-from contextlib import suppress
-from typing import Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
-from streamweave_lab.config.model import Config
-from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.questions.base import Question
-from streamweave_lab.engine.questions.peek import Peek, Peeked
-from streamweave_lab.engine.questions.settings import NodeSettings, settings_of
-from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.items.redaction import show_item
+from streamweave_lab.engine.questions.settings import NodeSettings, SettingsQuestion
 from streamweave_lab.threads import outcome_of
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.execution import Execution
 
 T = TypeVar("T")
 
 
 class Insight(Protocol):
-    """Questions to one run. They may be asked from any thread, and never wait."""
-
-    def peek(self, asked: Peek) -> Future[Peeked]:
-        """Ask for what has passed a port since the reader last asked."""
-
-    def settings(self, node: str) -> Future[NodeSettings]:
-        """Ask what a node was made with."""
+    """The way by which questions reach the nodes of one run."""
 
     def ask(self, question: Question[T]) -> Future[T]:
-        """Ask a question about a node."""
+        """Return the future of the answer, without waiting for it. May be called from any thread."""
 
 
 def ask_run(run: Any, question: Question[T]) -> Future[T]:
-    """Ask any run a question. One without an Insight answers what its Status tells."""
+    """Ask any run a question. A run without an Insight answers from its Status."""
     insight = insight_into(run)
-    return outcome_of(lambda: question.without_nodes(run.status())) if insight is None else insight.ask(question)
+    if insight is None:
+        return outcome_of(lambda: question.without_nodes(run.status()))
+    return insight.ask(question)
 
 
 def insight_into(run: object) -> Insight | None:
-    """Return the Insight of a run; None if its class has none."""
+    """Return the Insight of a run; None if it has no nodes to ask, as a run that has released them."""
     if (execution := getattr(run, "execution", None)) is not None:  # a server has only a link to its LocalRun
-        return _LocalInsight(execution)
-    make: Callable[[], Insight] | None = getattr(run, "_insight", None)
-    return None if make is None else make()
+        return LocalInsight(execution)
+    # `Run` is a public protocol, so a console or a server may be given an object of a class that lacks the method.
+    make_insight: Callable[[], Insight | None] | None = getattr(run, "_insight", None)
+    return None if make_insight is None else make_insight()
 
 
-class GraphInsight:
-    """Describes the nodes of a graph that this process has."""
+class LocalInsight:
+    """The Insight of a run whose nodes are in this process."""
 
-    def __init__(self, graph: Graph, config: Config | None, secrets: Secrets) -> None:
-        self._graph, self._secrets = graph, secrets
-        self._fields = () if config is None else tuple(config.provenance())
-
-    def settings(self, node: str) -> Future[NodeSettings]:
-        """Return what a node was made with, at once."""
-        redacts = self._graph.redact is not show_item
-        return outcome_of(lambda: settings_of(self._graph[node], self._fields, self._secrets, redacts=redacts))
-
-
-class _LocalInsight(GraphInsight):
     def __init__(self, run: Execution) -> None:
-        super().__init__(run.graph, run.config, run.secrets)
         self._run = run
 
-    def peek(self, asked: Peek) -> Future[Peeked]:
-        run = self._run
-        with suppress(RuntimeError):  # this thread has no loop
-            if run.loop is asyncio.get_running_loop():
-                return outcome_of(lambda: run.peeks.take(asked))
-        if run.loop is None or run.lifecycle.over:  # its loop may be gone
-            return outcome_of(lambda: run.peeks.rest(asked))
-
-        async def take() -> Peeked:
-            return run.peeks.take(asked)
-
-        return on_loop(run.loop, take())
-
     def ask(self, question: Question[T]) -> Future[T]:
+        """Answer in this thread if the question allows that, and else on the run's event loop."""
         run = self._run
+        answered = question.answer_at_once(run)
+        if answered is not None:
+            return answered
         if run.loop is not None and not run.lifecycle.over:
             return on_loop(run.loop, question.answer(run))
-        try:  # its loop may be gone
-            loop = asyncio.get_running_loop()
+        # The loop of an ended run may be gone, so use that of the caller, or a new one.
+        try:
+            callers_loop = asyncio.get_running_loop()
         except RuntimeError:
             return outcome_of(lambda: asyncio.run(question.answer(run)))
-        return on_loop(loop, question.answer(run))
+        return on_loop(callers_loop, question.answer(run))
+
+    def settings(self, node: str) -> Future[NodeSettings]:
+        """Ask what a node was made with."""
+        return self.ask(SettingsQuestion(node))
 
 
 def on_loop(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> Future[T]:
-    """Begin `work` on a loop. If the loop is closed, the future has that error."""
+    """Begin `work` on a loop, from any thread. If the loop is closed, the future has that error."""
     try:
         return asyncio.run_coroutine_threadsafe(work, loop)
     except RuntimeError as error:

@@ -14,19 +14,28 @@ from itertools import islice
 from numbers import Number
 from pathlib import PurePath
 from types import CodeType, FunctionType, MemberDescriptorType, MethodType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pydantic import SecretBytes, SecretStr
 
 from streamweave_lab.config.secrets import MASK, Secrets
+from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.fields.picking import expression_of, names_of
-from streamweave_lab.graph.items.redaction import TELLING_WORDS, is_secret_name
+from streamweave_lab.graph.items.redaction import TELLING_WORDS, is_secret_name, show_item
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.function_base import FunctionNode
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.showing import LONGEST, show
+from streamweave_lab.threads import outcome_of
 from streamweave_lab.typehints import signature_of
+
+if TYPE_CHECKING:
+    from concurrent.futures import Future
+
+    from streamweave_lab.config.model import Config
+    from streamweave_lab.engine.execution import Execution
+    from streamweave_lab.graph.graph import Graph
 
 _ASSIGNED = re.compile(rf"((?:{TELLING_WORDS})\w*[\"']?\s*[=:]).+", re.IGNORECASE | re.DOTALL)
 _USER = re.compile(r"(?<=://).*@", re.DOTALL)
@@ -47,6 +56,28 @@ class NodeSettings:
     """The arguments of its class that it keeps under their own names, except those that are None."""
     fields: tuple[str, ...]
     """The dotted names of the fields of the configuration that its code names."""
+
+
+@dataclass(frozen=True)
+class SettingsQuestion(NodeQuestion[NodeSettings]):
+    """What a node was made with. The graph alone answers this, so it needs no running node and no shard."""
+
+    name = "arguments"
+    answer_type = NodeSettings
+    is_quick = True
+
+    def from_graph(self, graph: Graph, config: Config | None, secrets: Secrets) -> NodeSettings:
+        """Answer from the graph of a run, its configuration and the secrets that must be masked."""
+        config_fields = () if config is None else config.provenance()
+        return settings_of(graph[self.node], config_fields, secrets, redacts=graph.redact is not show_item)
+
+    def answer_at_once(self, run: Execution) -> Future[NodeSettings]:
+        """Answer in any thread."""
+        return outcome_of(lambda: self.from_graph(run.graph, run.config, run.secrets))
+
+    async def answer(self, run: Execution) -> NodeSettings:
+        """Return the same as `answer_at_once`."""
+        return self.answer_at_once(run).result()
 
 
 def settings_of(node: Node, config_fields: Iterable[str], secrets: Secrets, *, redacts: bool) -> NodeSettings:

@@ -10,7 +10,7 @@ from numbers import Number
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.engine.questions.own_attributes import own_attributes
 from streamweave_lab.engine.questions.settings import setting_text
 from streamweave_lab.errors import user_failure
@@ -39,7 +39,7 @@ _LONGEST_VALUE = 400
 
 
 @dataclass(frozen=True)
-class StateQuestion(Question[NodeContents]):
+class StateQuestion(NodeQuestion[NodeContents]):
     """What a node holds: its largest keys, or the value, open windows and timers of `key`."""
 
     name = "state"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
 from dataclasses import dataclass
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
@@ -11,6 +10,7 @@ from typing import Any
 
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.execution import Execution
+from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners, outputs_by_port
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.redaction import show_item
@@ -76,11 +76,8 @@ class _Listening:
             self.enough.set_result(None)
 
 
-class _TapChannel:
-    """Stands among the channels of an output port, and gets every batch that they get."""
-
-    receiver_bit = 0
-    """No bit, because no node is woken by it."""
+class _PortSampler(PortListener):
+    """Collects the items of one port for a tap."""
 
     def __init__(self, tap: _Listening, port: str) -> None:
         self._tap, self._port = tap, port
@@ -116,51 +113,32 @@ async def tap_ports(
     run: Execution, pattern: str, ports: list[str], n: int, seconds: float | None, every: int
 ) -> Tapped:
     """Tap those of the ports that the run has."""
-    own = {port for _, port in _outputs(run)}
-    ports = [port for port in ports if port in own]
+    outputs = outputs_by_port(run.graph)
+    ports = [port for port in ports if port in outputs]
     if run.lifecycle.over or not ports:
         return Tapped(pattern, dict.fromkeys(ports, TappedPort((), (), 0)), 0.0, False)
     began = run.core.clock.now()
     listening = _Listening(run, n, every, ports, all_of_them=seconds is not None)
-    ears = {port: _TapChannel(listening, port) for port in ports}
-    places = [(outs, ears[port]) for outs, port in _outputs(run) if port in ears]
-    over = asyncio.ensure_future(run.over())
-    run.core.observers += 1
-    for outs, ear in places:
-        outs.append(ear)
+    samplers = {port: _PortSampler(listening, port) for port in ports}
+    run_ended = asyncio.ensure_future(run.over())
+    detach = attach_listeners(run.core, [(output, samplers[port]) for port in samplers for output in outputs[port]])
     try:
-        await asyncio.wait({listening.enough, over}, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait({listening.enough, run_ended}, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        over.cancel()
-        run.core.observers -= 1
-        for outs, ear in places:
-            outs.remove(ear)
-    found = {port: ear.report() for port, ear in ears.items()}
-    return Tapped(pattern, found, run.core.clock.now() - began, not listening.missing)
+        run_ended.cancel()
+        detach()
+    reports = {port: sampler.report() for port, sampler in samplers.items()}
+    return Tapped(pattern, reports, run.core.clock.now() - began, not listening.missing)
 
 
 def ports_to_tap(graph: Graph, pattern: str, n: int, seconds: float | None, every: int) -> list[str]:
     """Return the connected ports that match a pattern. Raises: ValueError if none does, or a number is invalid."""
     if n < 1 or every < 1 or (seconds is not None and seconds < 0):
         raise ValueError(f"a tap needs n >= 1, every >= 1 and seconds >= 0, not n={n}, every={every}, {seconds=}")
-    ports = list(dict.fromkeys(repr(port) for edge in graph.edges for port in (edge.source, edge.target)))
+    ports = list(outputs_by_port(graph))
     found = [port for port in ports if fnmatchcase(port, pattern)]
     if not found:
         close = get_close_matches(pattern, ports, n=1)
         hint = f"did you mean {close[0]!r}?" if close else f"there is {', '.join(ports)}"
         raise ValueError(f"no drawn port of run {graph.name!r} fits {pattern!r}; {hint}")
     return found
-
-
-def _outputs(run: Execution) -> Iterator[tuple[list[Any], str]]:
-    """Return every connected port, with the list of channels to which a tap is added. Other output ports have none.
-
-    An item is seen at an input port when it is sent there, before it is queued.
-    """
-    drawn: set[str] = set()
-    for edge in run.graph.edges:
-        outs: list[Any] = run.core.by_name[edge.source.node.name].outs[edge.source.name]
-        if repr(edge.source) not in drawn:
-            drawn.add(repr(edge.source))
-            yield outs, repr(edge.source)
-        yield outs, repr(edge.target)

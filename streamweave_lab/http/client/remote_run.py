@@ -144,7 +144,6 @@ class RemoteRun(Asking):
         self._http = http
         self._poller = StatusPoller(HttpFeed(http), first, loop)
         self._caller = VerbCaller(self.name, http, self._poller)
-        self._insight = partial(RemoteInsight, http, loop, self._poller.status)
         self._new_rows = partial(RemoteRows, http=http, poller=self._poller, loop=loop)
         self._rows: dict[str, RemoteRows] = {}
         self._sequel = partial(_sequel, http, weakref.ref(self))
@@ -219,6 +218,9 @@ class RemoteRun(Asking):
         """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""
         if self.settled and (failure := _failure(self._poller.last)):
             raise failure
+
+    def _insight(self) -> RemoteInsight:
+        return RemoteInsight(self._http, self.loop, self._poller.status)
 
     def status(self) -> Status:
         """Return the latest Status, at once and from any thread.

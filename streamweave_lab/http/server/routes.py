@@ -22,8 +22,8 @@ from streamweave_lab.config.form import Form
 from streamweave_lab.engine.protocol import Verb
 from streamweave_lab.engine.questions import QUESTIONS
 from streamweave_lab.engine.questions.base import Question, adapter
-from streamweave_lab.engine.questions.peek import LONGEST_TEXT, Peeked
-from streamweave_lab.engine.questions.settings import NodeSettings
+from streamweave_lab.engine.questions.peek import LONGEST_TEXT, Peek, Peeked
+from streamweave_lab.engine.questions.settings import NodeSettings, SettingsQuestion
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
@@ -47,8 +47,7 @@ from streamweave_lab.http.models import (
     TopologyDocument,
 )
 from streamweave_lab.http.problems import Problem, problem_of, problem_response, to_json
-from streamweave_lab.http.server import endpoints, table_endpoints
-from streamweave_lab.http.server import question_endpoints as insight_endpoints
+from streamweave_lab.http.server import endpoints, question_endpoints, table_endpoints
 from streamweave_lab.http.server.access import PROBES, Guard, demand_token
 from streamweave_lab.http.server.endpoints import Answer, Api
 from streamweave_lab.installation import VERSION
@@ -138,7 +137,7 @@ def _question(kind: type[Question[Any]]) -> Endpoint:
     )
     return _read(
         f"/{kind.name}",
-        insight_endpoints.question(kind),
+        question_endpoints.question(kind),
         summary.rstrip("."),
         description.strip() or summary,
         kind.answer_type,
@@ -199,12 +198,12 @@ TABLE: tuple[Endpoint, ...] = (
     _read("/config/history", endpoints.history, "All configuration versions", "Newest first.", HistoryDocument),
     _read("/topology", endpoints.topology, "The drawing of the graph", "As Mermaid text and as SVG.", TopologyDocument,
           problems=(404,)),
-    _read("/items", insight_endpoints.items, "The latest items of a port, as text",
+    _read("/items", question_endpoints.question(Peek), "The latest items of a port, as text",
           "What has passed since this reader last asked. A reader that does not ask for 3 s is forgotten.", Peeked,
           parameters=(READER, PORT, TEXT), problems=(404, 409, 422)),
-    _read("/arguments", insight_endpoints.arguments, "What a node was made with", "Secrets are masked.", NodeSettings,
-          parameters=(NODE,), problems=(404,)),
-    _read("/past", insight_endpoints.past, "The last ten minutes, and the runs before this one",
+    _read("/arguments", question_endpoints.question(SettingsQuestion), "What a node was made with",
+          "Secrets are masked.", NodeSettings, parameters=(NODE,), problems=(404,)),
+    _read("/past", question_endpoints.past, "The last ten minutes, and the runs before this one",
           "Oldest first: how each run ended, its last Status, and some earlier ones. Earlier runs need a store.", Past),
     *map(_question, QUESTIONS.values()),
     _rows("/table", table_endpoints.page, "One page of a node's table, as text",

@@ -10,6 +10,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.questions.peek import LONGEST_TEXT, Peek, Peeked
 from streamweave_lab.engine.questions.routing import insight_into
+from streamweave_lab.engine.questions.settings import SettingsQuestion
 from streamweave_lab.engine.readings.read_splits import read_splits
 from streamweave_lab.jupyter.panels.answering import reason_of, when_done
 from streamweave_lab.status.lag import lag_order
@@ -107,7 +108,7 @@ class DrawerService:
         if self._insight is not None and hasattr(self._run, "graph"):
             for node in nodes:
                 with suppress(Exception):  # the drawer then says that they are not known
-                    self._settings[node.name] = self._insight.settings(node.name).result(0)
+                    self._settings[node.name] = self._insight.ask(SettingsQuestion(node.name)).result(0)
         if last := self.news():
             self._send(last)
         self._views.clear()
@@ -116,7 +117,7 @@ class DrawerService:
     def _close(self, name: str) -> None:
         view = self._views.pop(name, None)
         if view is not None and view.peek.port and self._insight is not None:
-            self._insight.peek(Peek(name, ""))
+            self._insight.ask(Peek(name, ""))
 
     def _news_for(self, view: _View) -> dict[str, Any]:
         news = self._items(view)
@@ -140,7 +141,7 @@ class DrawerService:
         """Return the answer to the last question, and ask again. A run on this loop answers at once."""
         if self._insight is None or not view.peek.port or self._clock.now() < view.retry_at:
             return {}
-        asked = view.asking or self._insight.peek(view.peek)
+        asked = view.asking or self._insight.ask(view.peek)
         if not asked.done():
             view.asking = asked
             return {}
@@ -151,7 +152,7 @@ class DrawerService:
             view.retry_at = self._clock.now() + _RETRY_SECONDS
             return {"problem": reason_of(error)}
         if was_slow:
-            view.asking = self._insight.peek(view.peek)
+            view.asking = self._insight.ask(view.peek)
         had_problem, view.retry_at = view.retry_at > 0, 0.0
         items = [(item.text, item.time) for item in peeked.items]
         return vars(peeked) | {"items": items} if peeked.passed or had_problem else {}
@@ -202,7 +203,7 @@ class DrawerService:
         if self._insight is None:
             answer(None)
         else:
-            when_done(self._insight.settings(node), self._loop, answer)
+            when_done(self._insight.ask(SettingsQuestion(node)), self._loop, answer)
 
 
 def _splits_message(splits: SplitsStatus) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from pydantic import SecretStr
 import streamweave_lab as sw
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.item_texts import ItemTexts
-from streamweave_lab.engine.questions.peek import FORGET_SECONDS, MOST_READERS, SHARE, Budget, Peek, Peeked, Reader
+from streamweave_lab.engine.questions.peek import FORGET_SECONDS, MAX_READERS, TIME_SHARE, Budget, Peek, Peeked, Reader
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.testing.loop import run_virtual
@@ -92,7 +92,7 @@ def test_a_slow_search_takes_its_share_of_the_time_and_counts_the_rest():
     for _ in range(1000):
         clock.time += 0.01
         reader.put(Batch([0] * 100, None))
-    assert len(looked) * 0.001 == pytest.approx(clock.time * SHARE, rel=0.02)
+    assert len(looked) * 0.001 == pytest.approx(clock.time * TIME_SHARE, rel=0.02)
     assert reader.take().skipped == 100_000 - len(looked)
 
 
@@ -131,9 +131,9 @@ def test_readers_are_limited_and_connect_no_port():
         run = paced().start()
         run.execution.peeks.take(Peek("me", "minus.error"))
         assert run.execution.core.observers == 0
-        for n in range(MOST_READERS):
+        for n in range(MAX_READERS):
             run.execution.peeks.take(Peek(str(n), "minus.out"))
-        with pytest.raises(ValueError, match=str(MOST_READERS)):
+        with pytest.raises(ValueError, match=str(MAX_READERS)):
             run.execution.peeks.take(Peek("me", "minus.out"))
         await run.stop()
 
