@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import contextmanager
 from dataclasses import asdict, is_dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 import traitlets
@@ -12,14 +13,14 @@ import traitlets
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.readings.build_status import read_counters
-from streamweave_lab.engine.readings.frame_numbers import NumberReader, Numbers
+from streamweave_lab.engine.readings.build_status import read_summary
+from streamweave_lab.engine.readings.frame_numbers import NumberReader
 from streamweave_lab.engine.readings.read_losses import RUNS_WITH_CONSOLES
 from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
 from streamweave_lab.errors import ConfigError, IllegalMoveError, StreamweaveError
 from streamweave_lab.jupyter import assets, frames
 from streamweave_lab.jupyter.base_widget import HearingWidget
-from streamweave_lab.jupyter.feed import Feed
+from streamweave_lab.jupyter.feed import Feed, Message
 from streamweave_lab.jupyter.findings import USUAL_TIMEOUT
 from streamweave_lab.jupyter.following import fetch_past, next_run, on_successor
 from streamweave_lab.jupyter.frames import text
@@ -43,7 +44,6 @@ if TYPE_CHECKING:
     from streamweave_lab.config.diff import Change, Plan
     from streamweave_lab.engine.execution import Execution
     from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.engine.readings.counters import Counters
     from streamweave_lab.status.document import Status
 
 
@@ -190,14 +190,17 @@ class Console(HearingWidget):
         now = SYSTEM_CLOCK.now()
         with self._report_errors():
             local = self._reader
-            if local is None or self._has_other_edits(local.run):
-                seen: Status | Counters = self._run.status()
+            if local is not None and not self._has_other_edits(local.run):
+                summary = read_summary(local.run)  # quicker than a whole Status
+                status = summary.status
+                next_message = partial(self._feed.next_message_from_summary, summary, local.read(), now)
             else:
-                seen = read_counters(local.run, each=False)
-            if seen.state in ENDED:
+                status = self._run.status()
+                next_message = partial(self._feed.next_message, status, now, None if local is None else local.read())
+            if status.state in ENDED:
                 return  # `_show_end` sends the last state
-            self._send_changes(seen, now, None if local is None else local.read())
-            self._ask_for_past(self._run, seen)
+            self._send_changes(next_message, now)
+            self._ask_for_past(self._run, status)
         self._timer = self._loop.call_later(self._feed.interval(now), self._read)
 
     def _has_other_edits(self, run: Execution) -> bool:
@@ -205,7 +208,7 @@ class Console(HearingWidget):
         before, self._edits = self._edits, edited_nodes(run.lifecycle)
         return self._edits != before
 
-    def _ask_for_past(self, run: Run, seen: Status | Counters) -> None:
+    def _ask_for_past(self, run: Run, seen: Status) -> None:
         """Ask once for each run, and again if it learns only later how the run before ended."""
         if (started := seen.started_at) is not None and self._past_for != (started, True):
             known = started, any(event.event == "run.previous" for event in seen.events)
@@ -259,10 +262,11 @@ class Console(HearingWidget):
         except Exception as error:
             self.send({"unreadable": show_error(error)})
 
-    def _send_changes(self, seen: Status | Counters, now: float, numbers: Numbers | None = None) -> None:
+    def _send_changes(self, next_message: Callable[[], Message | None], now: float) -> None:
+        """Send the next message of the feed, if it has one, together with the news of the services."""
         asked = self._services if self._feed.viewers.watching(now) else ()
         news = {name: value for service in asked for name, value in service.news().items()}
-        message = self._feed.next_message(seen, now, numbers)
+        message = next_message()
         if news:
             content, buffers = message or ({"beat": True}, [])
             message = content | news, buffers
@@ -282,7 +286,8 @@ class Console(HearingWidget):
             self._loop.call_later(_REPORT_SECONDS, self._show_end)
             return
         self._last = self._run.status()
-        self._send_changes(self._last, SYSTEM_CLOCK.now())
+        now = SYSTEM_CLOCK.now()
+        self._send_changes(partial(self._feed.next_message, self._last, now), now)
         if self._timer is not None and (coming := next_run(self._run, self._last)) is not None:  # a page has it
             self._fetch(self._go_on(coming))
         self._release()

@@ -7,8 +7,9 @@ from dataclasses import asdict, dataclass, replace
 from math import nan
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.findings import edit_findings
-from streamweave_lab.jupyter.frames import EVENTS_KEPT, events, frame, layout, summary
+from streamweave_lab.jupyter.frames import EVENTS_KEPT, events, frame, layout, summary_message
 from streamweave_lab.jupyter.history import HISTORY_BYTES, Entry, History, Moment
 from streamweave_lab.recording.past import choose_runs
 from streamweave_lab.showing import instant
@@ -150,7 +151,7 @@ def add_past(history: History, run: PastRun, zero: float) -> None:
 def _summary_then(status: Status) -> Entry:
     """Return the summary of a moment that no console has seen."""
     slots = [(node.name, node.slots) for node in status.nodes if node.slots]
-    return {**summary(status), "resumed": None, "slots": slots, "edited": edit_findings(status)}
+    return {**summary_message(summary_of(status)), "resumed": None, "slots": slots, "edited": edit_findings(status)}
 
 
 def _translated(frames: Iterable[bytes], old: Status, new: Status) -> list[bytes]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.engine.readings.counters import Counters
+from streamweave_lab.engine.readings.summary import Summary, summary_of
 from streamweave_lab.jupyter.earlier_runs import KeptRun, ShownEnd, add_past, within_limits
 from streamweave_lab.jupyter.findings import edit_findings
 from streamweave_lab.jupyter.frames import (
@@ -16,7 +16,7 @@ from streamweave_lab.jupyter.frames import (
     frame,
     numbers_of,
     settings,
-    summary,
+    summary_message,
     to_drain,
     topology,
     without_clocks,
@@ -132,20 +132,33 @@ class Feed:
         """Return the seconds until the run should be read again."""
         return FRAME_SECONDS if self.viewers.watching(now) else UNSEEN_SECONDS
 
-    def next_message(self, status: Status | Counters, now: float, numbers: Numbers | None = None) -> Message | None:
-        """Return the message to send now, or None. With `numbers`, the status needs no nodes and edges."""
-        ended = status.state in ENDED
-        self._note_run(status)
-        if not isinstance(status, Counters) and status.progress is None:  # an older release
+    def next_message(self, status: Status, now: float, numbers: Numbers | None = None) -> Message | None:
+        """Return the message to send now, or None. Unlike a summary, a whole Status can give the pages everything."""
+        self._note_status(status)
+        if status.progress is None:  # an older release
             status = status.model_copy(update={"progress": self._meter.follow(status)})
-        numbers = numbers or numbers_of(status)
+        message = self._frame_or_beat(summary_of(status), numbers or numbers_of(status), now)
+        is_frame = message is not None and "frame" in message[0]
+        if is_frame and self._sent_edition != self._edition:
+            return self.whole_message(status)
+        return message
+
+    def next_message_from_summary(self, summary: Summary, numbers: Numbers, now: float) -> Message | None:
+        """Return the message to send now, or None, for a run in this process that was read without a whole Status."""
+        self._note_run(summary.status)
+        return self._frame_or_beat(summary, numbers, now)
+
+    def _frame_or_beat(self, summary: Summary, numbers: Numbers, now: float) -> Message | None:
+        """Add this moment to the history. Return a frame, a sign of life if nothing changes, or None."""
+        status = summary.status
+        ended = status.state in ENDED
         packed = frame(status, numbers)
         self._chosen = self.viewers.chosen(now)
         rows = self._rows(status)
         if (now - self._kept_at > 0.9 and status.stale_seconds is None) or (ended and not self._is_over):
             self._kept_at = now
-            self.history.add(now, packed, self._summary_of(status), reversed(self._unkept.among(status.events)))
-        self._note_change(status, without_clocks(packed, numbers), rows, now)
+            self.history.add(now, packed, self._summary_message(summary), reversed(self._unkept.among(status.events)))
+        self._note_change(summary, without_clocks(packed, numbers), rows, now)
         if ended:
             if self._is_over:
                 return None
@@ -158,10 +171,7 @@ class Feed:
             self._sent_at = now
             return {"beat": True, **self._shards.changes(rows)}, []
         self._sent_at = now
-        news = {**self._news(status), **self._shards.changes(rows)}
-        if self._sent_edition == self._edition or isinstance(status, Counters):
-            return news, [packed]
-        return self.whole_message(status)
+        return {**self._news(summary), **self._shards.changes(rows)}, [packed]
 
     def whole_message(self, status: Status) -> Message:
         """Return `everything` as a message."""
@@ -173,7 +183,7 @@ class Feed:
         """Add what happened before this feed saw it. Return whether the pages lack any of that."""
         if not past.runs or past.runs[-1].last.started_at != status.started_at:  # it was restarted meanwhile
             return False
-        self._note_run(status)
+        self._note_status(status)
         known, frames = {run.heard.started_at: run for run in self.earlier}, len(self.history)
         for run in past.runs:
             if (started := run.last.started_at) == status.started_at:
@@ -199,7 +209,7 @@ class Feed:
 
     def everything(self, status: Status) -> dict[str, Any]:
         """Return what a new page needs: the present state, the frames of the last ten minutes, and earlier runs."""
-        self._note_run(status)
+        self._note_status(status)
         earlier, (own, changes) = self.earlier, self.history.replay()
         kept: list[bytes] = []
         past: dict[str, Any] = {}
@@ -209,7 +219,7 @@ class Feed:
                 past.setdefault(str(len(kept)), {})["run"] = number
             kept += more
         present: dict[str, Any] = {
-            "summary": self._summary_of(status),
+            "summary": self._summary_message(summary_of(status)),
             "events": events(status.events)[:EVENTS_KEPT],
             "config": settings(status.config),
             "shards": self._rows(status),
@@ -236,29 +246,32 @@ class Feed:
         self._shards.forget()
         self._edition += 1
 
-    def _note_run(self, status: Status | Counters) -> None:
-        """Notice a new run, and note the slots and edits of this one and when it is resumed.
+    def _note_status(self, status: Status) -> None:
+        """Note what `_note_run` does, and what only a whole Status tells: the slots and edits of its nodes."""
+        self._note_run(status)
+        if status.stale_seconds is None:
+            self._heard = status
+        self._slots = [(node.name, node.slots) for node in status.nodes if node.slots]
+        self._edited = edit_findings(status)
+
+    def _note_run(self, status: Status) -> None:
+        """Notice a new run, and note when this one is resumed.
 
         That moment is noted as an uptime, as in frames, because the wall clock of events may be set back.
         """
         if self._started is not None and status.started_at != self._started:
             self._begin_again()
         self._started = status.started_at
-        if not isinstance(status, Counters):
-            self._heard = status if status.stale_seconds is None else self._heard
-            self._slots = [(node.name, node.slots) for node in status.nodes if node.slots]
-            self._edited = edit_findings(status)
         resumed = next((event for event in status.events if event.event == "run.resumed"), None)
         if resumed != self._resumed:
             self._resumed, self._resumed_at = resumed, None if resumed is None else status.uptime
 
-    def _rows(self, status: Status | Counters) -> dict[str, Row]:
+    def _rows(self, status: Status) -> dict[str, Row]:
         """Return the shards. Those of an ended run have all their nodes, so that pages need not ask for them."""
-        if isinstance(status, Counters):
-            return {}
         return shard_rows(status, None if status.state in ENDED else self._chosen)
 
-    def _note_change(self, status: Status | Counters, counts: bytes, rows: dict[str, Row], now: float) -> None:
+    def _note_change(self, summary: Summary, counts: bytes, rows: dict[str, Row], now: float) -> None:
+        status = summary.status
         change = (
             counts,
             settled(rows),
@@ -270,21 +283,22 @@ class Feed:
             status.standstill,
             status.frontier_split,
             self._edited,
-            ends(status),
-            behind(status),
+            ends(summary),
+            behind(summary),
             waiting_in(status),
             to_drain(status.to_drain),
         )
         if change != self._last_change:
             self._last_change, self._changed_at = change, now
 
-    def _summary_of(self, status: Status | Counters) -> dict[str, Any]:
-        return {**summary(status), "resumed": self._resumed_at, "slots": self._slots, "edited": self._edited}
+    def _summary_message(self, summary: Summary) -> dict[str, Any]:
+        return {**summary_message(summary), "resumed": self._resumed_at, "slots": self._slots, "edited": self._edited}
 
-    def _news(self, status: Status | Counters) -> dict[str, Any]:
+    def _news(self, summary: Summary) -> dict[str, Any]:
         """Return everything besides numbers that has changed since the last frame."""
         content: dict[str, Any] = {"frame": True}
-        now = self._summary_of(status)
+        status = summary.status
+        now = self._summary_message(summary)
         if now != self._summary:
             self._summary = content["summary"] = now
         if new := self._unsent.among(status.events):
@@ -295,7 +309,7 @@ class Feed:
         return content
 
 
-def _identity(status: Status | Counters) -> Any:
+def _identity(status: Status) -> Any:
     """Return what differs between two configurations, or after a reload, without reading all values."""
     config = status.config
     return config and (config.version, config.sha256, config.reloads)

@@ -8,13 +8,11 @@ run is simply its older frames.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
 from dataclasses import asdict
 from math import ceil, nan
 from struct import Struct
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.engine.readings.counters import Counters
 from streamweave_lab.engine.readings.frame_numbers import NODE_STATES, Numbers, or_nan
 from streamweave_lab.jupyter.findings import enough_seconds
 from streamweave_lab.showing import show
@@ -25,11 +23,11 @@ from streamweave_lab.status.ending import ending
 from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.progress import progress_of
 from streamweave_lab.status.shards.problems import shard_troubles
-from streamweave_lab.status.shards.splits import splits_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from streamweave_lab.engine.readings.summary import Summary
     from streamweave_lab.status.document import ConfigStatus, EventStatus, Status, WorkAhead
 
 EVENTS_KEPT = 200
@@ -52,7 +50,7 @@ def topology(status: Status, url: str | None = None) -> dict[str, Any]:
     }
 
 
-def numbers_of(status: Status | Counters) -> Numbers:
+def numbers_of(status: Status) -> Numbers:
     """Return the numbers of all nodes and edges, in the order of a frame."""
     counts: list[float] = []
     clocks: list[float] = []
@@ -66,14 +64,15 @@ def numbers_of(status: Status | Counters) -> Numbers:
     return Numbers(max((n.newest for n in status.nodes if n.newest is not None), default=nan), counts, clocks)
 
 
-def frame(status: Status | Counters, numbers: Numbers | None = None) -> bytes:
+def frame(status: Status, numbers: Numbers | None = None) -> bytes:
     """Return all numbers of one moment. Ten nodes with twenty ports and ten edges take 1,512 bytes.
 
-    Numbers that change with time alone are at both ends, so that `without_clocks` can cut them off.
+    Numbers that change with time alone are at both ends, so that `without_clocks` can cut them off. With
+    `numbers`, the Status needs no nodes and edges.
     """
     newest, counts, clocks = numbers or numbers_of(status)
     head = [status.taken_at, status.uptime, status.loop.lag_seconds, or_nan(status.frontier), newest]
-    progress = status.progress if isinstance(status, Counters) else progress_of(status)
+    progress = progress_of(status)
     tail = [progress.done, or_nan(progress.total), progress.estimated, or_nan(progress.seconds_left)]
     return b"".join([Struct(f"{len(part)}d").pack(*part) for part in (head, counts, clocks, tail)])
 
@@ -98,15 +97,15 @@ def without_clocks(packed: bytes, numbers: Numbers) -> bytes:
     return packed[3 * 8 : 8 * (5 + len(numbers.counts))]
 
 
-def summary(status: Status | Counters) -> dict[str, Any]:
-    """Return the state of the run and other facts that rarely change. Only a Status says how a run ended."""
+def summary_message(summary: Summary) -> dict[str, Any]:
+    """Return the state of the run and other facts that rarely change. An ended run needs its whole Status."""
+    status = summary.status
     drain, kept = status.drain, status.checkpoint
-    ended = shards = None
-    if not isinstance(status, Counters):
-        ended = ending(status)
-        if status.shards:
-            troubles = [said for _, said, _ in shard_troubles(status, quorum=True)] + hot_shard_warnings(status)
-            shards = {"text": shards_text(status), "troubles": troubles}
+    ended = ending(status)
+    shards = None
+    if status.shards:
+        troubles = [said for _, said, _ in shard_troubles(status, quorum=True)] + hot_shard_warnings(status)
+        shards = {"text": shards_text(status), "troubles": troubles}
     return {
         "state": status.state,
         "ready": status.ready,
@@ -121,10 +120,10 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "to_drain": to_drain(status.to_drain),
         "holder": status.frontier_held_by,
         "split": status.frontier_split and status.frontier_split.model_dump(exclude={"state"}),
-        "in_splits": list(status.splits) if isinstance(status, Counters) else list(splits_of(status)),
-        "ends": ends(status),
-        "behind": behind(status),
-        "columns": _columns_notes(status),
+        "in_splits": list(summary.splits),
+        "ends": ends(summary),
+        "behind": behind(summary),
+        "columns": summary.columns_notes,
         "partly_late": _by_index([node.partly_late for node in status.nodes]),
         "unmatched": _by_index([node.unmatched for node in status.nodes]),
         "started": status.started_at,
@@ -133,7 +132,7 @@ def summary(status: Status | Counters) -> dict[str, Any]:
         "kept": kept and {"last": kept.last_id, "from": kept.resumed_from, "problem": kept.problem},
         "ending": ended and asdict(ended),
         "shards": shards,
-        "losses": [{"cause": loss.cause, "place": loss.place, "advice": loss.advice} for loss in status.losses],
+        "losses": [{"cause": loss.cause, "place": loss.place, "advice": loss.advice} for loss in summary.losses],
         "drain": drain and {"phase": drain.phase, "complete": drain.complete, "dropped": drain.dropped},
     }
 
@@ -142,19 +141,11 @@ def _by_index(counts: list[int | None]) -> dict[str, int]:
     return {str(index): count for index, count in enumerate(counts) if count}
 
 
-def _columns_notes(status: Status | Counters) -> Mapping[str, str]:
-    if isinstance(status, Counters):
-        return status.columns_notes
-    return {node.name: node.columns_note for node in status.nodes if node.columns_note}
-
-
-def ends(status: Status | Counters) -> dict[str, Any]:
+def ends(summary: Summary) -> dict[str, Any]:
     """Return the server and the guarantee of each source and sink; nothing if none of them has a server."""
-    if isinstance(status, Counters):
-        servers, deliveries = status.servers, status.deliveries
-    else:
-        servers = {node.name: node.server for node in status.nodes if node.server}
-        deliveries = {node.name: node.delivery for node in status.nodes if node.delivery}
+    servers = summary.servers
+    if not servers:
+        return {}
     return {
         name: {
             "server": (server := servers.get(name)) and server.address,
@@ -162,14 +153,13 @@ def ends(status: Status | Counters) -> dict[str, Any]:
             "guarantee": delivery.guarantee,
             "why": delivery.why,
         }
-        for name, delivery in (deliveries.items() if servers else ())
+        for name, delivery in summary.deliveries.items()
     }
 
 
-def behind(status: Status | Counters) -> dict[str, int]:
+def behind(summary: Summary) -> dict[str, int]:
     """Return the lag of each source in whole seconds, so that the summary rarely changes."""
-    splits = status.splits if isinstance(status, Counters) else splits_of(status)
-    waits = ((name, longest_wait(each.lags)) for name, each in splits.items())
+    waits = ((name, longest_wait(each.lags)) for name, each in summary.splits.items())
     return {name: int(seconds) for name, seconds in waits if seconds is not None}
 
 

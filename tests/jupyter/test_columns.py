@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from streamweave_lab import Status
+from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter import frames
 from streamweave_lab.status.document import EdgeStatus, EventStatus, NodeStatus
 from tests.jupyter.runs import Limits, finished
@@ -100,7 +101,12 @@ def test_twenty_ports_fit_in_a_kilobyte_and_a_half() -> None:
 
 def test_everything_that_is_said_is_json() -> None:
     run = finished().status()
-    told = [frames.topology(run), frames.summary(run), frames.settings(run.config), frames.events(run.events)]
+    told = [
+        frames.topology(run),
+        frames.summary_message(summary_of(run)),
+        frames.settings(run.config),
+        frames.events(run.events),
+    ]
     assert json.loads(json.dumps(told, allow_nan=False))[1]["state"] == "stopped"
 
 

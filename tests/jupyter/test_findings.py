@@ -7,7 +7,8 @@ import base64
 import re
 from html import escape
 
-from streamweave_lab.engine.readings.build_status import read_counters
+from streamweave_lab.engine.readings.build_status import read_summary
+from streamweave_lab.engine.readings.frame_numbers import NumberReader
 from streamweave_lab.jupyter.earlier_runs import _summary_then
 from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.findings import drain_warning
@@ -34,13 +35,13 @@ def test_a_saved_picture_marks_a_silent_source() -> None:
     assert marked_in(picture(silent(slow()[-1]))) == [("orders", "silent")]
 
 
-def test_frames_of_a_local_run_keep_the_slots_although_counters_have_no_nodes() -> None:
+def test_frames_of_a_local_run_keep_the_slots_although_its_summary_has_no_nodes() -> None:
     async def main() -> None:
         run, feed = shop().start(), Feed()
         feed.everything(run.status())
         feed.viewers.note("page", True, 0.0)
         await asyncio.sleep(3)
-        message = feed.next_message(read_counters(run.execution), 0.0)
+        message = feed.next_message_from_summary(read_summary(run.execution), NumberReader(run.execution).read(), 0.0)
         assert message is not None
         assert (message[0]["summary"]["slots"], message[0]["summary"]["slowest"]) == ([("api", 4)], "api")
         await run.stop()

@@ -177,7 +177,7 @@ def test_a_run_that_cannot_be_read_for_a_while_is_looked_at_again(sent: Sent, mo
         run = sieve(iter(int, 1)).start(Limits())
         console = Console(run)
         with monkeypatch.context() as broken:
-            broken.setattr("streamweave_lab.jupyter.console.read_counters", unreadable)
+            broken.setattr("streamweave_lab.jupyter.console.read_summary", unreadable)
             said_by_page(console, do="see", page="p", visible=True)
             await until(lambda: {"unreadable": "OSError('the queue is away')"} in customs(sent))
         await until(lambda: "frame" in customs(sent)[-1])

@@ -11,9 +11,10 @@ from streamweave_lab.cli.commands.top.command import result_of
 from streamweave_lab.cli.commands.top.view import header
 from streamweave_lab.cli.exit_codes import exit_code, sentence
 from streamweave_lab.connectors import Lines
+from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.http.client import decoding
 from streamweave_lab.jupyter.console import to_jsonable
-from streamweave_lab.jupyter.frames import summary
+from streamweave_lab.jupyter.frames import summary_message
 from streamweave_lab.jupyter.static_view import static_view
 from streamweave_lab.status import metrics
 from streamweave_lab.status.losses import LOSS_WARNINGS, Loss
@@ -32,7 +33,7 @@ def lossy(sink=None):
 def views(status):
     return [
         static_view(status),
-        summary(status)["ending"]["sentence"],
+        summary_message(summary_of(status))["ending"]["sentence"],
         " ".join(line.plain for line in header(status, 900)),
     ]
 

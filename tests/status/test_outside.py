@@ -14,8 +14,9 @@ import streamweave_lab as sw
 from streamweave_lab.connector_base.server import AwayError, Server
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import MessageSource
+from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.findings import marks
-from streamweave_lab.jupyter.frames import summary
+from streamweave_lab.jupyter.frames import summary_message
 from streamweave_lab.jupyter.panels.drawer import DrawerService
 from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.status.delivery import weakest
@@ -116,7 +117,7 @@ def test_each_of_many_partitions_has_its_lag_and_the_worst_are_listed(shards: in
     assert sum(items.values()) == logs.backlog == 29_000 - logs.position
     assert (items["g", "logs", "p0"], seconds["g", "logs", "p0"]) == (0, 0)
     assert found["streamweave_backlog_age_seconds"] == {("g", "logs"): logs.backlog_seconds}
-    assert summary(status)["behind"] == {"logs": int(logs.backlog_seconds)}
+    assert summary_message(summary_of(status))["behind"] == {"logs": int(logs.backlog_seconds)}
     assert sw.Status.model_validate_json(status.model_dump_json()) == status
 
 
@@ -182,7 +183,7 @@ def test_a_source_whose_server_is_away_is_named_everywhere(shards: int) -> None:
     assert "keep up" not in said(status, "bottleneck")
     assert marks(status) == {"logs": "server away"}
     assert samples(status)["streamweave_server_reachable"] == {("g", "logs"): 0}
-    assert summary(status)["ends"]["logs"]["reachable"] is False
+    assert summary_message(summary_of(status))["ends"]["logs"]["reachable"] is False
     assert "which is away" in drawn(status)
 
 
@@ -218,7 +219,7 @@ def test_a_password_is_shown_nowhere_and_an_address_is_not_in_the_metrics() -> N
         url: SecretStr = SecretStr("feed://ann:hunter22@broker:9/<b>?key=sesame")
 
     status = seen(slowly(Feed(Broker([3]), lambda settings: settings.url, config=Settings)), config=Settings())
-    everything = status.model_dump_json() + picture(status) + drawn(status) + str(summary(status))
+    everything = status.model_dump_json() + picture(status) + drawn(status) + str(summary_message(summary_of(status)))
     assert "hunter22" not in everything
     assert "sesame" not in everything
     assert "<b>" not in picture(status)

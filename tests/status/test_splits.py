@@ -15,10 +15,10 @@ from pydantic import SecretStr
 import streamweave_lab as sw
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import VirtualShards
-from streamweave_lab.engine.readings.build_status import read_counters
+from streamweave_lab.engine.readings.build_status import read_summary
 from streamweave_lab.http.server.server import serve
 from streamweave_lab.jupyter.findings import marks
-from streamweave_lab.jupyter.frames import summary
+from streamweave_lab.jupyter.frames import summary_message
 from streamweave_lab.jupyter.panels.drawer import DrawerService
 from streamweave_lab.jupyter.static_view import picture
 from streamweave_lab.ops.metrics.prometheus import exposition, registry
@@ -241,7 +241,7 @@ def test_a_page_gets_the_list_only_while_its_drawer_is_open_and_only_when_it_cha
         run, sent = counted(Topic(board)).start(), []
         await asyncio.sleep(3)
         service = DrawerService(run, asyncio.get_running_loop(), sent.append)
-        always = summary(read_counters(run.execution, each=False))
+        always = summary_message(read_summary(run.execution))
         assert (always["in_splits"], always["split"]["split"]) == (["logs"], "old.log")
         assert "new.log" not in json.dumps([always, service.news()])
         service.handle(OPEN)

@@ -12,6 +12,7 @@ import pytest
 from streamweave_lab import Status
 from streamweave_lab.cli.errors import code_of
 from streamweave_lab.cli.exit_codes import exit_code
+from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.errors import (
     ConfigError,
     GraphError,
@@ -23,7 +24,7 @@ from streamweave_lab.errors import (
 )
 from streamweave_lab.http.client import decoding
 from streamweave_lab.http.client.remote_run import _failure
-from streamweave_lab.jupyter.frames import summary
+from streamweave_lab.jupyter.frames import summary_message
 from streamweave_lab.status import health
 from streamweave_lab.status.ending import Ending, ending, how_ended
 from streamweave_lab.status.explain import explain
@@ -80,7 +81,7 @@ def decided(status: Status) -> dict[str, Any]:
             for each in explain(status).explanations
         ],
         "healthy": [health.ready(status).ok, health.startup(status).ok, health.flow(status).ok],
-        "console": {name: summary(status)[name] for name in ("causes", "slow_edge")},
+        "console": {name: summary_message(summary_of(status))[name] for name in ("causes", "slow_edge")},
     }
 
 

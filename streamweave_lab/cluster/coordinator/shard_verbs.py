@@ -105,7 +105,8 @@ async def tap(cluster: Coordinator, pattern: str, n: int, seconds: float | None,
 async def ask(cluster: Coordinator, question: Question[T]) -> T:
     """Ask the shards a question, and join their answers. Raises: ValueError if it is refused."""
     if isinstance(question, NodeQuestion):
-        return await _ask_all_shards_of_node(cluster, question)
+        answer: T = await _ask_all_shards_of_node(cluster, question)
+        return answer
     # A peek shows only some of the items anyway, so it goes on without a shard that is silent.
     shards = [] if cluster.lifecycle.over else cluster.roster.answering()
     return question.combined(await _answers_by_shard(cluster, shards, question, _PEEK_SECONDS))

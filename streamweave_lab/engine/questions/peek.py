@@ -83,7 +83,7 @@ class Peeked:
 
 @dataclass(frozen=True)
 class Peek(Question[Peeked]):
-    """The question of one reader: which items have passed a port since it last asked?"""
+    """The question of one reader for the items that have passed a port since it last asked."""
 
     name = "items"
     answer_type = Peeked

@@ -1,6 +1,6 @@
 """Read the numbers of all nodes and edges in one pass, for the console's frames.
 
-An object for each node and edge, as `read_counters` makes, would take most of a frame's time in a large graph.
+An object for each node and edge, as a Status has, would take most of a frame's time in a large graph.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.writer import Commit
 from streamweave_lab.cluster.virtual import MemoryLog, VirtualShards
 from streamweave_lab.engine.checkpoints.writer import Cut
-from streamweave_lab.engine.readings.build_status import stuck_edges
+from streamweave_lab.engine.readings.readiness import stuck_edges
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, BehindTime, Watermark

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from streamweave_lab import LocalRun
+from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.http.client.remote_run import RemoteRun, attach
 from streamweave_lab.jupyter import frames
 from streamweave_lab.jupyter.console import Console
@@ -94,9 +95,9 @@ def test_its_text_does_not_depend_on_where_it_is_served(pair: Pair) -> None:
 
 def test_a_twin_and_the_words_say_how_old_a_status_is(pair: Pair) -> None:
     old = pair[1].status().model_copy(update={"stale_seconds": 75.4, "ready": False})
-    assert frames.summary(old)["stale"] == 75
+    assert frames.summary_message(summary_of(old))["stale"] == 75
     assert mentions(static_view(old), "the saved console of a running run")
-    assert frames.summary(pair[0].status())["stale"] is None
+    assert frames.summary_message(summary_of(pair[0].status()))["stale"] is None
 
 
 def test_that_a_run_is_lost_and_found_is_told_though_no_number_moves(pair: Pair) -> None:

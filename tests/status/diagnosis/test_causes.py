@@ -16,7 +16,7 @@ from streamweave_lab.cluster.coordinator.heartbeats import Member
 from streamweave_lab.cluster.coordinator.roster import SKEW_SECONDS, KnownShard, Roster
 from streamweave_lab.cluster.messages import ShardAnswer
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.readings.build_status import why_not_ready
+from streamweave_lab.engine.readings.readiness import why_not_ready
 from streamweave_lab.http.client.polling import StatusPoller
 from streamweave_lab.status.document import EndCause, LoopStatus, ReasonCause
 from streamweave_lab.status.shards.problems import quorum_reasons

@@ -1,4 +1,4 @@
-"""The counters that a console draws say what the Status says."""
+"""The summary and the numbers that a console draws say what the Status says."""
 
 from __future__ import annotations
 
@@ -8,8 +8,9 @@ from itertools import count
 
 import streamweave_lab as sw
 from streamweave_lab import LocalRun, Replay, Wait
-from streamweave_lab.engine.readings.build_status import read_counters
+from streamweave_lab.engine.readings.build_status import read_summary
 from streamweave_lab.engine.readings.frame_numbers import NumberReader
+from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.graph.source import Poll
 from streamweave_lab.jupyter import frames
@@ -52,23 +53,23 @@ def narrow() -> sw.Graph:
 
 def same_said(run: LocalRun, reader: NumberReader | None = None) -> set[str]:
     """That both say the same, field by field, and draw the same frame; and what its nodes are doing."""
-    seen, status = read_counters(run.execution), run.status()  # at one moment, for no virtual time passes between them
-    ours = [(seen, status), *zip(seen.nodes, status.nodes, strict=True), *zip(seen.edges, status.edges, strict=True)]
-    for counts, document in ours:
-        for name in set(counts._fields) - {"nodes", "edges", "splits", "columns_notes", "servers", "deliveries"}:
-            assert getattr(counts, name) == getattr(document, name), (name, document)
+    run.execution.estimates = None  # else they might be a second old
+    seen, status = read_summary(run.execution), run.status()  # at one moment, for no virtual time passes between them
+    for name in type(status).model_fields.keys() - {"nodes", "edges", "lag"}:
+        assert getattr(seen.status, name) == getattr(status, name), name
+    assert seen.losses == status.losses
     assert seen.splits == {node.name: node.splits for node in status.nodes if node.splits}
     assert seen.columns_notes == {node.name: node.columns_note for node in status.nodes if node.columns_note}
     assert seen.servers == {node.name: node.server for node in status.nodes if node.server}
     assert seen.deliveries == {node.name: node.delivery for node in status.nodes if node.delivery}
-    assert frames.frame(seen) == frames.frame(status)
+    assert frames.frame(seen.status, frames.numbers_of(status)) == frames.frame(status)
     if not run.settled:
-        assert frames.frame(seen, (reader or NumberReader(run.execution)).read()) == frames.frame(status)
-        assert frames.summary(seen) == frames.summary(status)
-    return {node.state for node in seen.nodes}
+        assert frames.frame(seen.status, (reader or NumberReader(run.execution)).read()) == frames.frame(status)
+        assert frames.summary_message(seen) == frames.summary_message(summary_of(status))
+    return {node.state for node in status.nodes}
 
 
-def test_a_glance_says_what_the_status_says_from_the_first_moment_to_the_last() -> None:
+def test_a_summary_says_what_the_status_says_from_the_first_moment_to_the_last() -> None:
     async def main() -> None:
         run = narrow().start(Limits())
         reader = NumberReader(run.execution)
@@ -90,7 +91,7 @@ def test_a_glance_says_what_the_status_says_from_the_first_moment_to_the_last() 
     run_virtual(main())
 
 
-def test_a_glance_of_a_failed_run_names_the_node_that_failed() -> None:
+def test_a_summary_of_a_failed_run_names_the_node_that_failed() -> None:
     run = sw.Graph("short", sw.Replay("ten", [10]) >> sw.Map("check", refuse_tens) >> sw.Count("end"))
     failed: list[LocalRun] = []
 
@@ -112,8 +113,9 @@ def test_of_nodes_on_one_loop_the_one_that_works_is_busy_and_not_those_that_wait
     async def main() -> None:
         run = sw.Graph("slow", sw.Replay("nums", count(1)) >> sw.Map("m", work) >> sw.Count("c")).start()
         await asyncio.sleep(10.0)
-        seen = read_counters(run.execution)
-        numbers = list(array("d", frames.frame(seen)))[-3 * 3 - 6 : -6]  # before two edges and the progress
+        seen = read_summary(run.execution).status
+        packed = frames.frame(seen, NumberReader(run.execution).read())
+        numbers = list(array("d", packed))[-3 * 3 - 6 : -6]  # before two edges and the progress
         busy = {node.name: numbers[3 * i + 1] / seen.uptime for i, node in enumerate(run.status().nodes)}
         assert busy["m"] > 0.99
         assert busy["nums"] < 0.01

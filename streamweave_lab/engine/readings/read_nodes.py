@@ -1,0 +1,222 @@
+"""Read the NodeStatus of each node and the EdgeStatus of each edge, for `build_status.py`.
+
+The counters of a node are in its *runner*, the engine's object that drives the node. Those of an edge are in its
+*channel*, the queue between two runners. Both may change while another thread reads them here.
+
+A runner uses -inf for an event time that is not known yet; a Status uses None.
+"""
+
+from __future__ import annotations
+
+from math import inf
+
+from streamweave_lab.engine.core.channel import Channel
+from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner
+from streamweave_lab.engine.core.runners.node import NodeRunner
+from streamweave_lab.engine.core.runners.source import SourceRunner
+from streamweave_lab.engine.events.event_log import reading
+from streamweave_lab.engine.execution import Execution
+from streamweave_lab.engine.readings.diagnosis import Diagnosis
+from streamweave_lab.engine.readings.read_in_flight import items_owed, seconds_each
+from streamweave_lab.engine.readings.read_splits import newest_of
+from streamweave_lab.engine.readings.summary import Summary
+from streamweave_lab.engine.readings.unvalidated import document
+from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
+from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.node import Sink
+from streamweave_lab.graph.quiet import quiet_limit
+from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.supervision import guarantee_under
+from streamweave_lab.operators.map import Map
+from streamweave_lab.operators.reshaping.lookup import Lookup
+from streamweave_lab.operators.windows.window import Window
+from streamweave_lab.status.document import EdgeStatus, NodeState, NodeStatus
+from streamweave_lab.status.lag import longest_wait
+
+_STATE_BY_ACTIVITY: tuple[NodeState, ...] = ("idle", "busy", "blocked")
+"""Indexed by a runner's `activity`, which is a number."""
+
+
+def read_edges(channels: list[Channel], diagnosis: Diagnosis, now: float) -> tuple[EdgeStatus, ...]:
+    """Return the status of each edge, in the order of `channels`."""
+    return tuple(
+        document(
+            EdgeStatus,
+            source=channel.source,
+            target=channel.target,
+            queued=channel.queued,
+            capacity=channel.capacity,
+            peak=channel.peak,
+            sent=channel.sent,
+            received=channel.received,
+            dropped=channel.dropped,
+            blocked_seconds=channel.seconds_blocked(now),
+            blocked=channel.blocked_since is not None,
+            frontier=_time_or_none(channel.watermark),
+            waited=diagnosis.edges[index].waited if diagnosis.edges else None,
+        )
+        for index, channel in enumerate(channels)
+    )
+
+
+class NodeReader:
+    """Reads the nodes of a run for one Status, whose facts about the whole run are in `summary` already."""
+
+    def __init__(self, run: Execution, summary: Summary, diagnosis: Diagnosis, now: float, *, has_ended: bool) -> None:
+        self._run = run
+        self._summary = summary
+        self._diagnosis = diagnosis
+        self._now = now
+        """The time of the run's monotonic clock at which the Status is taken."""
+        self._has_ended = has_ended
+        self._is_live = run.started_now is not None and not has_ended
+        """Whether the run has started and not ended. Only then do the seconds of a node grow."""
+
+    def read_all(self) -> tuple[NodeStatus, ...]:
+        """Return the status of each node, in the order of the graph."""
+        core = self._run.core
+        return tuple(self._read(core.by_name[name]) for name in core.graph.nodes)
+
+    def _read(self, runner: NodeRunner) -> NodeStatus:
+        run, summary, now = self._run, self._summary, self._now
+        node = runner.node
+        seconds = self._seconds_by_activity(runner)
+        splits = summary.splits.get(node.name)
+        restart_at = run.core.restarts.due.get(runner.index)
+        usage = self._diagnosis.nodes[runner.index] if self._diagnosis.nodes else None
+
+        # These apply only to sources.
+        position = backlog = total = expected = backlog_growth = quiet_seconds = None
+        if isinstance(runner, SourceRunner):
+            position, backlog, total = [reading(runner.source, name) for name in ("position", "backlog", "total")]
+            expected = run.progress.expected(runner)
+            backlog_growth = runner.backlog_growth(backlog)
+            if self._is_live and not runner.ended:
+                quiet_seconds = max(0.0, now - runner.quiet_since)
+
+        # These apply only to other nodes, and need the counters of the last seconds.
+        seconds_per_item, owed = None, 0
+        recent = self._diagnosis.recent
+        if recent is not None and not isinstance(runner, SourceRunner):
+            owed = items_owed(runner, ends=True)
+            if runner.done or runner.unfinished:
+                seconds_per_item = seconds_each(runner, recent, now)
+
+        # These apply only to nodes that work on several items at once.
+        slots_used = oldest_call_seconds = hangs_after = None
+        if runner.slot_count:
+            slots_used = runner.slots_used if self._is_live else 0
+        if isinstance(runner, AsyncRunner) and self._is_live:
+            oldest_call_seconds = runner.calls.oldest(now)
+            if oldest_call_seconds is not None:
+                hangs_after = runner.calls.patience(now)
+
+        return document(
+            NodeStatus,
+            name=node.name,
+            kind=runner.kind,
+            role=_role(runner),
+            state=self._state(runner),
+            items_in=runner.items_in.copy(),
+            items_out=runner.items_out.copy(),
+            errors=runner.errors,
+            late=runner.late_items,
+            dropped=runner.dropped,
+            held=0 if self._has_ended else _items_held(runner),
+            restarts=runner.restarts,
+            busy_seconds=seconds[BUSY],
+            blocked_seconds=seconds[BLOCKED],
+            idle_seconds=seconds[IDLE],
+            run_seconds=runner.seconds_run(now) if self._is_live or runner.works_apart else runner.run_seconds,
+            frontier=_time_or_none(runner.frontier),
+            newest=_time_or_none(newest_of(runner)),
+            position=position,
+            backlog=backlog,
+            total=total,
+            partly_late=_partly_late(runner),
+            unmatched=node._unmatched if isinstance(node, Lookup) else None,
+            guarantee=_guarantee(runner, run),
+            quiet_seconds=quiet_seconds,
+            quiet_limit=_quiet_limit(runner, run),
+            resting_seconds=None if restart_at is None else max(0.0, restart_at - now),
+            oldest_seconds=oldest_call_seconds,
+            workers_lost=node.workers_lost if isinstance(node, Map) and node.workers else None,
+            advice=None,
+            refusals=run.events.examples.status(node.name, runner.error_kinds) if runner.error_kinds else (),
+            detected_format=node.detected_format,
+            dropped_by=runner.dropped_by.copy(),
+            unfinished=run.progress.unfinished(runner),
+            expected=expected,
+            slots=runner.slot_count or None,
+            slots_used=slots_used,
+            load=None if usage is None else usage.load,
+            occupied=None if usage is None else usage.occupied,
+            seconds_each=seconds_per_item,
+            owed=owed,
+            splits=splits,
+            on_columns=node.name in run.core.columns.on_columns,
+            columns_note=summary.columns_notes.get(node.name),
+            backlog_seconds=longest_wait(splits.lags) if splits else None,
+            backlog_growth=backlog_growth,
+            server=summary.servers.get(node.name),
+            delivery=summary.deliveries.get(node.name),
+            lateness=None if runner.gauge is None else runner.gauge.figures(),
+            edited=edited_nodes(run.lifecycle).get(node.name, ""),
+            hangs_after=hangs_after,
+        )
+
+    def _state(self, runner: NodeRunner) -> NodeState:
+        if self._has_ended:
+            failure = self._run.failure
+            return "failed" if failure is not None and failure.node == runner.node.name else "ended"
+        return "ended" if runner.ended else _STATE_BY_ACTIVITY[runner.activity]
+
+    def _seconds_by_activity(self, runner: NodeRunner) -> list[float]:
+        """Return how long a node was idle, busy and blocked. The runner has not yet added its present activity."""
+        seconds = runner.seconds.copy()
+        if self._is_live:
+            activity = IDLE if self._run.core.paused else runner.activity
+            seconds[activity] += max(0.0, self._now - runner.since)
+        return seconds
+
+
+def _time_or_none(event_time: float) -> float | None:
+    return None if event_time == -inf else event_time
+
+
+def _role(runner: NodeRunner) -> str:
+    if isinstance(runner, SourceRunner):
+        return "source"
+    return "sink" if isinstance(runner.node, Sink) else "step"
+
+
+def _items_held(runner: NodeRunner) -> int:
+    """Return how many items a node holds. If the `holds` of a user's node raises, `reading` warns, and this is 0."""
+    try:
+        return runner.holds
+    except user_failure():
+        return reading(runner.node, "holds") or 0
+
+
+def _partly_late(runner: NodeRunner) -> int | None:
+    """Return how many items were too late for only some of their windows; None for a node without windows."""
+    if runner.gauge is not None:
+        return runner.gauge.partly_late_items
+    return 0 if isinstance(runner.node, Window) else None
+
+
+def _quiet_limit(runner: NodeRunner, run: Execution) -> float | None:
+    """Return for how many seconds a source may now send nothing; None for other nodes, or without a limit."""
+    if not isinstance(runner.node, Source) or runner.ended:
+        return None
+    return quiet_limit(runner.node, run.graph._quiet, run.core.clock.wall())
+
+
+def _guarantee(runner: NodeRunner, run: Execution) -> str | None:
+    """Return the delivery guarantee of a sink, which its supervision may weaken; None for other nodes."""
+    sink = runner.node
+    if not isinstance(sink, Sink):
+        return None
+    supervision = run.graph.supervise.get(sink.name)
+    return guarantee_under(supervision, sink.guarantee, keeps_refused=bool(runner.outs.get("error")))
