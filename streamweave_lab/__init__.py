@@ -361,8 +361,8 @@ def rehearse(
     Without `checkpoint`, the newest state in `store` is taken, also that of workers. `shards` is the number of shards
     to resume on: 0 for one loop, and by default as many as the state has.
     """
-    from streamweave_lab.engine.resuming.rehearsal import rehearse
     from streamweave_lab.engine.starting.given_store import given_store
+    from streamweave_lab.launch.resume import rehearse
 
     store = given_store(store)
     return rehearse(

@@ -5,8 +5,8 @@ import inspect
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.resuming.rehearsal import rehearse
 from streamweave_lab.http.server.server import serve
+from streamweave_lab.launch.resume import rehearse
 from streamweave_lab.ops.config.watch import watch_config
 from streamweave_lab.ops.logs.logs import log_to
 from streamweave_lab.ops.metrics.otel import export

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from streamweave_lab.cluster.exchange import Reading
 from streamweave_lab.cluster.exchange.blocks import Block
-from streamweave_lab.cluster.moving import SavedRun, layout_of
+from streamweave_lab.cluster.moving import SavedRun, UnreadBlock, layout_of
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.shard.writer import Commit, StaleShardError
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -34,7 +34,7 @@ class MemoryLog:
 
     @classmethod
     def continuing(cls, saved: SavedRun, run: int) -> MemoryLog:
-        """Return a log from which the run with this number resumes. `moved` makes a state that fits its plan."""
+        """Return a log from which the run with this number resumes. `move_state` makes a state for its plan."""
         log = cls()
         log.run, log.newest = run, {shard: (1, dict(each)) for shard, each in saved.snapshots.items()}
         for edge, sender, receiver, block in saved.blocks:
@@ -44,7 +44,7 @@ class MemoryLog:
     def saved(self, plan: SpreadPlan) -> SavedRun:
         """Return what the shards of a plan have committed. That is consistent at any moment."""
         blocks = [
-            (edge, sender, receiver, block)
+            UnreadBlock(edge, sender, receiver, block)
             for (edge, sender), unread in self._blocks.items()
             for receiver, some in unread.items()
             for block in some

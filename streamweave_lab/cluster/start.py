@@ -18,7 +18,7 @@ from streamweave_lab.cluster.find_scheduler import Cluster, Scheduler, scheduler
 from streamweave_lab.cluster.messages import Job
 from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS, SpreadPlan, plan_spread
 from streamweave_lab.cluster.resuming.beginning import Beginning
-from streamweave_lab.cluster.resuming.finding import Wish, outline
+from streamweave_lab.cluster.resuming.shard_state import find_head
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
@@ -27,7 +27,7 @@ from streamweave_lab.engine.event_loop import BEAT_SECONDS
 from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
-from streamweave_lab.engine.resuming.resume import CheckpointOptions
+from streamweave_lab.engine.resuming.resume import CheckpointOptions, ResumeChoice
 from streamweave_lab.errors import StateError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.graph import Graph
@@ -46,7 +46,7 @@ def start_on_workers(
     shards: int | None,
     store: Any,
     checkpoint_every: float | None,
-    resume: Wish,
+    resume: ResumeChoice,
     allow_changed: bool = False,
     record: bool | int | str = True,
 ) -> ClusterRun:
@@ -79,10 +79,10 @@ def start_on_workers(
     return run
 
 
-def planned_shards(graph: Graph, store: Any, resume: Wish, shards: int | None) -> int:
+def planned_shards(graph: Graph, store: Any, resume: ResumeChoice, shards: int | None) -> int:
     """Return among how many shards a start would divide a graph. Raises: StateError, GraphError."""
     _check_request(1, None, store)
-    head = outline(store, graph.name, resume) if resume else None
+    head = find_head(store, graph.name, resume) if resume else None
     return plan_spread(graph, shards or (head and head.shards) or DEFAULT_SHARDS).shards
 
 

@@ -18,7 +18,7 @@ from typing import Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange.block_reader import BlockReader
 from streamweave_lab.cluster.messages import Admission, Job, Orders, PackedJob, WorkerAnswer, machine, unpack
-from streamweave_lab.cluster.resuming.finding import is_damaged
+from streamweave_lab.cluster.resuming.shard_state import is_damaged
 from streamweave_lab.cluster.shard.config import until_acknowledged
 from streamweave_lab.cluster.shard.hosted_shard import HostedShard
 from streamweave_lab.cluster.shard.pacing.pacer import Pacer

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Literal
 
 from streamweave_lab.engine.readings.read_losses import warn_of_losses
 from streamweave_lab.engine.starting.given_store import given_store
+from streamweave_lab.launch.resume import find_resume
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
@@ -46,6 +47,7 @@ def start(
             "allow_changed": allow_changed,
             "at_end": at_end,
             "record": record,
+            "find_resume": find_resume,
         }
         return start_on_one_loop(graph, config, host=host, replace=replace, keeping=keeping)
 
@@ -87,7 +89,14 @@ def run_to_end(
     if shards is None:
         from streamweave_lab.engine.starting.run_to_end import run_to_end as run_one_loop_to_end
 
-        keeping = {"store": store, "resume": resume, "allow_changed": allow_changed, "at_end": at_end, "record": record}
+        keeping = {
+            "store": store,
+            "resume": resume,
+            "allow_changed": allow_changed,
+            "at_end": at_end,
+            "record": record,
+            "find_resume": find_resume,
+        }
         run = run_one_loop_to_end(graph, config, deterministic=deterministic, keeping=keeping)
         losses = run.execution.losses
     else:

@@ -97,7 +97,7 @@ FIRST_NAMES: Final = {
     "engine.reports:Reloaded": "streamweave_lab.engine.reports:Reloaded",
     "engine.reports:Stopped": "streamweave_lab.engine.reports:Stopped",
     "engine.run:LocalRun": "streamweave_lab.engine.local_run:LocalRun",
-    "engine.shadow:Shadow": "streamweave_lab.engine.resuming.rehearsal:Shadow",
+    "engine.shadow:Shadow": "streamweave_lab.engine.resuming.shadow:Shadow",
     "engine.status:AwaitedStatus": "streamweave_lab.status.document:AwaitedStatus",
     "engine.status:CheckpointStatus": "streamweave_lab.status.document:CheckpointStatus",
     "engine.status:ConfigStatus": "streamweave_lab.status.document:ConfigStatus",

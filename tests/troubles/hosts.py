@@ -27,6 +27,7 @@ from streamweave_lab.engine.events.virtual_recording import VirtualRecording
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.resuming.resume import CheckpointOptions
 from streamweave_lab.engine.starting.start import Asked, begin_on, made_for
+from streamweave_lab.launch.resume import find_resume
 from streamweave_lab.state.store import Info
 from tests.troubles.services import Settings
 from tests.troubles.systems import Disk, Topic
@@ -85,7 +86,11 @@ class OneLoop(Host):
     def __init__(self, world: World, graph: sw.Graph, store: Disk | None, *, resume: bool) -> None:
         self.world, self._is_blocked = world, False
         loop = asyncio.get_running_loop()
-        keeping = CheckpointOptions() if store is None else CheckpointOptions(store, CHECKPOINT_SECONDS, resume)
+        keeping = (
+            CheckpointOptions()
+            if store is None
+            else CheckpointOptions(store, CHECKPOINT_SECONDS, resume, find_resume=find_resume)
+        )
         asked = Asked(graph, Settings(), None, "virtual", keeping)  # this kind of run has a record in virtual time
         self.run = run = made_for(loop, asked)
         self.runs, self.recording = [run], run.execution.recording

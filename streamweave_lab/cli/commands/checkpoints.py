@@ -23,7 +23,7 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.showing import how_many
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.resuming.rehearsal import Shadow
+    from streamweave_lab.engine.resuming.shadow import Shadow
     from streamweave_lab.state.savepoints import Savepoint
     from streamweave_lab.state.store import Checkpoint, Info, Store
 
@@ -175,7 +175,7 @@ def rehearse(
     """
     from streamweave_lab.cli.commands.run import config_class_of
     from streamweave_lab.cli.load_graph import load
-    from streamweave_lab.engine.resuming.rehearsal import rehearse as rehearsal
+    from streamweave_lab.launch.resume import rehearse as rehearsal
 
     target = load(spec, config_class)
     known = config_class_of(target, config_class, file)
@@ -206,22 +206,16 @@ def rehearse(
 
 def _to_rehearse(store: Store, path: str, graph: str, number: int | str | None) -> tuple[Checkpoint, str]:
     """Return the state to rehearse, and what it is called. That of shards has the sums of their positions."""
-    from streamweave_lab.engine.resuming.resume import involves_shards
-    from streamweave_lab.state.savepoints import read_savepoint
+    from streamweave_lab.cluster.resuming.finding import find
 
-    if involves_shards(store, graph, number or True):
-        from streamweave_lab.cluster.resuming.rehearsal import existing
-
-        state = existing(store, graph, number or True)
-        positions = Counter[str]()
-        for part in state.parts.values():
-            positions.update(part.positions)
-        newest = max(state.parts.values(), key=lambda part: part.id)
-        return replace(newest, positions=positions), state.told
-    if isinstance(number, str):
-        return read_savepoint(store, graph, number), f"savepoint {number!r}"
-    found = _one(store, path, graph, number)
-    return found, f"checkpoint {found.id}"
+    state = find(store, graph, True if number is None else number)
+    if state is None:
+        raise _no_checkpoint(store, path, graph)
+    positions = Counter[str]()
+    for part in state.parts.values():
+        positions.update(part.positions)
+    newest = max(state.parts.values(), key=lambda part: part.id)
+    return replace(newest, positions=positions), state.label
 
 
 def _put_shadow(shadow: Shadow) -> None:

@@ -29,11 +29,11 @@ def save(path: str, name: str, graph: str | None) -> None:
     For a run that still works, use `streamweave-lab savepoint NAME`.
     """
     from streamweave_lab.cluster.coordinator.savepoints import save_stored
-    from streamweave_lab.cluster.resuming.finding import present_log
+    from streamweave_lab.cluster.resuming.shard_state import current_shard_log
     from streamweave_lab.state.savepoints_offline import save_newest
 
     with _opened(path, graph) as (store, graph):
-        log = present_log(store, graph)
+        log = current_shard_log(store, graph)
         saved = save_newest(store, graph, name) if log is None else save_stored(log, name)
     say(f"{graph}: savepoint {name!r} holds the state of {when(saved.taken_at)} ({size(saved.bytes)})")
 

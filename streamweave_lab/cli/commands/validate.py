@@ -124,7 +124,7 @@ def _validation(
 def _problems_of_state(graph: Graph, found: Validation, store: Store | None, options: dict[str, Any]) -> Iterator[str]:
     """Yield why `run` would refuse the stored state, or the graph on workers. This reads all state."""
     from streamweave_lab.cluster.start import planned_shards
-    from streamweave_lab.engine.resuming.rehearsal import rehearse
+    from streamweave_lab.launch.resume import rehearse
     from streamweave_lab.ops.preflight import begins_anew
     from streamweave_lab.state.savepoint_returns import has_gone_back
 

@@ -6,8 +6,9 @@ import asyncio
 
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.cluster.coordinator.settling import settle, sources_paused
-from streamweave_lab.cluster.resuming.whole_state import WholeState, read_present
+from streamweave_lab.cluster.resuming.copies import read_current
 from streamweave_lab.cluster.shard.tables import ShardLog
+from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.savepoints import Savepoint, check_free, write_of_workers
 from streamweave_lab.state.savepoints_offline import held_to_save
@@ -37,7 +38,7 @@ def save_stored(log: ShardLog, name: str) -> Savepoint:
     """Keep the last commits of a run that has ended. Raises: StateError."""
     with held_to_save(log.store, log.graph, name):
         with log.store.reading() as db:
-            state = read_present(log, db)
+            state = read_current(log, db)
         return _write(log, name, state)
 
 
@@ -50,7 +51,7 @@ def _read(log: ShardLog, run: int, name: str) -> WholeState:
     with log.store.reading() as db:
         if (record := log.record_in(db)) is None or record.run != run:
             raise StateError(f"savepoint {name!r} of {log.graph} was not saved: a newer run has taken over its shards")
-        return read_present(log, db)
+        return read_current(log, db)
 
 
 def _write(log: ShardLog, name: str, state: WholeState) -> Savepoint:

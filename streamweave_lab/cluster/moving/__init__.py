@@ -1,8 +1,22 @@
-"""Move the saved state of a run to another version of its graph, to other shards, or to one loop."""
+"""Convert the saved state of a run for another version of its graph, for other shards, or for one event loop.
 
-from streamweave_lab.cluster.moving.move import moved
-from streamweave_lab.cluster.moving.node_state import misplaced
-from streamweave_lab.cluster.moving.saved import SavedRun, layout_of
-from streamweave_lab.cluster.moving.unread import UnsettledError, is_settled, without_a_way
+A shard is a copy of the graph that handles some of the keys. Everything here works on decoded values in memory.
 
-__all__ = ["SavedRun", "UnsettledError", "is_settled", "layout_of", "misplaced", "moved", "without_a_way"]
+Read `move.py` first.
+"""
+
+from streamweave_lab.cluster.moving.move import move_state
+from streamweave_lab.cluster.moving.node_state import misplaced_nodes
+from streamweave_lab.cluster.moving.saved import SavedRun, UnreadBlock, layout_of
+from streamweave_lab.cluster.moving.unread import UnsettledError, dropped_items, is_settled
+
+__all__ = [
+    "SavedRun",
+    "UnreadBlock",
+    "UnsettledError",
+    "dropped_items",
+    "is_settled",
+    "layout_of",
+    "misplaced_nodes",
+    "move_state",
+]

@@ -1,4 +1,14 @@
-"""Merge the event time and the counts that the engine has saved for a node that moves."""
+"""Convert the marks of a node whose state moves to other shards (copies of the graph that each have some of the keys).
+
+Marks are what the engine saves in a snapshot beside the node's own state. They are a dict with these entries, in which
+a channel is the name under which the node knows one of its incoming edges:
+
+- "frontier", "promised": the event time up to which the node expects no more items, and the last one it has sent on.
+- "newest", "idle", "ended_in": of a source, its newest event time, and whether it was silent or had ended.
+- "inputs": the event time of each channel. "counts": items so far, under "edges" for each channel.
+- UNREAD: by channel, the items that were on their way at a move. AWAKE: the time until which the node ran.
+- "kind", MARK, CODE: the node's class, and fingerprints of its arguments and its code.
+"""
 
 from __future__ import annotations
 
@@ -15,40 +25,74 @@ from streamweave_lab.status.shards.combined import RECEIVE
 Marks = dict[str, Any]
 
 
-def merged_marks(parts: Sequence[Marks], shards: int) -> Marks:
-    """Return the marks with which a node begins on each of its next shards. It ran on so many `shards`.
+def merged_marks(saved: Sequence[Marks], shards: int) -> Marks:
+    """Return the marks with which a node begins on each of its next shards.
 
-    Event time is that of the shard that was furthest behind, so that the move makes no item late.
+    It ran on so many `shards`, and `saved` has the marks of those that have committed. Event time is that of the shard
+    that was furthest behind, so that the move makes no item late. It is unknown (-inf) if a shard has saved nothing.
     """
-    is_whole = len(parts) == shards
-    merged = {name: parts[0][name] for name in ("kind", MARK, CODE) if parts and name in parts[0]}
-    if awake := [each[AWAKE] for each in parts if AWAKE in each]:  # a shard at rest has not saved for a while
-        merged[AWAKE] = max(awake)
-    times, counting = ["frontier", "promised"], parts
-    if parts and "newest" in parts[0]:  # the parts of a source that were idle or had ended held nothing back
-        times.append("newest")
-        counting = [each for each in parts if not each["idle"] and "ended_in" not in each] or parts
-    merged |= {name: min(each[name] for each in counting) if is_whole else -inf for name in times}
-    return merged | {"idle": is_whole and all(each["idle"] for each in parts), "inputs": {}}
+    is_complete = len(saved) == shards
+    first = saved[0] if saved else {}
+    merged = {name: first[name] for name in ("kind", MARK, CODE) if name in first}
+    awake_times = [marks[AWAKE] for marks in saved if AWAKE in marks]
+    if awake_times:
+        merged[AWAKE] = max(awake_times)  # an idle shard has not saved for a while
+
+    time_names = ["frontier", "promised"]
+    deciding = saved
+    is_source = "newest" in first
+    if is_source:
+        time_names.append("newest")
+        active = [marks for marks in saved if not marks["idle"] and "ended_in" not in marks]
+        if active:  # the parts of a source that were idle or had ended did not hold event time back
+            deciding = active
+    for name in time_names:
+        merged[name] = min(marks[name] for marks in deciding) if is_complete else -inf
+    merged["idle"] = is_complete and all(marks["idle"] for marks in saved)
+    merged["inputs"] = {}
+    return merged
 
 
-def edge_in(channel: str) -> str:
-    """Return the edge, as it was drawn, that a node knows under this name."""
+def edge_of_channel(channel: str) -> str:
+    """Return the edge, as the user has drawn it, that a node knows under this name.
+
+    An edge "a.out -> b.in" between shards arrives as the channel "a.out.to.b.in.receive.out -> b.in".
+    """
     source, _, target = channel.partition(" -> ")
-    return f"{source.removesuffix(f'.to.{target}{RECEIVE}.out')} -> {target}"
+    drawn_source = source.removesuffix(f".to.{target}{RECEIVE}.out")
+    return f"{drawn_source} -> {target}"
 
 
-def without_inputs(marks: Marks, staying: Collection[str], delayed: Collection[str]) -> Marks:
-    """Return marks that know only the `staying` inputs. The `delayed` ones get items from before their watermark."""
-    inputs = {name: each for name, each in marks["inputs"].items() if name in staying and name not in delayed}
-    unread = {name: each for name, each in marks.get(UNREAD, {}).items() if name in staying}
-    others = {name: value for name, value in marks.items() if name != UNREAD}
-    return others | {"inputs": inputs} | ({UNREAD: unread} if unread else {})
+def without_inputs(marks: Marks, kept: Collection[str], refilled: Collection[str]) -> Marks:
+    """Return marks that know only the `kept` channels.
+
+    The event time of the `refilled` channels is forgotten too, because they will get items from before it.
+    """
+    result = {name: value for name, value in marks.items() if name != UNREAD}
+    result["inputs"] = {name: time for name, time in marks["inputs"].items() if name in kept and name not in refilled}
+    unread = {name: entries for name, entries in marks.get(UNREAD, {}).items() if name in kept}
+    if unread:
+        result[UNREAD] = unread
+    return result
 
 
-def with_counts_renamed(marks: Marks, channels: Mapping[str, str]) -> Marks:
-    """Return marks that count the items of each edge under its name in `channels`."""
+def with_unread(marks: Marks, entries_by_channel: Mapping[str, Sequence[Any]]) -> Marks:
+    """Return marks in which more entries wait to be read, after those that wait already."""
+    if not entries_by_channel:
+        return marks
+    unread = dict(marks.get(UNREAD, {}))
+    for channel, entries in entries_by_channel.items():
+        unread[channel] = [*unread.get(channel, ()), *entries]
+    return marks | {UNREAD: unread}
+
+
+def with_counts_renamed(marks: Marks, channel_by_edge: Mapping[str, str]) -> Marks:
+    """Return marks that count the items of each edge under its next channel. Counts of other edges are dropped."""
     if "counts" not in marks:
         return marks
-    edges = {channels[edge_in(name)]: n for name, n in marks["counts"]["edges"].items() if edge_in(name) in channels}
-    return marks | {"counts": marks["counts"] | {"edges": edges}}
+    renamed = {}
+    for old_channel, count in marks["counts"]["edges"].items():
+        edge = edge_of_channel(old_channel)
+        if edge in channel_by_edge:
+            renamed[channel_by_edge[edge]] = count
+    return marks | {"counts": marks["counts"] | {"edges": renamed}}

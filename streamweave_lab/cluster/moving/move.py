@@ -1,14 +1,27 @@
-"""Make the state from which a graph continues on other shards, or in another version."""
+"""Convert a saved state, so that a graph can continue from it on other shards, or in another version.
+
+A shard is a copy of the graph that handles some of the keys; one event loop counts as a single shard. An edge between
+shards is "exchanged": it has a hidden sending and receiving node with snapshots of their own, and its items travel in
+blocks. Besides its state, each snapshot has "marks": what the engine saves about the node, such as the event time and
+the item count of each input.
+
+`move_state` takes three steps:
+
+1. Each node keeps its snapshots, or its state is divided anew among its next shards.
+2. An edge between nodes that both stay is kept, with its hidden nodes and its blocks.
+3. Every other edge begins anew. The items that were on their way on it go into the snapshot of their next node, and the
+   counts are set so that no item seems to be lost or still on its way.
+"""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-from streamweave_lab.cluster.moving.marks import merged_marks, with_counts_renamed, without_inputs
+from streamweave_lab.cluster.moving.marks import merged_marks, with_counts_renamed, with_unread, without_inputs
 from streamweave_lab.cluster.moving.next_run import NextRun
-from streamweave_lab.cluster.moving.node_state import dealt_snapshots, refuse_indivisible, stays
+from streamweave_lab.cluster.moving.node_state import keeps_snapshots, redivided_snapshots, refuse_indivisible
 from streamweave_lab.cluster.moving.saved import SavedRun
-from streamweave_lab.cluster.moving.unread import Unread, unread_of
+from streamweave_lab.cluster.moving.unread import UnreadByNode, is_batch_entry, reroute_unread
 from streamweave_lab.cluster.plan.shard_graph import exchange_name
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -20,103 +33,126 @@ from streamweave_lab.graph.port import Edge
 from streamweave_lab.status.shards.combined import RECEIVE, SEND
 
 _Snapshots = dict[int, dict[str, NodeSnapshot]]
+"""The snapshots of the next run, by shard and node."""
 
 
-def moved(saved: SavedRun, graph: Graph, plan: SpreadPlan | None) -> SavedRun:
+def move_state(saved: SavedRun, graph: Graph, plan: SpreadPlan | None) -> SavedRun:
     """Return the state from which `graph` continues on the shards of `plan`; without a plan, on one loop.
 
-    This changes nothing, also not `saved`. New nodes are left out, and so may be the ends of edges between shards.
-    Removed nodes are dropped. A snapshot that need not change is the same object as before.
-
-    Unread blocks stay where their edge stays. Otherwise their items become a part of the next node's snapshot.
+    This changes nothing, also not `saved`. New nodes get no snapshot unless they need marks, and removed nodes are
+    dropped. A snapshot that need not change is the same object as before.
 
     Raises: StateError if some nodes cannot move, or a migration fails; UnsettledError if unread items cannot move.
     """
-    to = NextRun(graph, plan)
-    known = [node for node in graph if saved.parts(node.name)]
-    moving = {node.name for node in known if not stays(node, saved, to)}
-    refuse_indivisible([node for node in known if node.name in moving], saved, to)
-    kept = [edge for edge in graph.edges if _is_kept(edge, saved, to, moving)]
-    unread = unread_of(saved, to, {repr(edge) for edge in kept})
+    next_run = NextRun(graph, plan)
+    saved_nodes = [node for node in graph if saved.snapshots_of(node.name)]
+    moving = {node.name for node in saved_nodes if not keeps_snapshots(node, saved, next_run)}
+    refuse_indivisible([node for node in saved_nodes if node.name in moving], saved, next_run)
+    kept_edges = {repr(edge) for edge in graph.edges if _is_kept(edge, saved, next_run, moving)}
+    unread = reroute_unread(saved, next_run, kept_edges)
 
-    snapshots: _Snapshots = {shard: {} for node in graph for shard in to.places(node.name)}
-    for node in known:
-        parts = dealt_snapshots(node, saved, to) if node.name in moving else saved.parts(node.name)
-        for shard, part in parts.items():
-            snapshots[shard][node.name] = part
-    exchanges = {exchange_name(edge) for edge in kept if to.is_exchanged(edge)}
-    for end in (name + ending for name in exchanges for ending in (SEND, RECEIVE)):
-        for shard, part in saved.parts(end).items():
-            snapshots[shard][end] = part
-    _connect_anew(snapshots, to, kept, unread)
-    blocks = [each for each in saved.blocks if each[0] in exchanges]
-    return SavedRun(to.layout, to.shards, {shard: each for shard, each in sorted(snapshots.items()) if each}, blocks)
+    snapshots: _Snapshots = {shard: {} for node in graph for shard in next_run.shards_of(node.name)}
+    for node in saved_nodes:
+        is_moving = node.name in moving
+        by_shard = redivided_snapshots(node, saved, next_run) if is_moving else saved.snapshots_of(node.name)
+        for shard, snapshot in by_shard.items():
+            snapshots[shard][node.name] = snapshot
+
+    exchanges = {
+        exchange_name(edge) for edge in graph.edges if repr(edge) in kept_edges and next_run.is_exchanged(edge)
+    }
+    for exchange in exchanges:
+        for hidden_node in (exchange + SEND, exchange + RECEIVE):
+            for shard, snapshot in saved.snapshots_of(hidden_node).items():
+                snapshots[shard][hidden_node] = snapshot
+    blocks = [block for block in saved.blocks if block.edge in exchanges]
+
+    for node in graph:
+        _reset_inputs(snapshots, next_run, node, kept_edges, unread)
+    if plan is not None:
+        for edge in graph.edges:
+            if repr(edge) not in kept_edges:
+                _align_counts(snapshots, next_run, edge)
+
+    with_snapshots = {shard: by_node for shard, by_node in sorted(snapshots.items()) if by_node}
+    return SavedRun(next_run.layout, next_run.shards, with_snapshots, blocks)
 
 
-def _is_kept(edge: Edge, saved: SavedRun, to: NextRun, moving: set[str]) -> bool:
+def _is_kept(edge: Edge, saved: SavedRun, next_run: NextRun, moving: set[str]) -> bool:
     """Return whether an edge is as it was, with both its nodes where they were."""
-    ends = edge.source.node.name, edge.target.node.name
-    if any(name in moving or saved.places(name) != to.places(name) for name in ends):
+    sender, target = edge.source.node.name, edge.target.node.name
+    if any(name in moving or saved.shards_of(name) != next_run.shards_of(name) for name in (sender, target)):
         return False
     was_exchanged = repr(edge) in (saved.layout or ())
-    if was_exchanged or to.is_exchanged(edge):
-        return was_exchanged and to.is_exchanged(edge)
-    return any(repr(edge) in part.marks["inputs"] for part in saved.parts(ends[1]).values())
+    if was_exchanged or next_run.is_exchanged(edge):
+        return was_exchanged and next_run.is_exchanged(edge)
+    return any(repr(edge) in snapshot.marks["inputs"] for snapshot in saved.snapshots_of(target).values())
 
 
-def _connect_anew(snapshots: _Snapshots, to: NextRun, kept: list[Edge], unread: Unread) -> None:
-    """Let the other edges begin like edges that were just drawn: their senders repeat what they have promised."""
-    for node in to.graph:
-        edges = [edge for edge in to.graph.edges if edge.target.node.name == node.name]
-        staying = {to.channel(edge) for edge in edges if any(edge is each for each in kept)}
-        for shard in to.places(node.name):
-            coming = unread.get((node.name, shard), {})
-            if (part := snapshots[shard].get(node.name)) is None and not coming:
+def _reset_inputs(
+    snapshots: _Snapshots, next_run: NextRun, node: Node, kept_edges: set[str], unread: UnreadByNode
+) -> None:
+    """Let a node forget the event time of the inputs that are not kept, and give it the items that were on their way.
+
+    These inputs begin like edges that were just drawn, on which the sender repeats its last watermark.
+    """
+    edges = [edge for edge in next_run.graph.edges if edge.target.node.name == node.name]
+    channel_by_edge = {repr(edge): next_run.channel(edge) for edge in edges}
+    kept_channels = {channel for edge, channel in channel_by_edge.items() if edge in kept_edges}
+    for shard in next_run.shards_of(node.name):
+        entries_by_channel = unread.get((node.name, shard), {})
+        snapshot = snapshots[shard].get(node.name)
+        if snapshot is None:
+            if not entries_by_channel:
                 continue
-            part = part or _without_state(node)
-            marks = without_inputs(part.marks, staying, coming.keys())
-            marks = with_counts_renamed(marks, {repr(edge): to.channel(edge) for edge in edges})
-            for channel, entries in coming.items():
-                waiting = marks.get(UNREAD, {})
-                marks = marks | {UNREAD: waiting | {channel: [*waiting.get(channel, ()), *entries]}}
-            snapshots[shard][node.name] = part if marks == part.marks else replace(part, marks=marks)
-    for edge in to.graph.edges if to.plan else ():
-        if not any(edge is each for each in kept):
-            _count_on(snapshots, to, edge)
-            if to.is_exchanged(edge):
-                _begin_send(snapshots, to, edge)
+            snapshot = _stateless_snapshot(node)
+        marks = without_inputs(snapshot.marks, kept_channels, entries_by_channel.keys())
+        marks = with_counts_renamed(marks, channel_by_edge)
+        marks = with_unread(marks, entries_by_channel)
+        snapshots[shard][node.name] = snapshot if marks == snapshot.marks else replace(snapshot, marks=marks)
 
 
-def _count_on(snapshots: _Snapshots, to: NextRun, edge: Edge) -> None:
-    """Have a new edge begin at the count of its sender, or all earlier items would seem to be still on their way."""
-    sender, node = edge.source.node.name, edge.target.node
-    counts = [each[sender].marks.get("counts", {}) for each in snapshots.values() if sender in each]
-    sent = sum(each.get("out", {}).get(edge.source.name, 0) for each in counts)
-    if (missing := sent - _items_for(snapshots, to, edge)) > 0:
-        first = snapshots[to.places(node.name)[0]]
-        part = first.get(node.name) or _without_state(node)
-        counted = summed_counts([part.marks.get("counts", {}), {"edges": {to.channel(edge): missing}}])
-        first[node.name] = replace(part, marks=part.marks | {"counts": counted})
+def _align_counts(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> None:
+    """Make the counts at both ends of a new edge agree, or earlier items would seem lost or still on their way."""
+    sender, target = edge.source.node.name, edge.target.node
+    sent = 0
+    for by_node in snapshots.values():
+        if sender in by_node:
+            sent += by_node[sender].marks.get("counts", {}).get("out", {}).get(edge.source.name, 0)
+    missing = sent - _items_of_target(snapshots, next_run, edge)
+    if missing > 0:  # counts are summed over the shards, so the first one takes the difference
+        first_shard = snapshots[next_run.shards_of(target.name)[0]]
+        snapshot = first_shard.get(target.name) or _stateless_snapshot(target)
+        counts = summed_counts([snapshot.marks.get("counts", {}), {"edges": {next_run.channel(edge): missing}}])
+        first_shard[target.name] = replace(snapshot, marks=snapshot.marks | {"counts": counts})
+    if next_run.is_exchanged(edge):
+        _add_sending_node(snapshots, next_run, edge)
 
 
-def _items_for(snapshots: _Snapshots, to: NextRun, edge: Edge) -> int:
+def _add_sending_node(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> None:
+    """Give the hidden sending node of an edge a snapshot that counts all items which the target has or will get."""
+    items = _items_of_target(snapshots, next_run, edge)
+    if not items:
+        return
+    name = exchange_name(edge) + SEND
+    counts = {"in": {"in": items}, "edges": {f"{edge.source!r} -> {name}.in": items}}
+    marks = merged_marks([], 1) | {"counts": summed_counts([counts])}
+    first_shard = next_run.shards_of(edge.source.node.name)[0]
+    snapshots[first_shard][name] = NodeSnapshot(version=1, state=0, marks=marks)
+
+
+def _items_of_target(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> int:
     """Return how many items the target of an edge has got on it, or will get from its snapshot."""
-    channel, items = to.channel(edge), 0
-    for each in snapshots.values():
-        if (target := each.get(edge.target.node.name)) is not None:
+    channel = next_run.channel(edge)
+    items = 0
+    for by_node in snapshots.values():
+        target = by_node.get(edge.target.node.name)
+        if target is not None:
             items += target.marks.get("counts", {}).get("edges", {}).get(channel, 0)
-            items += sum(len(entry[0]) for entry in target.marks.get(UNREAD, {}).get(channel, ()) if entry[1:])
+            entries = target.marks.get(UNREAD, {}).get(channel, ())
+            items += sum(len(entry[0]) for entry in entries if is_batch_entry(entry))
     return items
 
 
-def _without_state(node: Node) -> NodeSnapshot:
+def _stateless_snapshot(node: Node) -> NodeSnapshot:
     return NodeSnapshot(node.state_version, None, merged_marks([], 1), None, node.pickled_state)
-
-
-def _begin_send(snapshots: _Snapshots, to: NextRun, edge: Edge) -> None:
-    """Have the sending end of an edge count the items that its target has or will get, so that none seems lost."""
-    if items := _items_for(snapshots, to, edge):
-        name = exchange_name(edge) + SEND
-        counts = {"in": {"in": items}, "edges": {f"{edge.source!r} -> {name}.in": items}}
-        marks = merged_marks([], 1) | {"counts": summed_counts([counts])}
-        snapshots[to.places(edge.source.node.name)[0]][name] = NodeSnapshot(1, 0, marks)

@@ -1,4 +1,9 @@
-"""NextRun: where the nodes and edges of the run that continues a saved one will be."""
+"""Say where the nodes, edges and keys of the run that continues a saved state will be.
+
+On workers, a graph runs as several shards, which are copies that each handle some of the keys, and a `SpreadPlan` says
+what runs where. `NextRun` gives the same answers for a run on one event loop, which has no plan, by treating it as the
+single shard 0. So the code that moves state needs no case for each.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +27,13 @@ class NextRun:
     """A graph on the shards of a plan; without a plan, on one loop."""
 
     def __init__(self, graph: Graph, plan: SpreadPlan | None) -> None:
-        self.graph, self.plan = graph, plan
+        self.graph = graph
+        self.plan = plan
         self.shards = 1 if plan is None else plan.shards
         self.layout = None if plan is None else layout_of(plan)
+        """The shards of each node. It also has an entry for each edge between shards. None for one loop."""
 
-    def places(self, node: str) -> tuple[int, ...]:
+    def shards_of(self, node: str) -> tuple[int, ...]:
         """Return the shards on which a node runs."""
         return (0,) if self.layout is None else tuple(self.layout[node])
 
@@ -35,26 +42,41 @@ class NextRun:
         return self.layout is not None and repr(edge) in self.layout
 
     def channel(self, edge: Edge) -> str:
-        """Return the name under which the target of an edge knows it."""
-        return f"{exchange_name(edge)}{RECEIVE}.out -> {edge.target!r}" if self.is_exchanged(edge) else repr(edge)
+        """Return the name under which the target of an edge knows it.
+
+        Between shards, the target gets the items from a hidden receiving node, whose name is part of this one.
+        """
+        if self.is_exchanged(edge):
+            return f"{exchange_name(edge)}{RECEIVE}.out -> {edge.target!r}"
+        return repr(edge)
 
     def item_key(self, edge: Edge) -> Callable[[Any], Any] | None:
-        """Return the key by which the items of an edge are divided among the shards of its target, if they are."""
-        if self.plan is None or len(self.places(edge.target.node.name)) == 1:
+        """Return the key function that divides the items of an edge among the shards of its target, if one does."""
+        if self.plan is None or len(self.shards_of(edge.target.node.name)) == 1:
             return None
         if self.is_exchanged(edge):
             return next(each.key for each in self.plan.exchanged if repr(each.edge) == repr(edge))
-        return None if edge.source.name == "error" else self.plan.divided.get(edge.source.node.name)
+        if edge.source.name == "error":  # it carries failures, to which the key of the items does not apply
+            return None
+        return self.plan.divided.get(edge.source.node.name)
 
     def deal(self, node: Node) -> Deal:
-        """Return how to divide the state of a node: by its keys, or for a node without keys by the items it holds."""
-        places = self.places(node.name)
-        divided = None if self.plan is None else self.plan.divided.get(node.name)
-        key = _itself if has_keys(node) else divided
-        if key is None or len(places) == 1:
-            return Deal(places, lambda _: places[0])
-        shards_of = shard_finder(comparable if isinstance(node, JoiningNode) else key, self.shards)
-        return Deal(places, lambda each: shards_of([each])[0])
+        """Return the rule that divides the state of a node among its shards.
+
+        For a node with keys, the rule maps a key to its shard. For a node that only holds items, it maps an item.
+        """
+        shards = self.shards_of(node.name)
+        key_of: Callable[[Any], Any] | None = None
+        if has_keys(node):
+            key_of = _itself
+        elif self.plan is not None:
+            key_of = self.plan.divided.get(node.name)
+        if key_of is None or len(shards) == 1:
+            return Deal(shards, lambda _: shards[0])
+        if isinstance(node, JoiningNode):
+            key_of = comparable  # equal keys of different types must meet on one shard
+        find_shards = shard_finder(key_of, self.shards)
+        return Deal(shards, lambda value: find_shards([value])[0])
 
 
 def _itself(key: Any) -> Any:

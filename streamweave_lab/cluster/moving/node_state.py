@@ -1,4 +1,15 @@
-"""Move the state of one node: whole to another single shard, or divided anew."""
+"""Move the saved state of one node to the shards on which it runs next.
+
+A shard is a copy of the graph that handles some of the keys; one event loop counts as a single shard. `move_state` asks
+for each node which of four cases holds:
+
+- It keeps its snapshots, because its shards and its keys are as before.
+- Its state moves whole, from one single shard to another.
+- Its state is divided anew. Built-in nodes can do that (they are `Divisible`), and so can sinks with a destination.
+- It is refused, because a user's class has saved the state in a form that nobody else can divide.
+
+A snapshot has the node's own `state`, and `marks`, in which the engine saves such things as event time and counts.
+"""
 
 from __future__ import annotations
 
@@ -9,13 +20,14 @@ from typing import Any
 
 from streamweave_lab.cluster.moving.marks import merged_marks
 from streamweave_lab.cluster.moving.next_run import NextRun
-from streamweave_lab.cluster.moving.saved import BY_VALUE, SavedRun, has_keys
+from streamweave_lab.cluster.moving.saved import KEYS_BY_VALUE, SavedRun, has_keys
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.driver.handover import handed_over
 from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.capture import migrated
 from streamweave_lab.engine.core.snapshots.kept_counts import summed_counts
+from streamweave_lab.engine.resuming.going_back import sources_before
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
@@ -27,75 +39,132 @@ from streamweave_lab.operators.keyed.rekeying import is_keyed_state, keys_in
 from streamweave_lab.operators.values.copies import copy_state
 from streamweave_lab.showing import how_many, show_error
 
+# --- Which nodes move ---
 
-def stays(node: Node, saved: SavedRun, to: NextRun) -> bool:
+
+def keeps_snapshots(node: Node, saved: SavedRun, next_run: NextRun) -> bool:
     """Return whether a node continues on each shard with the snapshot that it has there."""
-    if saved.places(node.name) != to.places(node.name) or _changes_driver(node, saved, to):
+    if saved.shards_of(node.name) != next_run.shards_of(node.name) or _changes_write_mode(node, saved, next_run):
         return False
-    if (note := BY_VALUE.format(node.name)) in (to.layout or ()) and note not in (saved.layout or ()):
-        return not _can_divide(node)
-    is_migrated = any(part.version != node.state_version for part in saved.parts(node.name).values())
-    if saved.has_other_key_function(node) or (is_migrated and has_keys(node) and to.places(node.name)[1:]):
-        return not _can_divide(node)
-    if isinstance(node, PostponingStep) and to.plan is not None and node.name in to.plan.divided:
-        # A new node before it may have divided its items by a key, on which the nodes after it now rely.
-        return saved.layout == to.layout or not _can_divide(node)
+    if _may_be_on_wrong_shards(node, saved, next_run):
+        return not _can_divide(node)  # such a node is not refused; `misplaced_nodes` lets the run warn of new keys
     return True
 
 
-def refuse_indivisible(nodes: Sequence[Node], saved: SavedRun, to: NextRun) -> None:
-    """Raise StateError, naming them all, if some of these nodes cannot move."""
-    names = [
+def _may_be_on_wrong_shards(node: Node, saved: SavedRun, next_run: NextRun) -> bool:
+    """Return whether keys or items of a node may belong on another of its shards now."""
+    by_value = KEYS_BY_VALUE.format(node.name)
+    if by_value in (next_run.layout or ()) and by_value not in (saved.layout or ()):
+        return True  # a join whose keys an earlier release has divided by another rule
+    if saved.has_other_key_function(node):
+        return True
+    is_migrated = any(each.version != node.state_version for each in saved.snapshots_of(node.name).values())
+    if is_migrated and has_keys(node) and len(next_run.shards_of(node.name)) > 1:
+        return True  # `migrate` may change keys
+    if isinstance(node, PostponingStep) and next_run.plan is not None and node.name in next_run.plan.divided:
+        # It holds items back. A new node before it may have divided them by a key, on which the nodes after it rely.
+        return saved.layout != next_run.layout
+    return False
+
+
+def misplaced_nodes(saved: SavedRun, graph: Graph) -> list[str]:
+    """Return the nodes whose keys may belong on other shards now, and whose state cannot follow them."""
+    return [
         node.name
-        for node in nodes
-        if not (_moves_whole(node, saved, to) or _can_divide(node))
-        and any(part.state is not None or part.position for part in saved.parts(node.name).values())
+        for node in graph
+        if saved.has_other_key_function(node)
+        and not _can_divide(node)
+        and any(snapshot.state is not None for snapshot in saved.snapshots_of(node.name).values())
     ]
+
+
+def refuse_indivisible(nodes: Sequence[Node], saved: SavedRun, next_run: NextRun) -> None:
+    """Raise StateError, naming them all, if some of these nodes have state that cannot move."""
+    names = []
+    for node in nodes:
+        can_move = _moves_whole(node, saved, next_run) or _can_divide(node)
+        snapshots = saved.snapshots_of(node.name).values()
+        if not can_move and any(each.state is not None or each.position for each in snapshots):
+            names.append(node.name)
     if not names:
         return
-    before, after = _where(saved.layout, saved.shards), _where(to.layout, to.shards)
-    way = f"to other shards than it had among {saved.shards}" if before == after else f"from {before} to {after}"
-    back = "with the graph as it was" if before == after else f"on {before}"
+    before = "one loop" if saved.layout is None else how_many(saved.shards, "shard")
+    after = "one loop" if next_run.layout is None else how_many(next_run.shards, "shard")
+    if before == after:
+        move, as_before = f"to other shards than it had among {saved.shards}", "with the graph as it was"
+    else:
+        move, as_before = f"from {before} to {after}", f"on {before}"
+    renaming = "these nodes other names" if len(names) > 1 else "the node another name"
     raise StateError(
-        f"{to.graph.name}: the state of {', '.join(names)} cannot move {way}, because only its own class knows how it "
-        f"is divided; resume {back}, or give {'these nodes other names' if names[1:] else 'the node another name'} and "
+        f"{next_run.graph.name}: the state of {', '.join(names)} cannot move {move}, because only its own class knows "
+        f"how it is divided; resume {as_before}, or give {renaming} and "
         f"pass allow_changed=True to start without that state; state that a KeyedStep or PerKey keeps can move"
     )
 
 
-def dealt_snapshots(node: Node, saved: SavedRun, to: NextRun) -> dict[int, NodeSnapshot]:
-    """Return a snapshot for each of the node's next shards. The first gets the counts. Raises: StateError."""
-    parts, places = saved.parts(node.name), to.places(node.name)
-    states = _migrated_states(node, {shard: part for shard, part in parts.items() if part.state is not None})
-    dealt = _dealt(node, states, saved, to) if states else {}
-    marks = merged_marks([part.marks for part in parts.values()], len(saved.places(node.name)))
-    counts = [part.marks["counts"] for part in parts.values() if "counts" in part.marks]
-    first = marks | {"counts": summed_counts(counts)} if counts else marks
-    position = sum(part.position or 0 for part in parts.values()) if isinstance(node, Source) else None
-    return {
-        shard: NodeSnapshot(
-            node.state_version,
-            dealt.get(shard),
-            first if shard == places[0] else marks,
-            position if shard == places[0] else position and 0,
-            node.pickled_state,
-        )
-        for shard in places
+def _moves_whole(node: Node, saved: SavedRun, next_run: NextRun) -> bool:
+    is_undivided = len(saved.shards_of(node.name)) == len(next_run.shards_of(node.name)) == 1
+    return is_undivided and not _changes_write_mode(node, saved, next_run)
+
+
+def _changes_write_mode(node: Node, saved: SavedRun, next_run: NextRun) -> bool:
+    """Return whether a sink goes from writing at once (on one loop) to writing after commits (on shards), or back."""
+    was_on_shards = saved.layout is not None
+    is_on_shards = next_run.layout is not None
+    return isinstance(node, DestinationSink) and node._can_undo and was_on_shards != is_on_shards
+
+
+def _can_divide(node: Node) -> bool:
+    """Return whether the state has a built-in form, which no method of a user's subclass changes."""
+    if isinstance(node, DestinationSink):
+        return not users_hook(node, ("snapshot", "restore", "on_shard", "among_shards", "on_epoch"))
+    hooks = ("snapshot", "restore", "parts") if isinstance(node, InSplits) else ("snapshot", "restore")
+    return isinstance(node, Divisible) and not users_hook(node, hooks)
+
+
+# --- Moving one node ---
+
+
+def redivided_snapshots(node: Node, saved: SavedRun, next_run: NextRun) -> dict[int, NodeSnapshot]:
+    """Return a snapshot for each of the node's next shards. Raises: StateError.
+
+    Counts and a source's position are only ever summed over the shards, so the first shard gets their totals.
+    """
+    old = saved.snapshots_of(node.name)
+    old_states = _migrated_states(node, {shard: each for shard, each in old.items() if each.state is not None})
+    states = _divide_states(node, old_states, saved, next_run) if old_states else {}
+    marks = merged_marks([each.marks for each in old.values()], len(saved.shards_of(node.name)))
+    is_source = isinstance(node, Source)
+    shards = next_run.shards_of(node.name)
+    snapshots = {
+        shard: NodeSnapshot(node.state_version, states.get(shard), marks, 0 if is_source else None, node.pickled_state)
+        for shard in shards
     }
+    first = snapshots[shards[0]]
+    counts = [each.marks["counts"] for each in old.values() if "counts" in each.marks]
+    if counts:
+        first = replace(first, marks=marks | {"counts": summed_counts(counts)})
+    if is_source:
+        first = replace(first, position=sum(each.position or 0 for each in old.values()))
+    return snapshots | {shards[0]: first}
 
 
-def _migrated_states(node: Node, parts: dict[int, NodeSnapshot]) -> dict[int, Any]:
-    """Return the states in today's shape. `migrate` sees all keys at once, as on one loop: it may merge some."""
-    versions = {part.version for part in parts.values()}
-    is_by_user = len(versions) == 1 and min(versions) < node.state_version and users_hook(node, ("migrate",))
-    if len(parts) > 1 and is_by_user and has_keys(node) and isinstance(node, Divisible):
-        first = min(parts)
+def _migrated_states(node: Node, snapshots: dict[int, NodeSnapshot]) -> dict[int, Any]:
+    """Return the states by shard, in the shape of the node's present `state_version`.
+
+    A user's `migrate` may merge keys. So the states are joined first, and it sees all keys at once, as on one loop.
+    """
+    versions = {snapshot.version for snapshot in snapshots.values()}
+    is_outdated = len(versions) == 1 and min(versions) < node.state_version
+    user_migrates = is_outdated and users_hook(node, ("migrate",))
+    if len(snapshots) > 1 and user_migrates and has_keys(node) and isinstance(node, Divisible):
+        first = min(snapshots)
+        all_on_first = Deal((first,), lambda _: first)
         with suppress(Exception):  # another kind of node has saved it, whose state only `migrate` understands
-            joined = node._dealt([part.state for part in parts.values()], Deal((first,), lambda _: first))
-            parts = {first: replace(parts[first], state=joined[first])}
-    states = {shard: migrated(node, _copied(part, node)) for shard, part in parts.items()}
-    keys = [keys_in(state) for state in states.values() if is_by_user and is_keyed_state(state)]
-    if sum(map(len, keys)) > len(set().union(*keys)):
+            joined = node._dealt([snapshot.state for snapshot in snapshots.values()], all_on_first)
+            snapshots = {first: replace(snapshots[first], state=joined[first])}
+    states = {shard: migrated(node, _safe_to_migrate(snapshot, node)) for shard, snapshot in snapshots.items()}
+    if user_migrates and _share_keys(states):
         raise StateError(
             f"{node.name}: migrate merges keys of several shards, whose state another kind of node has saved; first "
             f"resume the former code with shards=1 and suspend it, then start this version"
@@ -103,66 +172,38 @@ def _migrated_states(node: Node, parts: dict[int, NodeSnapshot]) -> dict[int, An
     return states
 
 
-def _copied(part: NodeSnapshot, node: Node) -> NodeSnapshot:
-    """Return a snapshot that `migrate` may change in place."""
-    return part if part.version == node.state_version else replace(part, state=copy_state(part.state))
+def _share_keys(states: Mapping[int, Any]) -> bool:
+    """Return whether the states of two shards have the same key."""
+    keys_by_shard = [keys_in(state) for state in states.values() if is_keyed_state(state)]
+    return sum(map(len, keys_by_shard)) > len(set().union(*keys_by_shard))
 
 
-def misplaced(saved: SavedRun, graph: Graph) -> list[str]:
-    """Return the nodes whose keys may belong on other shards now, and whose state cannot follow them."""
-    return [
-        node.name
-        for node in graph
-        if saved.has_other_key_function(node)
-        and not _can_divide(node)
-        and any(part.state is not None for part in saved.parts(node.name).values())
-    ]
+def _safe_to_migrate(snapshot: NodeSnapshot, node: Node) -> NodeSnapshot:
+    """Return a copy of a snapshot that needs a migration, because `migrate` may change the state in place."""
+    if snapshot.version == node.state_version:
+        return snapshot
+    return replace(snapshot, state=copy_state(snapshot.state))
 
 
-def _dealt(node: Node, states: dict[int, Any], saved: SavedRun, to: NextRun) -> Mapping[int, Any]:
-    if _moves_whole(node, saved, to):
-        return dict(zip(to.places(node.name), states.values(), strict=True))
+def _divide_states(node: Node, states: dict[int, Any], saved: SavedRun, next_run: NextRun) -> Mapping[int, Any]:
+    """Turn the states of a node's old shards into those of its next ones. Raises: StateError."""
+    if _moves_whole(node, saved, next_run):
+        return dict(zip(next_run.shards_of(node.name), states.values(), strict=True))
     try:
         if isinstance(node, DestinationSink):
-            before, after = saved.layout and saved.places(node.name), to.layout and to.places(node.name)
-            return handed_over(node, states, before or (), after or (), _lost_sources(to.graph, node))
+            old_shards = saved.shards_of(node.name) if saved.layout else ()  # to a sink, one loop is no shard
+            next_shards = next_run.shards_of(node.name) if next_run.layout else ()
+            cannot_replay = [source.name for source in sources_before(next_run.graph, node) if not source._goes_back()]
+            return handed_over(node, states, old_shards, next_shards, cannot_replay)
         assert isinstance(node, Divisible)  # noqa: S101 - others were refused
-        return node._dealt(list(states.values()), to.deal(node))
+        return node._dealt(list(states.values()), next_run.deal(node))
     except StateError:
         raise
     except user_failure() as error:
-        kind = next(iter(saved.parts(node.name).values())).marks.get("kind", node.kind)
+        snapshot = next(iter(saved.snapshots_of(node.name).values()))
+        old_kind = snapshot.marks.get("kind", node.kind)
         raise StateError(
-            f"{node.name}: this {node.kind} cannot divide the state that a {kind} saved under its name "
+            f"{node.name}: this {node.kind} cannot divide the state that a {old_kind} saved under its name "
             f"({show_error(error)}); increase its state_version and define migrate(state, version), "
             f"or give the node another name to start without state"
         ) from error
-
-
-def _moves_whole(node: Node, saved: SavedRun, to: NextRun) -> bool:
-    return len(saved.places(node.name)) == len(to.places(node.name)) == 1 and not _changes_driver(node, saved, to)
-
-
-def _changes_driver(node: Node, saved: SavedRun, to: NextRun) -> bool:
-    """Return whether a sink goes from writing at once to writing after commits, or back."""
-    return isinstance(node, DestinationSink) and node._can_undo and (saved.layout is None) != (to.layout is None)
-
-
-def _can_divide(node: Node) -> bool:
-    if isinstance(node, DestinationSink):
-        return not users_hook(node, ("snapshot", "restore", "on_shard", "among_shards", "on_epoch"))
-    hooks = ("snapshot", "restore", "parts") if isinstance(node, InSplits) else ("snapshot", "restore")
-    return isinstance(node, Divisible) and not users_hook(node, hooks)
-
-
-def _lost_sources(graph: Graph, sink: Node) -> list[str]:
-    """Return the sources before a sink that cannot send their items again."""
-    before = {sink.name}
-    for node in reversed(list(graph)):  # from the sinks upstream
-        if node.name in before:
-            before.update(edge.source.node.name for edge in graph.edges if edge.target.node.name == node.name)
-    return [node.name for node in graph if node.name in before and isinstance(node, Source) and not node._goes_back()]
-
-
-def _where(layout: object, shards: int) -> str:
-    return "one loop" if layout is None else how_many(shards, "shard")

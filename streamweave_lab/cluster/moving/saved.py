@@ -1,10 +1,21 @@
-"""SavedRun: a consistent state of a whole run, and where its nodes and edges were."""
+"""The decoded state of a whole run, and its layout: how the run was divided among shards.
+
+A shard is a copy of the graph that handles some of the keys. A state fits only the layout that wrote it, so the layout
+is stored with it, and a start compares the two to learn whether the state must move. A layout has four kinds of
+entries, of which only the first has a value:
+
+    "count": [0, 1]                      a node, and the shards on which it runs
+    "read.out -> count.in": []           an edge whose items go from one shard to another
+    "count: keys 5f0c… 1": []            a digest of a node's key functions, and the version of its state
+    "join: keys by value": []            equal keys of this join are on one shard, whatever their type
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
+from typing import NamedTuple
 
 from streamweave_lab.cluster.exchange.blocks import Block
 from streamweave_lab.cluster.plan.spread import SpreadPlan
@@ -14,62 +25,75 @@ from streamweave_lab.graph.code.definitions import mark_of_function
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.combining.matching.node import JoiningNode
 
-BY_VALUE = "{}: keys by value"
-"""In a layout: all keys that match are on one shard of this join. Earlier releases parted 0.1 and Decimal("0.1")."""
-_KEYED = "{}: keys "
-"""In a layout, with a digest and a version: what has decided on which shard each key of this node is."""
+KEYS_BY_VALUE = "{}: keys by value"
+"""The layout entry of a join. Earlier releases, which lack it, put 0.1 and Decimal("0.1") on different shards."""
+_KEYS_PREFIX = "{}: keys "
+"""How the layout entry with the digest of a node's key functions begins."""
+
+
+class UnreadBlock(NamedTuple):
+    """Items that one shard has sent to another on an edge, and that the receiver has not read to their end."""
+
+    edge: str
+    sender: int
+    receiver: int
+    block: Block
 
 
 @dataclass(frozen=True)
 class SavedRun:
-    """A consistent state of a whole run. A run on one loop has the single shard 0."""
+    """A consistent state of a whole run. A run on one event loop has the single shard 0."""
 
     layout: dict[str, list[int]] | None
-    """The result of `layout_of`; None for one loop."""
+    """None for one loop."""
     shards: int
     snapshots: Mapping[int, Mapping[str, NodeSnapshot]]
-    """By shard and node, with the ends of the edges between shards. Nodes that begin without state are left out."""
-    blocks: Sequence[tuple[str, int, int, Block]] = ()
-    """Those that are not read to their end, each with its edge, its sender and its receiver."""
+    """By shard and node, with the hidden nodes at the ends of edges between shards. New nodes may be missing."""
+    blocks: Sequence[UnreadBlock] = ()
 
-    def places(self, node: str) -> tuple[int, ...]:
+    def shards_of(self, node: str) -> tuple[int, ...]:
         """Return the shards on which a node ran; none if the run did not have it."""
         if self.layout is None:
             return (0,) if node in self.snapshots.get(0, ()) else ()
         return tuple(self.layout.get(node, ()))
 
+    def snapshots_of(self, node: str) -> dict[int, NodeSnapshot]:
+        """Return the snapshots of a node by shard. A shard that never committed has none."""
+        return {shard: by_node[node] for shard, by_node in sorted(self.snapshots.items()) if node in by_node}
+
     def has_other_key_function(self, node: Node) -> bool:
         """Return whether a node on several shards may give the same item another key now."""
-        if len(self.places(node.name)) < 2 or not has_keys(node):
+        if len(self.shards_of(node.name)) <= 1 or not has_keys(node):
             return False
-        if noted := [note for note in self.layout or () if note.startswith(_KEYED.format(node.name))]:
-            return not noted[0].startswith(_keying_of(node))
-        marks = marks_of(node).get(MARK)  # the layouts of earlier releases have no such note
-        return any(part.marks.get(MARK) != marks for part in self.parts(node.name).values())
-
-    def parts(self, node: str) -> dict[int, NodeSnapshot]:
-        """Return the snapshots of a node by shard. A shard that never committed has none."""
-        return {shard: each[node] for shard, each in sorted(self.snapshots.items()) if node in each}
+        prefix = _KEYS_PREFIX.format(node.name)
+        entries = [entry for entry in self.layout or () if entry.startswith(prefix)]
+        if entries:
+            return not entries[0].startswith(_describe_key_functions(node))
+        # Layouts of earlier releases lack the digest. But each snapshot describes the arguments of its node.
+        arguments = marks_of(node).get(MARK)
+        return any(snapshot.marks.get(MARK) != arguments for snapshot in self.snapshots_of(node.name).values())
 
 
 def layout_of(plan: SpreadPlan) -> dict[str, list[int]]:
-    """Return the shards of each node, and the edges between shards. State fits only the layout that wrote it."""
-    edges: dict[str, list[int]] = {repr(each.edge): [] for each in plan.exchanged}
-    joins = [node.name for node in plan.graph if isinstance(node, JoiningNode) and len(plan.places[node.name]) > 1]
-    notes: dict[str, list[int]] = {BY_VALUE.format(name): [] for name in joins}
-    notes |= {
-        f"{_keying_of(node)} {node.state_version}": []
-        for node in plan.graph
-        if has_keys(node) and len(plan.places[node.name]) > 1
-    }
-    return {name: sorted(places) for name, places in plan.places.items()} | edges | notes
+    """Return the layout of a run that follows `plan`."""
+    layout = {name: sorted(shards) for name, shards in plan.places.items()}
+    for exchanged in plan.exchanged:
+        layout[repr(exchanged.edge)] = []
+    divided_nodes = [node for node in plan.graph if len(plan.places[node.name]) > 1]
+    for node in divided_nodes:
+        if isinstance(node, JoiningNode):
+            layout[KEYS_BY_VALUE.format(node.name)] = []
+    for node in divided_nodes:
+        if has_keys(node):
+            layout[f"{_describe_key_functions(node)} {node.state_version}"] = []
+    return layout
 
 
 def has_keys(node: Node) -> bool:
     """Return whether a node keeps its state by the keys of its items."""
-    return bool(node.inputs) and all(map(node.key_for, node.inputs))
+    return bool(node.inputs) and all(node.key_for(port) for port in node.inputs)
 
 
-def _keying_of(node: Node) -> str:
-    marks = [mark_of_function(node.key_for(port)) for port in node.inputs]
-    return _KEYED.format(node.name) + sha256(repr(marks).encode()).hexdigest()[:16]
+def _describe_key_functions(node: Node) -> str:
+    fingerprints = [mark_of_function(node.key_for(port)) for port in node.inputs]
+    return _KEYS_PREFIX.format(node.name) + sha256(repr(fingerprints).encode()).hexdigest()[:16]

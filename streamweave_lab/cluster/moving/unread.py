@@ -1,20 +1,25 @@
-"""Find the next node for items that were on their way between two shards, if their edge does not stay as it was.
+"""Reroute the items that were on their way between two shards when a state was saved, if their edge changes.
 
-They wait in that node's snapshot, and come before all else on their edge. Each comes after the watermark after which it
-was sent, so the move does not change which items are late.
+A shard is a copy of the graph that handles some of the keys. Items travel between shards in stored blocks, from a
+hidden sending node to a hidden receiving one. When the graph or its shards change, these blocks have no reader any
+more. Their items then go into the snapshot of their next node, in the entry UNREAD of its `marks` (what the engine
+saves beside a node's state). The node reads them before all else on that channel (its name for an incoming edge).
+
+A watermark is the promise that no item with an earlier event time follows. Each item is put behind the watermark that
+it followed when it was sent, so the move does not change which items are late.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import groupby, repeat
 from math import inf
 from operator import attrgetter
 from typing import Any, NamedTuple
 
 from streamweave_lab.cluster.exchange.blocks import Block
-from streamweave_lab.cluster.moving.marks import edge_in
-from streamweave_lab.cluster.moving.next_edges import next_edges
+from streamweave_lab.cluster.moving.marks import edge_of_channel
+from streamweave_lab.cluster.moving.next_edges import next_edges, node_of, ports_of
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.saved import SavedRun
 from streamweave_lab.cluster.plan.keys import shard_finder
@@ -27,11 +32,13 @@ from streamweave_lab.graph.port import Edge
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.shards.combined import RECEIVE, SEND
 
-_BATCH = 4096
-"""Items. An edge copies the rest of a batch each time it has room for a part."""
+_MAX_BATCH_ITEMS = 4096
+"""Batches are limited, because an edge copies the rest of a batch each time it has room for a part."""
 
-Unread = dict[tuple[str, int], dict[str, list[list[Any]]]]
-"""By node and shard, and then by the name of an input: entries as the mark `UNREAD` has them."""
+UnreadEntry = list[Any]
+"""The stored form of a batch, `[items, event times or None]`, or of a watermark, `[time]`."""
+UnreadByNode = dict[tuple[str, int], dict[str, list[UnreadEntry]]]
+"""By node and shard, and then by channel."""
 
 
 class UnsettledError(StateError):
@@ -39,130 +46,196 @@ class UnsettledError(StateError):
 
 
 class _Item(NamedTuple):
-    item: Any
+    value: Any
     time: float | None
-    after: float
+    watermark: float
     """The last watermark before it."""
     sender: int
+    """The shard that it came from."""
+
+
+class _ReadPosition(NamedTuple):
+    """How far a receiving node has read the blocks of one sender, as its snapshot has it."""
+
+    finished_block: int = 0
+    """The number of the last block that was read to its end."""
+    entries: int = 0
+    """The batches and watermarks that were read after that block."""
+    items: int = 0
+    """The items that were read of the next batch."""
+    has_ended: bool = False
+    watermark: float = -inf
+    is_idle: bool = False
+
+
+def is_batch_entry(entry: UnreadEntry) -> bool:
+    """Return whether an entry is a batch, and not a watermark."""
+    return len(entry) > 1
 
 
 def is_settled(saved: SavedRun) -> bool:
-    """Return whether no item is on its way between two shards. Then `moved` raises no UnsettledError."""
-    return not any(next(_items_on(saved, edge), None) for edge in _edges_of(saved))
+    """Return whether no item is on its way between two shards. Then a move raises no UnsettledError."""
+    return all(next(_unread_items(saved, edge), None) is None for edge in _saved_edges(saved))
 
 
-def without_a_way(saved: SavedRun, graph: Graph) -> dict[str, int]:
+def dropped_items(saved: SavedRun, graph: Graph) -> dict[str, int]:
     """Return by edge how many unread items are dropped, because `graph` lacks their branch."""
-    edges = _edges_of(saved)
-    counts = {old: sum(1 for _ in _items_on(saved, old)) for old in edges if not next_edges(old, edges, graph)}
-    return {old: count for old, count in counts.items() if count}
+    old_edges = _saved_edges(saved)
+    removed = [edge for edge in old_edges if not next_edges(edge, old_edges, graph)]
+    counts = {edge: sum(1 for _ in _unread_items(saved, edge)) for edge in removed}
+    return {edge: count for edge, count in counts.items() if count}
 
 
-def unread_of(saved: SavedRun, to: NextRun, kept: Collection[str]) -> Unread:
-    """Return where the unread items of all edges but the `kept` ones go. Raises: UnsettledError."""
-    old_edges = _edges_of(saved)
-    found: dict[tuple[str, int, str], list[_Item]] = {}
-    most: dict[str, float] = {}
-    """By input: its later items may be as early as this, so its watermarks must not go further."""
+def reroute_unread(saved: SavedRun, next_run: NextRun, kept_edges: Collection[str]) -> UnreadByNode:
+    """Return where the unread items of all edges but the kept ones go. Raises: UnsettledError."""
+    old_edges = _saved_edges(saved)
+    items_by_place: dict[tuple[str, int, str], list[_Item]] = {}  # by node, shard and channel
+    # By channel: the items that the next run sends may be as early as this, so no watermark may go further.
+    watermark_limits: dict[str, float] = {}
     for old in reversed(old_edges):  # if edges become one, the items that had come further are first
-        if old in kept or not (items := list(_items_on(saved, old))):
+        if old in kept_edges:
             continue
-        source, _, target = old.partition(" -> ")
-        senders = saved.parts(source.rpartition(".")[0]) or saved.parts(f"{source}.to.{target}{SEND}")
-        for edge in next_edges(old, old_edges, to.graph):
-            channel = to.channel(edge)
-            promised = _promised_by(edge.source.node.name, saved, to)
-            most[channel] = min(most.get(channel, inf), _least_promised(senders), promised)
-            for shard, some in _by_shard(items, edge, saved, to).items():
-                found.setdefault((edge.target.node.name, shard, channel), []).extend(some)
-    unread: Unread = {}
-    for (node, shard, channel), some in found.items():
-        unread.setdefault((node, shard), {})[channel] = list(_entries(some, most[channel]))
+        items = list(_unread_items(saved, old))
+        if not items:
+            continue
+        source, _ = ports_of(old)
+        senders = saved.snapshots_of(node_of(source))
+        if not senders:  # the node was removed, but its hidden sending node knows its last watermark too
+            senders = saved.snapshots_of(_exchange_name(old) + SEND)
+        for edge in next_edges(old, old_edges, next_run.graph):
+            channel = next_run.channel(edge)
+            watermark_limits[channel] = min(
+                watermark_limits.get(channel, inf),
+                _earliest_watermark(senders),
+                _first_watermark_of(edge.source.node.name, saved, next_run),
+            )
+            for shard, item in zip(_next_shards(items, edge, saved, next_run), items, strict=True):
+                items_by_place.setdefault((edge.target.node.name, shard, channel), []).append(item)
+    unread: UnreadByNode = {}
+    for (node, shard, channel), items in items_by_place.items():
+        unread.setdefault((node, shard), {})[channel] = list(_as_entries(items, watermark_limits[channel]))
     return unread
 
 
-def _promised_by(node: str, saved: SavedRun, to: NextRun) -> float:
-    """Return the watermark with which a node of the next run begins. A new one has that of the nodes before it."""
-    if parts := saved.parts(node):
-        return _least_promised(parts)
-    before = {edge.source.node.name for edge in to.graph.edges if edge.target.node.name == node}
-    return min((_promised_by(name, saved, to) for name in before), default=-inf)
+# --- Collecting the items ---
 
 
-def _least_promised(parts: Mapping[int, NodeSnapshot]) -> float:
-    return min((float(part.marks["promised"]) for part in parts.values()), default=-inf)
+def _saved_edges(saved: SavedRun) -> list[str]:
+    """Return the edges of the saved run as the user has drawn them, such as "a.out -> b.in"."""
+    edges = [entry for entry in saved.layout or () if " -> " in entry]
+    for by_node in saved.snapshots.values():
+        for snapshot in by_node.values():
+            channels = [*snapshot.marks["inputs"], *snapshot.marks.get(UNREAD, ())]
+            edges += map(edge_of_channel, channels)
+    return list(dict.fromkeys(edges))
 
 
-def _edges_of(saved: SavedRun) -> dict[str, None]:
-    """Return the edges of the saved run, as they were drawn."""
-    marks = [part.marks for each in saved.snapshots.values() for part in each.values()]
-    channels = (name for each in marks for name in (*each["inputs"], *each.get(UNREAD, ())))
-    return dict.fromkeys((*(name for name in saved.layout or () if " -> " in name), *map(edge_in, channels)))
+def _exchange_name(edge: str) -> str:
+    """Return the name under which the blocks and the hidden nodes of an edge are stored."""
+    source, target = ports_of(edge)
+    return f"{source}.to.{target}"
 
 
-def _items_on(saved: SavedRun, edge: str) -> Iterator[_Item]:
+def _unread_items(saved: SavedRun, edge: str) -> Iterator[_Item]:
     """Yield the unread items of an edge: first those that an earlier move has left, then those in blocks."""
-    source, _, target = edge.partition(" -> ")
-    reached: dict[int, float] = {}
-    for shard, part in saved.parts(target.rpartition(".")[0]).items():
-        for entry in (e for name, each in part.marks.get(UNREAD, {}).items() if edge_in(name) == edge for e in each):
-            if entry[1:]:
-                yield from _items_in(Batch(*entry), reached.get(shard, -inf), shard)
-            else:
-                reached[shard] = entry[0]
-    name, streams = f"{source}.to.{target}", dict[tuple[int, int], list[Block]]()
-    for _, sender, receiver, block in (each for each in saved.blocks if each[0] == name):
-        streams.setdefault((sender, receiver), []).append(block)
-    receives = saved.parts(name + RECEIVE)
-    for (sender, receiver), blocks in sorted(streams.items()):
-        position = receives[receiver].state["senders"][sender] if receiver in receives else (0, 0, 0, False, -inf)
-        yield from _items_of_blocks(blocks, position, reached.get(receiver, -inf), sender)
+    _, target = ports_of(edge)
+    watermark_by_shard: dict[int, float] = {}
+    for shard, snapshot in saved.snapshots_of(node_of(target)).items():
+        for channel, entries in snapshot.marks.get(UNREAD, {}).items():
+            if edge_of_channel(channel) != edge:
+                continue
+            for entry in entries:
+                if is_batch_entry(entry):
+                    yield from _items_of_batch(Batch(*entry), watermark_by_shard.get(shard, -inf), shard)
+                else:
+                    watermark_by_shard[shard] = entry[0]
+
+    exchange = _exchange_name(edge)
+    blocks_by_pair: dict[tuple[int, int], list[Block]] = {}
+    for unread in saved.blocks:
+        if unread.edge == exchange:
+            blocks_by_pair.setdefault((unread.sender, unread.receiver), []).append(unread.block)
+    receivers = saved.snapshots_of(exchange + RECEIVE)
+    for (sender, receiver), blocks in sorted(blocks_by_pair.items()):
+        position = _ReadPosition()
+        if receiver in receivers:
+            position = _ReadPosition(*receivers[receiver].state["senders"][sender])
+        watermark = max(position.watermark, watermark_by_shard.get(receiver, -inf))
+        yield from _items_of_blocks(blocks, position, watermark, sender)
 
 
-def _items_of_blocks(blocks: list[Block], position: Any, reached: float, sender: int) -> Iterator[_Item]:
-    number, entries, items, _, after, *_ = position
-    rest = [e for block in sorted(blocks, key=attrgetter("number")) if block.number > number for e in block.entries]
-    for entry in rest[entries:]:
+def _items_of_blocks(blocks: list[Block], position: _ReadPosition, watermark: float, sender: int) -> Iterator[_Item]:
+    """Yield the items of one sender's blocks from `position` on, where `watermark` holds."""
+    unfinished = [block for block in sorted(blocks, key=attrgetter("number")) if block.number > position.finished_block]
+    entries = [entry for block in unfinished for entry in block.entries]
+    items_read = position.items
+    for entry in entries[position.entries :]:
         if isinstance(entry, Batch):
-            part = Batch(entry.items[items:], entry.times and entry.times[items:])
-            yield from _items_in(part, max(after, reached), sender)
+            times = entry.times[items_read:] if entry.times else None
+            yield from _items_of_batch(Batch(entry.items[items_read:], times), watermark, sender)
         elif isinstance(entry, Watermark) and entry.time is not None:
-            after = max(after, entry.time)
-        items = 0
+            watermark = max(watermark, entry.time)
+        items_read = 0  # only the first entry can be partly read
 
 
-def _items_in(batch: Batch, after: float, sender: int) -> Iterator[_Item]:
-    return map(_Item, batch.items, batch.times or repeat(None), repeat(after), repeat(sender))
+def _items_of_batch(batch: Batch, watermark: float, sender: int) -> Iterator[_Item]:
+    times = batch.times or repeat(None)
+    return map(_Item, batch.items, times, repeat(watermark), repeat(sender))
 
 
-def _by_shard(items: list[_Item], edge: Edge, saved: SavedRun, to: NextRun) -> dict[int, list[_Item]]:
-    sender, places = edge.source.node.name, to.places(edge.target.node.name)
-    if (key := to.item_key(edge)) is not None:
-        shards = shard_finder(key, to.shards)([each.item for each in items])
-    elif len(senders := to.places(sender)) == 1:
-        shards = [senders[0] if senders[0] in places else places[0]] * len(items)
-    elif len(places) == 1 or not saved.places(sender):
-        shards = [places[0]] * len(items)
-    elif saved.places(sender) == senders:
-        shards = [each.sender if each.sender in places else places[0] for each in items]
-    else:  # later items of the same key could overtake them on another shard
-        raise UnsettledError(
-            f"{to.graph.name}: {how_many(len(items), 'item')} from {sender} were on their way between shards, and "
-            f"cannot both pass {edge.target.node.name} and move to other shards; first resume on "
-            f"{how_many(saved.shards, 'shard')} and suspend that run, then change the number of shards"
-        )
-    found: dict[int, list[_Item]] = {}
-    for shard, each in zip(shards, items, strict=True):
-        found.setdefault(shard, []).append(each)
-    return found
+# --- Giving them to their next node ---
 
 
-def _entries(items: list[_Item], most: float) -> Iterator[list[Any]]:
-    """Yield batches, each after its watermark. No watermark is later than `most`."""
-    in_order = sorted(items, key=attrgetter("after"))
-    for (after, has_times), some in groupby(in_order, lambda each: (min(each.after, most), each.time is not None)):
-        values, times, *_ = zip(*some, strict=True)
-        if after > -inf:
-            yield [after]
-        for part in (slice(start, start + _BATCH) for start in range(0, len(values), _BATCH)):
-            yield [list(values[part]), list(times[part]) if has_times else None]
+def _first_watermark_of(node: str, saved: SavedRun, next_run: NextRun) -> float:
+    """Return the watermark with which a node of the next run begins. A new node has that of the nodes before it."""
+    if snapshots := saved.snapshots_of(node):
+        return _earliest_watermark(snapshots)
+    senders = {edge.source.node.name for edge in next_run.graph.edges if edge.target.node.name == node}
+    return min((_first_watermark_of(name, saved, next_run) for name in senders), default=-inf)
+
+
+def _earliest_watermark(snapshots: Mapping[int, NodeSnapshot]) -> float:
+    """Return the watermark that a node has sent on all of its shards."""
+    return min((float(snapshot.marks["promised"]) for snapshot in snapshots.values()), default=-inf)
+
+
+def _next_shards(items: list[_Item], edge: Edge, saved: SavedRun, next_run: NextRun) -> Sequence[int]:
+    """Return for each item the shard on which the target of `edge` gets it. Raises: UnsettledError.
+
+    That must be the shard which also gets the later items of its key, or these could overtake it.
+    """
+    key_of = next_run.item_key(edge)
+    if key_of is not None:
+        return shard_finder(key_of, next_run.shards)([item.value for item in items])
+    sender = edge.source.node.name
+    sender_shards = next_run.shards_of(sender)
+    target_shards = next_run.shards_of(edge.target.node.name)
+    if len(sender_shards) == 1:
+        shard = sender_shards[0] if sender_shards[0] in target_shards else target_shards[0]
+        return [shard] * len(items)
+    is_sender_new = not saved.shards_of(sender)
+    if len(target_shards) == 1 or is_sender_new:
+        return [target_shards[0]] * len(items)
+    if saved.shards_of(sender) == sender_shards:
+        return [item.sender if item.sender in target_shards else target_shards[0] for item in items]
+    raise UnsettledError(
+        f"{next_run.graph.name}: {how_many(len(items), 'item')} from {sender} were on their way between shards, and "
+        f"cannot both pass {edge.target.node.name} and move to other shards; first resume on "
+        f"{how_many(saved.shards, 'shard')} and suspend that run, then change the number of shards"
+    )
+
+
+def _as_entries(items: list[_Item], watermark_limit: float) -> Iterator[UnreadEntry]:
+    """Yield the items in batches, each after its watermark. No watermark is later than the limit."""
+
+    def group_of(item: _Item) -> tuple[float, bool]:
+        return min(item.watermark, watermark_limit), item.time is not None
+
+    for (watermark, has_times), members in groupby(sorted(items, key=attrgetter("watermark")), group_of):
+        if watermark > -inf:
+            yield [watermark]
+        group = list(members)
+        for start in range(0, len(group), _MAX_BATCH_ITEMS):
+            batch = group[start : start + _MAX_BATCH_ITEMS]
+            times = [item.time for item in batch] if has_times else None
+            yield [[item.value for item in batch], times]

@@ -1,1 +1,4 @@
-"""The whole state of a graph in a store: find it, keep copies of it, and switch a run over to it."""
+"""Find the saved state of a graph in a store, keep copies of the shards' state, and switch a run over to it.
+
+Read `finding.py` first. Every resume imports it, also on one event loop, so this file imports nothing.
+"""

@@ -1,7 +1,12 @@
 """Keep a few older states of all shards, for a resume that finds the newest one damaged.
 
-An older checkpoint of a single shard would not fit the others. These copies are cheap, because they share the pieces of
-large state with the checkpoints.
+A shard is a copy of the graph that handles some of the keys, and commits its own checkpoints. An older checkpoint of a
+single shard would not fit the others, so a backup copies the checkpoints of all at once. The run makes one at its start
+and every five minutes. In each function, `log` knows the store and the graph, and `db` is a transaction under way.
+
+Backups are cheap, because large state is stored as a series of pieces (a "piece log"), which a backup shares with the
+checkpoint that it copies. But one damaged piece ruins all who share it. So the two newest backups are kept, and also
+the newest one that shares no piece log with the latest.
 """
 
 from __future__ import annotations
@@ -11,17 +16,10 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from streamweave_lab.cluster.resuming.whole_state import (
-    Head,
-    WholeState,
-    copy_present,
-    delete_copy,
-    read_copy,
-    read_part,
-    stored_under,
-)
+from streamweave_lab.cluster.resuming.copies import copy_current, delete_copy, read_copy, read_part, stored_under
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.engine.events.event_log import Events
+from streamweave_lab.engine.resuming.stored_state import Head, WholeState
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.manifest import logs_in
@@ -31,25 +29,28 @@ from streamweave_lab.state.stores.database import Database
 
 _EVERY_SECONDS = 300.0
 _PREFIX = "+backup-"
-"""No savepoint has such a name."""
-_NEWEST = 2
+"""A backup is named by this and a number. No savepoint has such a name."""
+_NEWEST_KEPT = 2
 
 
 def names(log: ShardLog, db: Database) -> list[str]:
     """Return the names of the backups, the newest first."""
-    stored = stored_under(db, stored_name(log.graph, _PREFIX))
-    return list(dict.fromkeys(graph.partition("@")[2].partition("/")[0] for _, graph in stored))
+    backups = []
+    for _, stored_as in stored_under(db, stored_name(log.graph, _PREFIX)):  # as "graph@name" or "graph@name/shard"
+        name_and_shard = stored_as.partition("@")[2]
+        backups.append(name_and_shard.partition("/")[0])
+    return list(dict.fromkeys(backups))
 
 
 def read(log: ShardLog, db: Database, name: str) -> WholeState:
     """Return a backup. Raises: StateError naming the damage."""
-    found = read_copy(log, db, name, "")
-    when = datetime.fromtimestamp(found.head.taken_at, UTC)
-    return replace(found, told=f"the state that the shards had at {when:%Y-%m-%d %H:%M:%S} UTC")
+    state = read_copy(log, db, name)
+    when = datetime.fromtimestamp(state.head.taken_at, UTC)
+    return replace(state, label=f"the state that the shards had at {when:%Y-%m-%d %H:%M:%S} UTC")
 
 
 async def keep_regularly(log: ShardLog, run: int, events: Events) -> None:
-    """Make backups until the task is cancelled."""
+    """Make backups of the run with the number `run` until the task is cancelled."""
     while True:
         try:
             await asyncio.to_thread(keep_if_new, log, run)
@@ -62,46 +63,53 @@ async def keep_regularly(log: ShardLog, run: int, events: Events) -> None:
 def keep_if_new(log: ShardLog, run: int) -> None:
     """Make a backup, unless no shard of the run has committed since the last. Raises: StateError."""
     with log.store.reading() as db:
-        if not _is_new(log, db):
+        if not _has_new_commits(log, db):
             return
-    # Alone, so that no shard commits meanwhile. They also wait while this waits, so it gives up soon.
+    # The transaction is exclusive, so that no shard commits meanwhile. Shards are also blocked while it waits for its
+    # lock, so it gives up soon.
     with impatiently(), log.store.transaction() as db:
-        if (record := log.record_in(db)) is not None and record.run == run:
-            keep(log, db)
+        record = log.record_in(db)
+        if record is not None and record.run == run:
+            back_up(log, db)
 
 
-def keep(log: ShardLog, db: Database) -> None:
+def back_up(log: ShardLog, db: Database) -> None:
     """Make a backup in a transaction during which no shard commits, and delete those that are not needed any more."""
-    if not _is_new(log, db):
+    if not _has_new_commits(log, db):
         return
     older = names(log, db)
-    name = f"{_PREFIX}{max((int(each.removeprefix(_PREFIX)) for each in older), default=0) + 1}"
-    copy_present(log, db, name)
-    # One damaged piece ruins all that share it, so one backup that shares none with the newest stays too.
-    shared = _logs_of(log, db, name)
-    apart = next((each for each in older if shared.isdisjoint(_logs_of(log, db, each))), None)
-    for each in older[_NEWEST - 1 :]:
-        if each != apart:
+    last_number = max((int(each.removeprefix(_PREFIX)) for each in older), default=0)
+    name = f"{_PREFIX}{last_number + 1}"
+    copy_current(log, db, name)
+    piece_logs = _piece_logs_of(log, db, name)
+    independent = next((each for each in older if piece_logs.isdisjoint(_piece_logs_of(log, db, each))), None)
+    for each in older[_NEWEST_KEPT - 1 :]:
+        if each != independent:
             delete_copy(log, db, each)
 
 
-def forget(log: ShardLog, db: Database) -> None:
+def delete_all(log: ShardLog, db: Database) -> None:
     """Delete all backups, because the next run does not continue the shards that made them."""
     for name in names(log, db):
         delete_copy(log, db, name)
 
 
-def _is_new(log: ShardLog, db: Database) -> bool:
+def _has_new_commits(log: ShardLog, db: Database) -> bool:
+    """Return whether the shards have commits that the newest backup lacks."""
     commits = log.commits_in(db)
-    for name in names(log, db)[:1]:
-        with suppress(StateError):
-            return bool(commits) and Head.of(read_part(log, db, name)).commits != commits
+    backups = names(log, db)
+    if commits and backups:
+        with suppress(StateError):  # a damaged backup counts as missing
+            return Head.of(read_part(log, db, backups[0])).commits != commits
     return bool(commits)
 
 
-def _logs_of(log: ShardLog, db: Database, name: str) -> set[str]:
-    found: set[str] = set()
-    for id_, graph in stored_under(db, stored_name(log.graph, f"{name}/")):
+def _piece_logs_of(log: ShardLog, db: Database, name: str) -> set[str]:
+    """Return the names of the piece logs in which the shards of a backup have their large state."""
+    piece_logs: set[str] = set()
+    for checkpoint_id, stored_as in stored_under(db, stored_name(log.graph, f"{name}/")):
         with suppress(StateError):
-            found.update(each.log for some in logs_in(log.store._manifest(db, graph, id_)).values() for each in some)
-    return found
+            manifest = log.store._manifest(db, stored_as, checkpoint_id)
+            for references in logs_in(manifest).values():
+                piece_logs.update(reference.log for reference in references)
+    return piece_logs

@@ -1,4 +1,14 @@
-"""A run on workers begins from the last commits of its shards, or from a state that is moved first."""
+"""The steps of a start on workers that use the store. The coordinator, which starts the workers, calls them in threads.
+
+A graph on workers runs as several shards, which are copies that each handle some of the keys; a `SpreadPlan` says which
+nodes run on which. The steps come in this order:
+
+1. `shards_for` chooses the number of shards, and `try_out` finds errors while an earlier run may still work.
+2. If the stored state `fits` the plan, `keep_in_place` lets each shard open its last commit. Otherwise `move` converts
+   the state and stages it: it is stored next to the current one, for the shards to open.
+3. When all shards have opened their nodes, `leave_behind` and `warnings` say what the start will give up.
+4. `begin` switches the store to the new run in one transaction. A start that fails before calls `clean_up`.
+"""
 
 from __future__ import annotations
 
@@ -9,144 +19,154 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.moving import UnsettledError, layout_of
 from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS, SpreadPlan
 from streamweave_lab.cluster.resuming import backups, staging
-from streamweave_lab.cluster.resuming.finding import Wish, find, outline, present_log
+from streamweave_lab.cluster.resuming.copies import copy_current, delete_copy
+from streamweave_lab.cluster.resuming.finding import find
+from streamweave_lab.cluster.resuming.shard_state import current_shard_log, find_head
 from streamweave_lab.cluster.resuming.trial import try_nodes
-from streamweave_lab.cluster.resuming.upgrade import Upgrade, check_nodes, upgraded
-from streamweave_lab.cluster.resuming.whole_state import copy_present, delete_copy
+from streamweave_lab.cluster.resuming.upgrade import check_nodes, prepare_upgrade, take_over_state
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.resuming.going_back import Effect, WayBack
-from streamweave_lab.engine.resuming.resume import config_differs
+from streamweave_lab.engine.resuming.resume import ResumeChoice, config_differs
 from streamweave_lab.engine.starting.begin_sinks import left_behind
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.savepoint_returns import note_return
 from streamweave_lab.state.savepoints import LEFT_BEHIND
-from streamweave_lab.state.store import Store
 from streamweave_lab.state.stores.database import Database
 
 
 class Beginning:
-    """The steps of a start that use the store. Each blocks, may be repeated, and raises StateError.
+    """The steps of one start. Each blocks, may be repeated, and raises StateError.
 
-    Nothing that a later resume depends on changes before `begin`. `shards` is the number that was asked for, if any.
+    Nothing that a later resume depends on changes before `begin`. `log` gives access to the shards' tables in the
+    store, and `shards` is the number that the user has asked for, if any.
     """
 
     def __init__(
-        self, log: ShardLog, resume: Wish, shards: int | None, *, allow_changed: bool = False, is_kept: bool = True
+        self,
+        log: ShardLog,
+        resume: ResumeChoice,
+        shards: int | None,
+        *,
+        allow_changed: bool = False,
+        is_kept: bool = True,
     ) -> None:
-        self.log, self.resume, self._shards, self._allow_changed = log, resume, shards, allow_changed
+        self.log = log
+        self.resume = resume or False  # on workers, None and 0 also mean to begin anew
+        self._shards = shards
+        self._allow_changed = allow_changed
         self.is_kept = is_kept
-        """Whether the store outlives the run."""
+        """Whether the store outlives the run. Without a store of the user's, the run has a temporary one."""
         self.told = ""
         """Where the run continues from, in words; "" if it begins anew."""
-        self._continues = self._is_staged = False
+        self._continues_in_place = False
+        self._is_staged = False
         self._way_back: WayBack | None = None
+        """Set if the run goes back to a savepoint."""
         self._effects: tuple[Effect, ...] = ()
+        """Warnings about single nodes, such as a sink that may write rows twice."""
         self._damaged: tuple[str, ...] = ()
+        """A sentence for each newer state that was skipped because it is damaged."""
 
     def shards_for(self, graph: Graph) -> int:
         """Return among how many shards to divide the run. Refuse a graph with other nodes, unless that is allowed."""
-        head = outline(self.log.store, graph.name, self.resume)
+        head = find_head(self.log.store, graph.name, self.resume)
+        saved_shards = 0
         if head is not None:
-            told = f"savepoint {self.resume!r}" if isinstance(self.resume, str) else "its saved state"
-            check_nodes(head.layout, graph, told, allow_changed=self._allow_changed)
-        return self._shards or (head and head.shards) or DEFAULT_SHARDS
-
-    def fits(self, plan: SpreadPlan) -> bool:
-        """Return whether each shard can continue from its last commit, so that nothing has to be read here."""
-        if self.resume is not True or present_log(self.log.store, self.log.graph) is None:
-            return False
-        head = outline(self.log.store, self.log.graph, True)
-        return head is not None and (head.shards, head.layout) == (plan.shards, layout_of(plan))
+            label = f"savepoint {self.resume!r}" if isinstance(self.resume, str) else "its saved state"
+            check_nodes(head, graph, label, allow_changed=self._allow_changed)
+            saved_shards = head.shards
+        return self._shards or saved_shards or DEFAULT_SHARDS
 
     def try_out(self, plan: SpreadPlan, config: Config | None, is_on_workers_machine: bool) -> None:
         """Raise what the start would, as far as that is known while an earlier run still works."""
-        with suppress(UnsettledError):
-            upgrade = self._upgrade(plan)
-            state = None if upgrade is None else upgrade.after
-            try_nodes(plan, state, config, is_on_workers_machine=is_on_workers_machine)
+        store = self.log.store
+        with suppress(UnsettledError):  # items between shards cannot move, but the earlier run may still read them
+            state = find(store, plan.graph.name, self.resume)
+            moved = None
+            if state is not None:
+                moved = prepare_upgrade(store, state, plan.graph, plan, allow_changed=self._allow_changed).after
+            try_nodes(plan, moved, config, is_on_workers_machine=is_on_workers_machine)
+
+    def fits(self, plan: SpreadPlan) -> bool:
+        """Return whether each shard can continue from its last commit, so that nothing has to be read here."""
+        if self.resume is not True or current_shard_log(self.log.store, self.log.graph) is None:
+            return False
+        head = find_head(self.log.store, self.log.graph, resume=True)
+        return head is not None and head.shards == plan.shards and head.layout == layout_of(plan)
 
     def keep_in_place(self) -> None:
         """Have the shards open their last commits."""
         staging.stage(self.log, None)
-        self._continues, self.told = True, "from their last commits"
+        self._continues_in_place = True
+        self.told = "from their last commits"
 
     def move(self, plan: SpreadPlan) -> None:
-        """Read the state to resume from, if there is one, and have the shards open what `plan` makes of it."""
-        upgrade = moved_at_rest(self.log.store, plan.graph, plan, self.resume, allow_changed=self._allow_changed)
-        self._is_staged = upgrade is not None
-        staging.stage(self.log, None if upgrade is None else upgrade.encoded())
-        if upgrade is not None:
-            self.told, self._way_back, self._effects = upgrade.told, upgrade.way_back, upgrade.effects
-            self._damaged = upgrade.before.passed_over
+        """Read the state to resume from, if there is one, convert it for `plan`, and stage it for the shards."""
+        store = self.log.store
+        state = find(store, plan.graph.name, self.resume)
+        if state is None:
+            self._is_staged = False
+            staging.stage(self.log, None)
+            return
+        upgrade = take_over_state(store, self.resume, state, plan.graph, plan, allow_changed=self._allow_changed)
+        self._is_staged = True
+        staging.stage(self.log, upgrade.encoded())
+        self.told = upgrade.description
+        self._way_back = upgrade.way_back
+        self._effects = upgrade.effects
+        self._damaged = upgrade.before.passed_over
 
     def leave_behind(self, graph: Graph) -> str:
-        """If the run begins anew and may have been meant to resume, keep the state of the shards. Return a warning."""
-        warning = "" if self.resume else left_behind(graph, self.log.newest())
-        if not warning or present_log(self.log.store, graph.name) is None:
+        """Return a warning if the run begins anew and may have been meant to resume; otherwise "".
+
+        In that case, the state of the earlier shards is kept as a savepoint.
+        """
+        if self.resume:
+            return ""
+        warning = left_behind(graph, self.log.newest())
+        if not warning or current_shard_log(self.log.store, graph.name) is None:
             return warning
         with self.log.store.transaction() as db:
             if not self.log.commits_in(db):
                 return warning
             delete_copy(self.log, db, LEFT_BEHIND)
-            copy_present(self.log, db, LEFT_BEHIND, as_savepoint=True)
+            copy_current(self.log, db, LEFT_BEHIND, as_savepoint=True)
         return f"{warning}; to go back, start again with resume={LEFT_BEHIND!r}"
 
     def warnings(self) -> Iterator[tuple[str, str, str, str | None]]:
         """Yield the name, message, level and node of each event that must come before anything is changed."""
         if self._damaged:
             yield "checkpoint.damaged", "; ".join(self._damaged), "warning", None
-        yield from self._way_back.events() if self._way_back else ()
-        yield from ((each.event, each.sentence, "warning", each.node) for each in self._effects)
+        if self._way_back is not None:
+            yield from self._way_back.events()
+        for effect in self._effects:
+            yield effect.event, effect.sentence, "warning", effect.node
 
     def begin(self, plan: SpreadPlan, run: int, config_version: int) -> None:
-        """Switch the store to the new run, in one transaction."""
-        if (record := self.log.record()) is None or record.run < run:  # else only an answer was lost
-            self.log.begin(plan, self._continues, config_version, self._switch)
-        if (way := self._way_back) is not None and not way.is_noted:
-            note_return(self.log.store, way.name, way.savepoint, SYSTEM_CLOCK.wall())
+        """Switch the store to the new run, which has the number `run`, in one transaction."""
+        record = self.log.record()
+        has_switched = record is not None and record.run >= run  # an earlier try did it, and its answer was lost
+        if not has_switched:
+            self.log.begin(plan, self._continues_in_place, config_version, self._switch_state)
+        way_back = self._way_back
+        if way_back is not None and not way_back.is_noted:
+            note_return(self.log.store, way_back.name, way_back.savepoint, SYSTEM_CLOCK.wall())
 
     def differs(self, config: Config | None) -> str:
         """Return how the configuration differs from that of the state; "" if it does not. Call this after `begin`."""
-        last = self.log.description()
-        return "" if last is None else config_differs(last, config)
+        last_commit = self.log.description()
+        return "" if last_commit is None else config_differs(last_commit, config)
 
     def clean_up(self) -> None:
-        """Remove what a start that failed has prepared."""
+        """Remove the state that a start has staged before it failed."""
         if self._is_staged:
             staging.stage(self.log, None)
 
-    def _switch(self, db: Database) -> None:
-        if not self._continues:
-            backups.forget(self.log, db)
+    def _switch_state(self, db: Database) -> None:
+        """Make the staged state the current one, and back it up, inside the transaction of `begin`."""
+        if not self._continues_in_place:
+            backups.delete_all(self.log, db)
         if self._is_staged:
             staging.switch(self.log, db)
-        backups.keep(self.log, db)
-
-    def _upgrade(self, plan: SpreadPlan) -> Upgrade | None:
-        return upgrade_for(self.log.store, plan.graph, plan, self.resume, allow_changed=self._allow_changed)
-
-
-def upgrade_for(
-    store: Store | None, graph: Graph, plan: SpreadPlan | None, resume: Wish, *, allow_changed: bool
-) -> Upgrade | None:
-    """Return what a run would continue from; None if it would begin anew. This changes nothing. Raises: StateError."""
-    state = find(store, graph.name, resume)
-    return None if state is None else upgraded(store, state, graph, plan, allow_changed=allow_changed)
-
-
-def moved_at_rest(
-    store: Store | None, graph: Graph, plan: SpreadPlan | None, resume: Wish, *, allow_changed: bool
-) -> Upgrade | None:
-    """As `upgrade_for`, for a run that has the lease: afterwards no shard of an earlier run commits.
-
-    Such shards go on working when their coordinator has died. A state that is refused leaves them alone.
-    """
-    log = present_log(store, graph.name) if resume else None
-    commits = log and log.commits()
-    upgrade = upgrade_for(store, graph, plan, resume, allow_changed=allow_changed)
-    if upgrade is not None and log is not None and (record := log.record()) is not None:
-        log.end(record.run)
-        if log.commits() != commits:
-            return upgrade_for(store, graph, plan, resume, allow_changed=allow_changed)
-    return upgrade
+        backups.back_up(self.log, db)

@@ -1,35 +1,38 @@
-"""Let a run on one loop continue what shards have saved."""
+"""Let a run on one event loop continue in a store that a run on workers has used.
+
+`launch.resume` calls this if the shards (the copies of the graph on the workers) have saved the state, or have written
+output after it. Their states are joined in memory. The first checkpoint of the new run makes that the newest state.
+"""
 
 from __future__ import annotations
 
-from streamweave_lab.cluster.resuming.beginning import moved_at_rest, upgrade_for
-from streamweave_lab.cluster.resuming.finding import Wish
+from dataclasses import replace
+
+from streamweave_lab.cluster.resuming.upgrade import prepare_upgrade, take_over_state
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.execution_parts import Resume
-from streamweave_lab.engine.resuming.resume import closed_early, config_differs
+from streamweave_lab.engine.resuming.resume import CheckpointOptions, config_differs, make_resume
+from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.state.store import Store
 
 
-def resume_on_one_loop(
-    store: Store, graph: Graph, config: Config | None, resume: Wish, *, allow_changed: bool, has_lease: bool
-) -> Resume | None:
-    """Return what `graph` continues from. The run's first checkpoint makes that its newest state.
+def resume_after_move(
+    options: CheckpointOptions, state: WholeState, graph: Graph, config: Config | None, *, has_lease: bool
+) -> Resume:
+    """Move `state` to one loop, and return what `graph` continues from. Raises: StateError.
 
-    Raises: StateError.
+    With `has_lease` the run holds the store's lock on this graph, and stops shards that still work. Without it, this is
+    only a trial, which changes nothing.
     """
-    upgrade = (moved_at_rest if has_lease else upgrade_for)(store, graph, None, resume, allow_changed=allow_changed)
-    if upgrade is None:
-        return None
-    before = upgrade.before
-    return Resume(
-        max(part.id for part in before.parts.values()),
-        upgrade.after.snapshots.get(0, {}),
-        upgrade.told,
-        is_final=before.reason != "interval" and upgrade.way_back is None,
-        closed=closed_early(before.reason, graph),
-        differs=config_differs(before.first, config),
+    store, allow_changed = options.store, options.allow_changed
+    if has_lease:
+        upgrade = take_over_state(store, options.resume, state, graph, plan=None, allow_changed=allow_changed)
+    else:
+        upgrade = prepare_upgrade(store, state, graph, plan=None, allow_changed=allow_changed)
+    snapshots = upgrade.after.snapshots.get(0, {})  # one loop counts as shard 0
+    return replace(
+        make_resume(upgrade.before, graph, snapshots, upgrade.description),
+        differs=config_differs(upgrade.before.first, config),
         way_back=upgrade.way_back,
         effects=upgrade.effects,
-        damaged=before.passed_over,
     )

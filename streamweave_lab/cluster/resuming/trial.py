@@ -1,4 +1,8 @@
-"""Find out whether a run on workers would be refused, before it ends the earlier run of its name."""
+"""Find out whether a run on workers would be refused, before it ends the earlier run of its name.
+
+A start replaces a live run of the same name. So that a mistake does not cost that run, the starting process first tries
+throwaway copies of the new nodes, as they would be on each shard (a copy of the graph that handles some of the keys).
+"""
 
 from __future__ import annotations
 
@@ -21,31 +25,34 @@ from streamweave_lab.state.file_errors import is_outage
 
 
 def try_nodes(plan: SpreadPlan, state: SavedRun | None, config: Config | None, *, is_on_workers_machine: bool) -> None:
-    """Open, restore and configure a copy of each node, and ask the sinks that begin anew. Nothing outside changes.
+    """Open, restore and configure a copy of each node, and check the sinks that begin anew. Nothing outside changes.
 
-    On another machine than the workers, a node may lack its files or packages, so only a misfit counts.
+    On another machine than that of the workers, a node may lack its files or packages. There, only state that does not
+    fit counts as an error.
 
     Raises: StateError and ConfigError for what does not fit; RunFailedError for a node that cannot begin.
     """
     graph = plan.graph
     check_configurable(graph, config)
-    for drawn in graph:
-        kept: Mapping[int, NodeSnapshot] = {} if state is None else state.parts(drawn.name)
-        shards = plan.places[drawn.name]
+    counted_errors = BaseException if is_on_workers_machine else StateError
+    for original in graph:
+        name = original.name
+        snapshots: Mapping[int, NodeSnapshot] = {} if state is None else state.snapshots_of(name)
+        shards = plan.places[name]
         for shard in sorted(shards):
-            part = plan.parts[drawn.name][shard] if drawn.name in plan.parts else drawn
+            part = plan.parts[name][shard] if name in plan.parts else original  # a divided source has one for each
             node = placed(part, Placement(shard, shards, 0))
-            if isinstance(node, DestinationSink) and not kept:
-                with _refusing(graph, node, FileExistsError, StateError):
+            if isinstance(node, DestinationSink) and not snapshots:
+                with _raising_only(graph, node, FileExistsError, StateError):
                     node._check_before_replacing()
-            elif shard in kept or shard == min(shards):
-                with _refusing(graph, node, BaseException if is_on_workers_machine else StateError):
-                    try_node(node, kept.get(shard), config)
+            elif shard in snapshots or shard == min(shards):  # without state, one shard stands for all
+                with _raising_only(graph, node, counted_errors):
+                    try_node(node, snapshots.get(shard), config)
 
 
 @contextmanager
-def _refusing(graph: Graph, node: Node, *kinds: type[BaseException]) -> Iterator[None]:
-    """Raise errors of these kinds, unless the earlier run or an outage may be their cause."""
+def _raising_only(graph: Graph, node: Node, *kinds: type[BaseException]) -> Iterator[None]:
+    """Raise errors of these kinds as a start would. Ignore others, and those of an outage or of the earlier run."""
     try:
         yield
     except user_failure() as error:

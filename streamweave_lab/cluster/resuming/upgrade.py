@@ -1,19 +1,32 @@
-"""Make of a stored state the one from which a graph continues, on the shards of a plan or on one loop."""
+"""Convert a stored state into the one from which a graph continues, on workers or on one event loop.
+
+On workers, a graph runs as several shards, which are copies that each handle some of the keys. A `SpreadPlan` says
+which nodes run on which shards; a plan of None means one loop. The graph, the number of shards, or both may have
+changed since the state was saved. `prepare_upgrade` decodes the state, checks that it fits, moves it to the new
+shards, and decides what the sinks do with rows that they wrote after it. Starts and rehearsals share these steps.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from streamweave_lab.cluster.exchange.blocks import Block, decode_entries
-from streamweave_lab.cluster.moving import SavedRun, misplaced, moved, without_a_way
+from streamweave_lab.cluster.moving import SavedRun, UnreadBlock, dropped_items, misplaced_nodes, move_state
 from streamweave_lab.cluster.plan.spread import SpreadPlan
-from streamweave_lab.cluster.resuming import output
-from streamweave_lab.cluster.resuming.whole_state import Head, WholeState, snapshots_in
-from streamweave_lab.cluster.shard.tables import Layout
+from streamweave_lab.cluster.resuming.finding import find_existing
+from streamweave_lab.cluster.resuming.later_output import settle_later_output
+from streamweave_lab.cluster.resuming.shard_state import current_shard_log
 from streamweave_lab.engine.checkpoints.writer import Cut
 from streamweave_lab.engine.core.snapshots.made_with import check_made_with
-from streamweave_lab.engine.resuming.going_back import Effect, WayBack, way_back
+from streamweave_lab.engine.resuming.going_back import Effect, WayBack, plan_way_back
+from streamweave_lab.engine.resuming.resume import (
+    ResumeChoice,
+    check_same_graph,
+    decoded_snapshot,
+    describe_node_changes,
+    misfit_error,
+)
+from streamweave_lab.engine.resuming.stored_state import Head, WholeState
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import how_many, show_error
@@ -25,119 +38,165 @@ class Upgrade:
     """A stored state, and what a run makes of it."""
 
     before: WholeState
+    """The state as it is stored."""
     saved: SavedRun
-    """The same as values."""
+    """The same state, decoded."""
     after: SavedRun
+    """The decoded state from which the new run continues."""
     changes: tuple[str, ...]
     """How the nodes of the graph differ from those of the state."""
     way_back: WayBack | None = None
-    """Set if the run goes back to a savepoint."""
+    """Set if the run goes back to a savepoint. It then has the sentences about the sinks."""
     effects: tuple[Effect, ...] = ()
     """What happens to output that was written after the state, and to state that cannot follow its keys."""
 
     @property
-    def told(self) -> str:
+    def notes(self) -> list[str]:
+        """Sentences on the changed nodes, and on newer states that are damaged."""
+        return [*(f"nodes {change}" for change in self.changes), *self.before.passed_over]
+
+    @property
+    def description(self) -> str:
         """Where the run continues from, in words."""
-        was, now = _where(self.before.head.shards), _where(self.after.shards if self.after.layout else 0)
-        move = "" if was == now else f", moved from {was} to {now}"
-        more = (*(f"nodes {change}" for change in self.changes), *self.before.passed_over)
-        return "; ".join((f"from {self.before.told}{move}", *more))
+        old_place = _describe_place(self.before.head.shards)
+        new_place = _describe_place(self.after.shards if self.after.layout else 0)
+        move = "" if old_place == new_place else f", moved from {old_place} to {new_place}"
+        return "; ".join([f"from {self.before.label}{move}", *self.notes])
 
     def encoded(self) -> WholeState:
-        """Return the state of the next run's shards as it is stored. This is slow. Raises: StateError."""
-        before, after, first = self.before, self.after, self.before.first
-        parts = {
-            shard: replace(
-                Cut(first.graph, first.epoch, before.reason, snapshots).encoded(),
-                config=first.config,
-                config_sha256=first.config_sha256,
-            )
-            for shard, snapshots in after.snapshots.items()
-        }
-        edges = {edge for edge, *_ in after.blocks}
-        blocks = [block for block in before.head.blocks if block.edge in edges]
-        return WholeState(Head(after.shards, after.layout or {}, dict.fromkeys(parts, 0), blocks), parts)
+        """Return the state of the next run's shards in the form that is stored. This is slow. Raises: StateError."""
+        before, after = self.before, self.after
+        first = before.first
+        parts = {}
+        for shard, snapshots in after.snapshots.items():
+            checkpoint = Cut(first.graph, first.epoch, before.reason, snapshots).encoded()
+            parts[shard] = replace(checkpoint, config=first.config, config_sha256=first.config_sha256)
+        unchanged_edges = {block.edge for block in after.blocks}
+        blocks = [block for block in before.head.blocks if block.edge in unchanged_edges]
+        commits = dict.fromkeys(parts, 0)  # the checkpoints get their ids when they are written
+        return WholeState(Head(after.shards, after.layout or {}, commits, blocks), parts)
 
 
-def upgraded(
+def prepare_upgrade(
     store: Store | None, state: WholeState, graph: Graph, plan: SpreadPlan | None, *, allow_changed: bool
 ) -> Upgrade:
     """Return what `graph` continues from. This changes nothing, and is slow.
 
     Raises: StateError if the state cannot be read, does not fit the graph, or cannot be divided as the plan says.
     """
-    changes = check_nodes(state.head.layout, graph, state.told, allow_changed=allow_changed)
-    saved = decoded(state, graph)
-    for edge, count in without_a_way(saved, graph).items():
+    check_same_graph(state, graph.name)
+    changes = check_nodes(state.head, graph, state.label, allow_changed=allow_changed)
+    saved = _decode(state, graph)
+    for edge, count in dropped_items(saved, graph).items():
         changes += (f"no longer on {edge}, which drops {how_many(count, 'item')} that waited there",)
     for snapshots in saved.snapshots.values():
-        known = {name: each for name, each in snapshots.items() if name in graph.nodes}
-        check_made_with(graph, known, allow_changed=allow_changed)
-    after, effects = output.with_later_output(store, state, graph, plan, _moved(saved, graph, plan))
-    doubts = tuple(map(_doubt_of_keys, misplaced(saved, graph)))
-    if store is None or state.savepoint is None:
-        return Upgrade(state, saved, after, changes, None, effects + doubts)
-    had = nodes_in(state.head.layout)
-    way = way_back(store, graph, state.name, state.savepoint, allow_changed=allow_changed, had=had)
-    ours = {effect.node: effect for effect in effects}
-    way = replace(way, effects=tuple(ours.get(each.node, each) for each in way.effects))
-    return Upgrade(state, saved, after, changes, way, doubts)
-
-
-def _doubt_of_keys(node: str) -> Effect:
-    said = (
-        f"{node} has another key function, and its state stays on the shards where it is, because "
-        f"only its own class knows how it is divided; a key that has changed starts without state; state that a "
-        f"KeyedStep or PerKey keeps moves with its keys"
-    )
-    return Effect(node, "node.keys_may_differ", said)
-
-
-def _moved(saved: SavedRun, graph: Graph, plan: SpreadPlan | None) -> SavedRun:
+        of_nodes = {name: each for name, each in snapshots.items() if name in graph.nodes}  # not the ends of edges
+        check_made_with(graph, of_nodes, allow_changed=allow_changed)
     try:
-        return moved(saved, graph, plan)
+        moved = move_state(saved, graph, plan)
     except StateError as error:
         raise redacted(error, graph) from error.__cause__
+    after, sink_effects = settle_later_output(store, state, graph, plan, moved)
+    key_warnings = tuple(_warn_of_changed_keys(node) for node in misplaced_nodes(saved, graph))
+    if store is None or state.savepoint is None:
+        return Upgrade(state, saved, after, changes, None, sink_effects + key_warnings)
+
+    way_back = plan_way_back(
+        store,
+        graph,
+        state.savepoint_name,
+        state.savepoint,
+        allow_changed=allow_changed,
+        moved_nodes=_nodes_in(state.head),
+    )
+    # What was decided for a sink above replaces the general sentence about it.
+    decided = {effect.node: effect for effect in sink_effects}
+    effects = tuple(decided.get(effect.node, effect) for effect in way_back.effects)
+    return Upgrade(state, saved, after, changes, replace(way_back, effects=effects), key_warnings)
+
+
+def take_over_state(
+    store: Store | None,
+    resume: ResumeChoice,
+    state: WholeState,
+    graph: Graph,
+    plan: SpreadPlan | None,
+    *,
+    allow_changed: bool,
+) -> Upgrade:
+    """Prepare the upgrade of the `state` that was found for `resume`, and stop the shards of the earlier run.
+
+    Shards go on working when the process that started them has died. They are stopped only after the state has been
+    accepted, and if they have committed meanwhile, it is read again. The caller must hold the store's lease (its lock
+    on this graph). Raises: StateError.
+    """
+    log = current_shard_log(store, graph.name)
+    if log is None:
+        return prepare_upgrade(store, state, graph, plan, allow_changed=allow_changed)
+    # The newest state has been read already. An older one does not change, but the output after it grows.
+    commits_seen = state.head.commits if resume is True else log.commits()
+    upgrade = prepare_upgrade(store, state, graph, plan, allow_changed=allow_changed)
+    record = log.record()
+    if record is None:
+        return upgrade
+    log.end(record.run)
+    if log.commits() == commits_seen:
+        return upgrade
+    state = find_existing(store, graph.name, resume)
+    return prepare_upgrade(store, state, graph, plan, allow_changed=allow_changed)
+
+
+def check_nodes(head: Head, graph: Graph, label: str, *, allow_changed: bool) -> tuple[str, ...]:
+    """Describe how the nodes of a graph differ from those of a state. Raises: StateError unless that is allowed."""
+    changes = describe_node_changes(_nodes_in(head), graph)
+    if changes and not allow_changed:
+        raise misfit_error(f"{graph.name}: {label}", changes)
+    return tuple(changes)
 
 
 def redacted(error: StateError, graph: Graph) -> StateError:
     """Apply the graph's `redact` to the error of a user's code that has caused this one, which may quote an item."""
-    if (cause := error.__cause__) is None:
+    cause = error.__cause__
+    if cause is None:
         return error
     return StateError(str(error).replace(show_error(cause), graph.error_shown(cause)))
 
 
-def decoded(state: WholeState, graph: Graph) -> SavedRun:
+def _decode(state: WholeState, graph: Graph) -> SavedRun:
     """Return a stored state as values, without the nodes that `graph` lacks. Raises: StateError."""
     head = state.head
-    gone = set(nodes_in(head.layout)) - graph.nodes.keys()
-    snapshots = {shard: snapshots_in(part, graph, part.nodes.keys() - gone) for shard, part in state.parts.items()}
+    removed = set(_nodes_in(head)) - graph.nodes.keys()
+    snapshots = {}
+    for shard, part in state.parts.items():
+        names = part.nodes.keys() - removed
+        snapshots[shard] = {name: decoded_snapshot(part, name, graph.nodes.get(name)) for name in names}
     blocks = []
-    for each in head.blocks:
+    for stored in head.blocks:
         try:
-            blocks.append((each.edge, each.sender, each.receiver, Block(each.number, decode_entries(each.data))))
+            block = Block(stored.number, decode_entries(stored.data))
         except StateError as error:
-            raise StateError(f"the items from shard {each.sender} on {each.edge} cannot be read: {error}") from error
-    return SavedRun(head.layout if head.shards else None, head.shards or 1, snapshots, blocks)
+            raise StateError(
+                f"the items from shard {stored.sender} on {stored.edge} cannot be read: {error}"
+            ) from error
+        blocks.append(UnreadBlock(stored.edge, stored.sender, stored.receiver, block))
+    if not head.shards:
+        return SavedRun(None, 1, snapshots, blocks)
+    return SavedRun(head.layout, head.shards, snapshots, blocks)
 
 
-def nodes_in(layout: Layout) -> Collection[str]:
-    """Return the names of the nodes in a layout, which also has edges."""
-    return {name: None for name, shards in layout.items() if shards}.keys()
+def _nodes_in(head: Head) -> list[str]:
+    """Return the names of a state's nodes. The other entries of its layout have no shards."""
+    return [name for name, shards in head.layout.items() if shards]
 
 
-def check_nodes(layout: Layout, graph: Graph, told: str, *, allow_changed: bool) -> tuple[str, ...]:
-    """Describe how the nodes of a graph differ from those of a layout. Raises: StateError unless that is allowed."""
-    had = nodes_in(layout)
-    differing = {"new": [n for n in graph.nodes if n not in had], "gone": [n for n in had if n not in graph.nodes]}
-    changes = tuple(f"{how}: {', '.join(names)}" for how, names in differing.items() if names)
-    if changes and not allow_changed:
-        raise StateError(
-            f"{graph.name}: {told} does not fit the graph: {'; '.join(changes)}; "
-            f"pass allow_changed=True to start new nodes without state and drop the state of removed ones"
-        )
-    return changes
+def _warn_of_changed_keys(node: str) -> Effect:
+    sentence = (
+        f"{node} has another key function, and its state stays on the shards where it is, because "
+        f"only its own class knows how it is divided; a key that has changed starts without state; state that a "
+        f"KeyedStep or PerKey keeps moves with its keys"
+    )
+    return Effect(node, "node.keys_may_differ", sentence)
 
 
-def _where(shards: int) -> str:
+def _describe_place(shards: int) -> str:
     return how_many(shards, "shard") if shards else "one loop"

@@ -1,4 +1,12 @@
-"""Go back to a savepoint: find it, refuse what would lose rows, and say beforehand what happens to input and output."""
+"""Say beforehand what it means for sources and sinks when a run goes back to a savepoint.
+
+A savepoint is a named state that is never pruned. To resume from it gives up all work since: sources read their items
+again if they can, and sinks remove, replace or keep the rows that they have written meanwhile. A start reports one
+sentence for each source and sink before it changes anything, and a rehearsal shows the same sentences.
+
+The store notes each such return. So this module can also refuse a state from the work that a return has given up,
+whose rows the sinks may have removed. Nothing here changes the store.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +27,7 @@ from streamweave_lab.state.store import Checkpoint, Store
 
 
 class Effect(NamedTuple):
-    """What going back means for a source or sink."""
+    """What a resume means for one node, as an event for the run's log. It is a warning unless it is harmless."""
 
     node: str
     event: str
@@ -29,124 +37,142 @@ class Effect(NamedTuple):
 
 @dataclass(frozen=True)
 class WayBack:
-    """A run's return to a savepoint."""
+    """A run's planned return to the savepoint `name`."""
 
     name: str
     savepoint: Checkpoint
     effects: tuple[Effect, ...]
     is_noted: bool = False
-    """Whether the store knows of the return already, because `checkpoints restore` has begun it."""
-    times_before: int = 0
+    """Whether the store has noted this return already, because the command `checkpoints restore` has begun it."""
+    earlier_returns: int = 0
+    """How often runs have gone back to this savepoint before."""
 
     def events(self) -> Iterator[tuple[str, str, str, str | None]]:
         """Yield the name, message, level and node of each event that must come before anything is changed."""
-        again = " again" if self.times_before else ""
-        said = f"going back{again} to savepoint {self.name!r}: all work since then is given up"
-        yield "run.going_back", said, "warning", None
-        for each in self.effects:
-            yield each.event, each.sentence, "info" if each.is_harmless else "warning", each.node
+        again = " again" if self.earlier_returns else ""
+        message = f"going back{again} to savepoint {self.name!r}: all work since then is given up"
+        yield "run.going_back", message, "warning", None
+        for effect in self.effects:
+            level = "info" if effect.is_harmless else "warning"
+            yield effect.event, effect.sentence, level, effect.node
 
 
-def way_back(
+def plan_way_back(
     store: Store,
     graph: Graph,
     name: str,
     savepoint: Checkpoint,
     *,
     allow_changed: bool,
-    had: Collection[str] | None = None,
+    moved_nodes: Collection[str] | None = None,
 ) -> WayBack:
-    """Return what it means to resume from a savepoint. This changes nothing.
+    """Return what it means to resume from the savepoint `name`. Raises: StateError.
 
-    If shards are involved, `had` names the nodes of the savepoint. Raises: StateError.
+    If the run or the savepoint is one of worker processes, `moved_nodes` names the nodes that the savepoint has.
     """
-    on_workers = had is not None
-    returns, newer = returns_of(store, graph.name), None
-    with suppress(StateError):  # a savepoint is also the remedy for damaged checkpoints
-        newer = None if on_workers else store.latest(graph.name)
+    on_workers = moved_nodes is not None
+    returns = sum(1 for each in returns_of(store, graph.name) if each.name == name)
+    newest = None
+    if not on_workers:
+        with suppress(StateError):  # a savepoint is also the remedy for damaged checkpoints
+            newest = store.latest(graph.name)
     is_restored = savepoint.reason == RESTORED
     if not allow_changed and not is_restored:
         check_not_given_up(store, graph, savepoint, f"savepoint {name!r}")
-    gone = [node for node in (newer.nodes if newer else ()) if node not in graph.nodes]
-    had = savepoint.nodes if had is None else had
-    effects = (*effects_on(graph, had, on_workers=on_workers), *map(_of_gone, gone))
-    return WayBack(name, savepoint, effects, is_restored, sum(each.name == name for each in returns) - is_restored)
+
+    saved_nodes = savepoint.nodes if moved_nodes is None else moved_nodes
+    effects = list(_effects_on_sources_and_sinks(graph, saved_nodes, on_workers=on_workers))
+    if newest is not None:
+        effects += [_effect_on_removed_node(node) for node in newest.nodes if node not in graph.nodes]
+    earlier_returns = returns - 1 if is_restored else returns  # the command has noted this very return
+    return WayBack(name, savepoint, tuple(effects), is_restored, earlier_returns)
 
 
-def restored_name(store: Store, checkpoint: Checkpoint) -> str | None:
-    """Return the savepoint of which `checkpoints restore` has made a checkpoint; None for any other checkpoint."""
+def restored_savepoint_name(store: Store, checkpoint: Checkpoint) -> str | None:
+    """Return the savepoint that `checkpoints restore` has copied to this checkpoint; None for any other checkpoint."""
     if checkpoint.reason != RESTORED:
         return None
-    returns = reversed(returns_of(store, checkpoint.graph))
-    return next((each.name for each in returns if each.to == checkpoint.taken_at), "?")
+    for noted in reversed(returns_of(store, checkpoint.graph)):
+        if noted.to == checkpoint.taken_at:
+            return noted.name
+    return "?"
 
 
-def check_not_given_up(store: Store, graph: Graph, state: Checkpoint, what: str) -> None:
+def check_not_given_up(store: Store, graph: Graph, state: Checkpoint, label: str) -> None:
     """Raise StateError if a state counts on rows that a return to an earlier savepoint may have removed."""
     sinks = [node.name for node in graph if isinstance(node, DestinationSink) and node._removes_rows()]
-    if sinks and (undone := given_up_by(returns_of(store, graph.name), state)):
-        remedy = f"resume={undone.name!r}" if has_savepoint(store, graph.name, undone.name) else "a later state"
-        raise StateError(
-            f"{what} of {graph.name!r} belongs to work that was given up by going back to savepoint {undone.name!r}, "
-            f"so rows of {', '.join(sinks)} would be missing or there twice; use {remedy}, or pass allow_changed=True "
-            f"to accept that"
-        )
+    if not sinks:
+        return
+    undone = given_up_by(returns_of(store, graph.name), state)
+    if undone is None:
+        return
+    remedy = f"resume={undone.name!r}" if has_savepoint(store, graph.name, undone.name) else "a later state"
+    raise StateError(
+        f"{label} of {graph.name!r} belongs to work that was given up by going back to savepoint {undone.name!r}, "
+        f"so rows of {', '.join(sinks)} would be missing or there twice; use {remedy}, or pass allow_changed=True "
+        f"to accept that"
+    )
 
 
-def effects_on(graph: Graph, had: Collection[str], *, on_workers: bool = False) -> Iterator[Effect]:
-    """Yield an effect for each source and sink, if a savepoint `had` the nodes with these names."""
-    sources = [node for node in graph if isinstance(node, Source)]
-    for source in sources:
-        yield _of_source(source, is_new=source.name not in had)
+def sources_before(graph: Graph, sink: Node) -> list[Source[object]]:
+    """Return the sources whose items can reach a sink, in the order of the graph."""
+    upstream = {sink.name}
+    for name in reversed(graph.nodes):  # each node comes after all that send to it
+        if name in upstream:
+            upstream.update(edge.source.node.name for edge in graph.edges if edge.target.node.name == name)
+    return [node for node in graph if node.name in upstream and isinstance(node, Source)]
+
+
+def sources_without_replay(graph: Graph, sink: Node, saved_nodes: Collection[str]) -> list[str]:
+    """Return the sources before a sink that will not send their items since an older state again."""
+    sources = sources_before(graph, sink)
+    return sorted(source.name for source in sources if source.name not in saved_nodes or not source._goes_far_back())
+
+
+def _effects_on_sources_and_sinks(graph: Graph, saved_nodes: Collection[str], *, on_workers: bool) -> Iterator[Effect]:
+    for source in graph:
+        if isinstance(source, Source):
+            yield _effect_on_source(source, is_new=source.name not in saved_nodes)
     for sink in graph:
-        if isinstance(sink, Sink) and sink.name not in had:
+        if not isinstance(sink, Sink):
+            continue
+        if sink.name not in saved_nodes:
             yield Effect(sink.name, "sink.going_back", f"{sink.name} is not in the savepoint, and begins anew")
-        elif isinstance(sink, Sink):
-            said, is_harmless = _of_sink(sink, stuck_before(graph, sink, had), on_workers=on_workers)
-            yield Effect(sink.name, "sink.going_back", f"{sink.name} {said}", is_harmless)
+        elif isinstance(sink, Collect | Latest | Count):
+            yield Effect(sink.name, "sink.going_back", f"{sink.name} holds what it held at the savepoint", True)
+        else:
+            stuck_sources = sources_without_replay(graph, sink, saved_nodes)
+            fate = _fate_of_output(sink, stuck_sources, on_workers=on_workers)
+            yield Effect(sink.name, "sink.going_back", f"{sink.name} {fate}")
 
 
-def stuck_before(graph: Graph, sink: Node, had: Collection[str]) -> list[str]:
-    """Return the sources before a sink whose items since a savepoint do not come again."""
-    sources = [node for name in _upstream(graph, sink) if isinstance(node := graph[name], Source)]
-    return sorted(source.name for source in sources if source.name not in had or not source._goes_far_back())
-
-
-def _of_source(source: Source[object], *, is_new: bool) -> Effect:
+def _effect_on_source(source: Source[object], *, is_new: bool) -> Effect:
     is_harmless = not is_new and source._goes_far_back()
     if is_new:
-        said = "is not in the savepoint, and begins anew"
+        fate = "is not in the savepoint, and begins anew"
     elif is_harmless:
-        said = "goes back, and reads its items since the savepoint again; they must still be there"
+        fate = "goes back, and reads its items since the savepoint again; they must still be there"
     else:
-        said = "cannot go back: its items since the savepoint do not come again, and the state forgets them"
-    return Effect(source.name, "source.going_back", f"{source.name} {said}", is_harmless)
+        fate = "cannot go back: its items since the savepoint do not come again, and the state forgets them"
+    return Effect(source.name, "source.going_back", f"{source.name} {fate}", is_harmless)
 
 
-def _of_sink(sink: Node, stuck: list[str], *, on_workers: bool) -> tuple[str, bool]:
-    since = "the rows that it has written since the savepoint"
-    if isinstance(sink, Collect | Latest | Count):
-        return "holds what it held at the savepoint", True
+def _fate_of_output(sink: Node, stuck_sources: list[str], *, on_workers: bool) -> str:
+    """Say what a sink does with its output since the savepoint. `stuck_sources` cannot send their items again."""
+    rows = "the rows that it has written since the savepoint"
     if not isinstance(sink, DestinationSink):
-        return "cannot take back what it has done since the savepoint, and gets those items again", False
+        return "cannot take back what it has done since the savepoint, and gets those items again"
     if key := sink._replaces_by():
-        return f"keeps {since}, and replaces each when its key ({', '.join(key)}) comes again; the others stay", False
-    if sink._can_undo and not on_workers and not stuck:
-        return f"removes {since}, and writes them again; copies that others have taken stay", False
+        return f"keeps {rows}, and replaces each when its key ({', '.join(key)}) comes again; the others stay"
+    could_remove = sink._can_undo and not on_workers
+    if could_remove and not stuck_sources:
+        return f"removes {rows}, and writes them again; copies that others have taken stay"
     if not sink._can_undo and not sink._can_write_anew():
-        return f"keeps {since}, and skips as many of the next ones, whatever they are", False
-    why = f", because {', '.join(stuck)} cannot go back" if stuck and sink._can_undo and not on_workers else ""
-    return f"keeps {since}{why}; those that come again are there twice", False
+        return f"keeps {rows}, and skips as many of the next ones, whatever they are"
+    why = f", because {', '.join(stuck_sources)} cannot go back" if could_remove else ""
+    return f"keeps {rows}{why}; those that come again are there twice"
 
 
-def _of_gone(node: str) -> Effect:
-    said = f"{node} exists only in the newer version; if it is a sink, what it has written stays"
-    return Effect(node, "sink.going_back", said)
-
-
-def _upstream(graph: Graph, sink: Node) -> set[str]:
-    before = {sink.name}
-    for node in reversed(graph.nodes):
-        if node in before:
-            before.update(edge.source.node.name for edge in graph.edges if edge.target.node.name == node)
-    return before
+def _effect_on_removed_node(node: str) -> Effect:
+    sentence = f"{node} exists only in the newer version; if it is a sink, what it has written stays"
+    return Effect(node, "sink.going_back", sentence)

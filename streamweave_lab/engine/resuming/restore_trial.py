@@ -20,7 +20,7 @@ from streamweave_lab.operators.function_base import FunctionNode
 from streamweave_lab.operators.sinks import Collect, Count, Latest
 from streamweave_lab.state.committing import Committing
 
-KEEPERS = (Collect, Latest, Count)
+IN_MEMORY_SINKS = (Collect, Latest, Count)
 """Sinks that keep their items within the run, and touch nothing outside."""
 
 
@@ -69,7 +69,7 @@ def _may_be_opened_twice(node: Node) -> bool:
         return False
     if isinstance(node, Source):
         return node._goes_back()
-    return type(node) in KEEPERS or not isinstance(node, Sink)
+    return type(node) in IN_MEMORY_SINKS or not isinstance(node, Sink)
 
 
 @contextmanager

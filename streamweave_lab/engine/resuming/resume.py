@@ -1,10 +1,17 @@
-"""What a run resumes from: find the checkpoint, and check that it fits the graph."""
+"""The options of a start about state, and the checks that a saved state fits the graph that resumes from it.
+
+A start on one event loop calls `CheckpointOptions.resumed`. That asks a function from the package `launch` to find the
+state, because worker processes may have saved it, which the engine knows nothing about. For an ordinary checkpoint or
+savepoint (a named checkpoint that is never pruned), that function calls `resume_in_place` here. The result is a
+`Resume`: the decoded snapshot of each node, and the sentences that the run reports. Nothing here changes the store.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from math import inf
-from typing import Any
+from typing import Any, Protocol
 
 from streamweave_lab.config.diff import describe_differences
 from streamweave_lab.config.model import Config
@@ -16,34 +23,50 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.made_with import check_made_with
 from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.execution_parts import Resume
-from streamweave_lab.engine.resuming.going_back import check_not_given_up, restored_name, way_back
+from streamweave_lab.engine.resuming.going_back import check_not_given_up, plan_way_back, restored_savepoint_name
+from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.cut_short import cut_short_by_drain
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.showing import show
-from streamweave_lab.state.savepoints import check_name, read_savepoint, shards_of
+from streamweave_lab.state.savepoints import check_name
 from streamweave_lab.state.store import Checkpoint, Store
-from streamweave_lab.state.stores.database import TransactionalStore
+
+ResumeChoice = bool | int | str | Checkpoint
+"""A value of `resume=`: True for the newest state, an id, the name of a savepoint, or a checkpoint itself."""
+
+
+class ResumeFinder(Protocol):
+    """Finds the state that the options of a start name."""
+
+    def __call__(
+        self, options: CheckpointOptions, graph: Graph, config: Config | None, *, has_lease: bool
+    ) -> Resume | None:
+        """Return how `graph` continues from that state; None if there is none. Raises: StateError."""
 
 
 @dataclass(frozen=True)
 class CheckpointOptions:
     """The options of `graph.start` about state: where and how often to save it, and what to resume from.
 
-    `resume` is True for the newest checkpoint of the store, if there is one; or the id of a checkpoint; or the
-    name of a savepoint; or a checkpoint. Raises: StateError for options that contradict each other.
+    Raises: StateError for options that contradict each other.
     """
 
     store: Store | None = None
     every: float | None = None
-    resume: bool | int | str | Checkpoint = False
+    """Seconds between two checkpoints; None for the default, and inf for no regular checkpoints."""
+    resume: ResumeChoice = False
     allow_changed: bool = False
+    """Whether the graph may have other nodes, or other functions, than the run that saved the state."""
     at_end: str = "close"
     """What to do with open windows when the sources have ended: "close" them, or "suspend" the run."""
     record: bool | int | str = True
+    """Whether the store also keeps the run's history, or the size limit of that history."""
     may_hand_over: bool = False
     """Whether `resume=True` may do without a store, because the run replaces an earlier one on an event loop."""
+    find_resume: ResumeFinder | None = None
+    """Needed by `resumed`. It is None in options that are made only to be checked."""
 
     @property
     def hands_over(self) -> bool:
@@ -54,7 +77,7 @@ class CheckpointOptions:
         record_bytes(self.record, has_store=self.store is not None)
         if self.store is not None and not isinstance(self.store, Store):
             raise StateError(f"store= needs a store, such as sw.SqliteStore(path), not {show(self.store)}")
-        check_resume(self.resume)
+        _check_resume_choice(self.resume)
         if self.at_end not in ("close", "suspend"):
             raise ValueError(f'at_end must be "close" or "suspend", not {show(self.at_end)}')
         if self.store is None and self.at_end == "suspend":
@@ -73,72 +96,26 @@ class CheckpointOptions:
 
     def checkpoints(self, *, in_real_time: bool) -> StoreWriter | None:
         """Return the writer of the run's checkpoints; None without a store."""
-        every = CHECKPOINT_SECONDS if self.every is None and in_real_time else self.every
-        return None if self.store is None else StoreWriter(self.store, None if every == inf else every)
+        if self.store is None:
+            return None
+        every = self.every
+        if every is None and in_real_time:
+            every = CHECKPOINT_SECONDS
+        return StoreWriter(self.store, None if every == inf else every)
 
     def resumed(self, graph: Graph, config: Config | None, *, has_lease: bool = False) -> Resume | None:
-        """Return what `graph` resumes from with `config`; None to start without state. Raises: StateError."""
-        if self.store is not None and involves_shards(self.store, graph.name, self.resume):
-            from streamweave_lab.cluster.resuming.one_loop import resume_on_one_loop
+        """Return what `graph` resumes from with `config`; None to start without state. Raises: StateError.
 
-            return resume_on_one_loop(
-                self.store, graph, config, self.resume, allow_changed=self.allow_changed, has_lease=has_lease
-            )
-        found = self._found(graph.name)
-        if found is None:
+        `has_lease` says that the run holds the store's lock on this graph, and so may stop the shards of a dead run.
+        """
+        if self.resume is False:
             return None
-        if self.store is not None:
-            if name := self.resume if isinstance(self.resume, str) else restored_name(self.store, found):
-                return self._gone_back(self.store, graph, config, name, found)
-            if not self.allow_changed and (self.resume is not True or found.passed_over):
-                check_not_given_up(self.store, graph, found, f"checkpoint {found.id}")
-        resume = resume_from(found, graph, allow_changed=self.allow_changed)
-        secured = self.resume is True and not changed_nodes(found, graph)
-        is_older = bool(found.passed_over) or (self.resume is not True and self._has_later(graph, found))
-        return replace(resume, secured=secured, is_older=is_older, differs=config_differs(found, config))
-
-    def _gone_back(self, store: Store, graph: Graph, config: Config | None, name: str, found: Checkpoint) -> Resume:
-        try:
-            resume = resume_from(found, graph, allow_changed=self.allow_changed)
-        except StateError as error:
-            raise StateError(as_savepoint(str(error), name, found)) from error.__cause__
-        return replace(
-            resume,
-            told=as_savepoint(resume.told.replace(f" of epoch {found.epoch}", "", 1), name, found),
-            is_final=False,
-            differs=as_savepoint(config_differs(found, config), name, found),
-            way_back=way_back(store, graph, name, found, allow_changed=self.allow_changed),
-        )
-
-    def _has_later(self, graph: Graph, found: Checkpoint) -> bool:
-        if self.store is None or not any(needs_commits(node, has_store=True) for node in graph):
-            return False
-        return any(info.id > found.id for info in self.store.list(graph.name))
-
-    def _found(self, name: str) -> Checkpoint | None:
-        if isinstance(self.resume, str):
-            assert self.store is not None  # noqa: S101 - checked when the options were made
-            return read_savepoint(self.store, name, self.resume)
-        if not isinstance(self.resume, int):
-            return self.resume
-        if self.store is None or self.resume is False:
-            return None
-        return self.store.latest(name) if self.resume is True else self.store.read(name, self.resume)
+        assert self.find_resume is not None  # noqa: S101 - `launch` passes it for every run
+        return self.find_resume(self, graph, config, has_lease=has_lease)
 
 
-def involves_shards(store: Store | None, graph: str, resume: bool | int | str | Checkpoint) -> bool:
-    """Return whether shards have saved the state that `resume` names, or have run since. Raises: StateError."""
-    if not isinstance(store, TransactionalStore) or not resume or isinstance(resume, Checkpoint):
-        return False
-    alone, divided = store._newest_ids(graph)
-    if divided and isinstance(resume, str):
-        found = read_savepoint(store, graph, resume)
-        return bool(shards_of(found)) or divided > found.id
-    return divided > 0 and divided > (alone if resume is True else int(resume))
-
-
-def check_resume(resume: object) -> None:
-    """Raise StateError unless a run can be told to resume from this."""
+def _check_resume_choice(resume: object) -> None:
+    """Raise StateError unless `resume` is a valid ResumeChoice, or None."""
     if isinstance(resume, str):
         try:
             check_name(resume)
@@ -152,28 +129,87 @@ def check_resume(resume: object) -> None:
         )
 
 
-def as_savepoint(sentence: str, name: str, found: Checkpoint) -> str:
-    """Return a sentence with the name of a savepoint, instead of the id that it has in the store."""
-    return sentence.replace(f"checkpoint {found.id}", f"savepoint {name!r}", 1)
+# --- From a stored state to a Resume ---
 
 
-def resume_from(checkpoint: Checkpoint, graph: Graph, *, allow_changed: bool) -> Resume:
-    """Return how `graph` resumes from `checkpoint`. Raises: StateError, as `kept_in` does."""
-    kept = kept_in(checkpoint, graph, allow_changed=allow_changed)
+def resume_in_place(options: CheckpointOptions, state: WholeState, graph: Graph, config: Config | None) -> Resume:
+    """Return how `graph` continues from a state of one loop that needs no move. Raises: StateError."""
+    store, checkpoint, allow_changed = options.store, state.first, options.allow_changed
+    if store is not None:
+        state = _as_savepoint_if_restored(store, state)
+    if store is not None and state.savepoint is not None:
+        resume = _decoded_resume(state, graph, allow_changed=allow_changed, origin=state.label)
+        way_back = plan_way_back(store, graph, state.savepoint_name, checkpoint, allow_changed=allow_changed)
+        return replace(resume, differs=config_differs(checkpoint, config, label=state.label), way_back=way_back)
+
+    wants_newest = options.resume is True
+    may_be_older = not wants_newest or bool(state.passed_over)
+    if store is not None and may_be_older and not allow_changed:
+        check_not_given_up(store, graph, checkpoint, state.label)
+    resume = resume_from(checkpoint, graph, allow_changed=allow_changed)
+    is_older = bool(state.passed_over) or (not wants_newest and _has_later_commit(store, graph, checkpoint))
+    return replace(
+        resume,
+        secured=wants_newest and not changed_nodes(checkpoint, graph),
+        is_older=is_older,
+        differs=config_differs(checkpoint, config),
+    )
+
+
+def _as_savepoint_if_restored(store: Store, state: WholeState) -> WholeState:
+    """Treat a checkpoint that the command `checkpoints restore` has copied from a savepoint as that savepoint."""
+    name = None if state.savepoint is not None else restored_savepoint_name(store, state.first)
+    if not name:
+        return state
+    return replace(state, label=f"savepoint {name!r}", savepoint=state.first, savepoint_name=name)
+
+
+def _has_later_commit(store: Store | None, graph: Graph, checkpoint: Checkpoint) -> bool:
+    """Return whether the store has a later checkpoint, at whose commit a node may have acted on the outside."""
+    if store is None or not any(needs_commits(node, has_store=True) for node in graph):
+        return False
+    return any(info.id > checkpoint.id for info in store.list(graph.name))
+
+
+def resume_from(checkpoint: Checkpoint, graph: Graph, *, allow_changed: bool, label: str = "") -> Resume:
+    """Return how `graph` resumes from `checkpoint`, which messages call by its id unless it has a `label`.
+
+    Raises: StateError, as `fitting_snapshots` does.
+    """
+    state = WholeState.of_one_loop(checkpoint)
+    if label:
+        state = replace(state, label=label)
+    origin = label or f"{state.label} of epoch {checkpoint.epoch}"
+    return _decoded_resume(state, graph, allow_changed=allow_changed, origin=origin)
+
+
+def _decoded_resume(state: WholeState, graph: Graph, *, allow_changed: bool, origin: str) -> Resume:
+    """Decode a state of one loop for `graph`. The run will report that it has started "from `origin`"."""
+    checkpoint = state.first
+    snapshots = fitting_snapshots(state, graph, allow_changed=allow_changed)
     changes = changed_nodes(checkpoint, graph)
-    told = f"from checkpoint {checkpoint.id} of epoch {checkpoint.epoch}"
-    if others := [other for name, each in kept.items() if (other := _other_kind(graph[name], each))]:
-        changes.append(f"of another kind: {', '.join(others)}")
-    more = [*(f"nodes {change}" for change in changes), *checkpoint.passed_over]
-    is_final = checkpoint.reason in ("suspend", "drain", "end")
-    gone = tuple(name for name in checkpoint.nodes if name not in graph.nodes)
-    closed = closed_early(checkpoint.reason, graph)
-    told, damaged = "; ".join([told, *more]), checkpoint.passed_over
-    return Resume(checkpoint.id, kept, told, is_final=is_final, closed=closed, gone=gone, damaged=damaged)
+    kind_changes = [_describe_kind_change(graph[name], snapshot) for name, snapshot in snapshots.items()]
+    if any(kind_changes):
+        changes.append(f"of another kind: {', '.join(filter(None, kind_changes))}")
+    description = "; ".join([f"from {origin}", *(f"nodes {change}" for change in changes), *state.passed_over])
+    removed = tuple(name for name in checkpoint.nodes if name not in graph.nodes)
+    return replace(make_resume(state, graph, snapshots, description), gone=removed)
+
+
+def make_resume(state: WholeState, graph: Graph, snapshots: Mapping[str, NodeSnapshot], description: str) -> Resume:
+    """Return the Resume of a run on one loop, whose nodes continue from the `snapshots` that were made of `state`."""
+    return Resume(
+        max(part.id for part in state.parts.values()),
+        snapshots,
+        description,
+        is_final=state.is_final,
+        closed=closed_early(state.reason, graph),
+        damaged=state.passed_over,
+    )
 
 
 def closed_early(reason: str, graph: Graph) -> str:
-    """Return a sentence if a run that ended for this reason has closed windows; otherwise ""."""
+    """Return a sentence if a run that ended for this reason has closed windows that were unfinished; otherwise ""."""
     names = cut_short_by_drain(graph)
     if reason not in ("end", "drain") or not names:
         return ""
@@ -184,58 +220,88 @@ def closed_early(reason: str, graph: Graph) -> str:
     )
 
 
-def _other_kind(node: Node, kept: NodeSnapshot) -> str:
-    """Return what a node is now and what it was, if its class has another name and there is state to restore."""
-    was = kept.marks.get("kind", node.kind)
-    return f"{node.name}, a {node.kind} that was a {was}" if was != node.kind and kept.state is not None else ""
+def config_differs(checkpoint: Checkpoint, config: Config | None, *, label: str = "") -> str:
+    """Describe how a configuration differs from that of a checkpoint; "" if it does not.
 
-
-def config_differs(checkpoint: Checkpoint, config: Config | None) -> str:
-    """Return how a configuration differs from that of a checkpoint; "" if it does not."""
-    if checkpoint.config is None or (config is not None and config.fingerprint() == checkpoint.config_sha256):
-        return ""
-    if config is None:
-        return f"checkpoint {checkpoint.id} was written with a configuration, but this run has none"
-    told = "; ".join(describe_differences(checkpoint.config, config.public()))
-    return told and f"the configuration differs from that of checkpoint {checkpoint.id}: {told}"
-
-
-def decoded_snapshot(checkpoint: Checkpoint, name: str, node: Node | None) -> NodeSnapshot:
-    """Return the stored state of a node, or of the end of an edge between shards, as values. Raises: StateError."""
-    stored, pickled = checkpoint.nodes[name], node is not None and node.pickled_state
-    try:
-        whole: dict[str, Any] = stored.value(pickled=pickled)
-    except StateError as error:
-        raise StateError(f"{name}: {error}") from error
-    marks = with_active_until_mark(whole["marks"], node, checkpoint.taken_at)
-    return NodeSnapshot(stored.version, whole["state"], marks, whole["position"], pickled)
-
-
-def kept_in(checkpoint: Checkpoint, graph: Graph, *, allow_changed: bool) -> dict[str, NodeSnapshot]:
-    """Return the snapshot from which each node of `graph` continues.
-
-    Raises: StateError if the checkpoint belongs to another graph, cannot be read, has other nodes than `graph` and that
-    is not allowed, or has state that was made with other arguments, such as another aggregate.
+    The sentence calls the checkpoint by its id, unless it has a `label`.
     """
-    if checkpoint.graph != graph.name:
-        raise StateError(f"checkpoint {checkpoint.id} is of graph {checkpoint.graph!r}, not of {graph.name!r}")
-    if (changes := changed_nodes(checkpoint, graph)) and not allow_changed:
-        raise StateError(
-            f"checkpoint {checkpoint.id} of {graph.name!r} does not fit the graph: {'; '.join(changes)}; "
-            f"pass allow_changed=True to start new nodes without state and drop the state of removed ones"
-        )
-    kept = {name: decoded_snapshot(checkpoint, name, graph[name]) for name in checkpoint.nodes if name in graph.nodes}
-    check_made_with(graph, kept, allow_changed=allow_changed)
-    return kept
+    if checkpoint.config is None:
+        return ""
+    label = label or f"checkpoint {checkpoint.id}"
+    if config is None:
+        return f"{label} was written with a configuration, but this run has none"
+    if config.fingerprint() == checkpoint.config_sha256:
+        return ""
+    differences = "; ".join(describe_differences(checkpoint.config, config.public()))
+    return f"the configuration differs from that of {label}: {differences}" if differences else ""
+
+
+# --- Whether a state fits a graph ---
+
+
+def fitting_snapshots(state: WholeState, graph: Graph, *, allow_changed: bool) -> dict[str, NodeSnapshot]:
+    """Decode a state of one loop, and return the snapshot from which each node of `graph` continues.
+
+    Raises: StateError if the state belongs to another graph, cannot be read, has other nodes than `graph` and that is
+    not allowed, or was made with other arguments, such as another aggregate.
+    """
+    check_same_graph(state, graph.name)
+    checkpoint = state.first
+    changes = changed_nodes(checkpoint, graph)
+    if changes and not allow_changed:
+        raise misfit_error(f"{state.label} of {graph.name!r}", changes)
+    names = [name for name in checkpoint.nodes if name in graph.nodes]
+    snapshots = {name: decoded_snapshot(checkpoint, name, graph[name]) for name in names}
+    check_made_with(graph, snapshots, allow_changed=allow_changed)
+    return snapshots
+
+
+def check_same_graph(state: WholeState, graph: str) -> None:
+    """Raise StateError if the user has passed a checkpoint of another graph. A store returns only those of `graph`."""
+    if not state.head.shards and state.first.graph != graph:
+        raise StateError(f"{state.label} is of graph {state.first.graph!r}, not of {graph!r}")
 
 
 def changed_nodes(checkpoint: Checkpoint, graph: Graph) -> list[str]:
     """Describe how the nodes of `graph` differ from those of the checkpoint."""
-    added = [name for name in graph.nodes if name not in checkpoint.nodes]
-    removed = [name for name in checkpoint.nodes if name not in graph.nodes]
-    told = []
+    return describe_node_changes(checkpoint.nodes, graph)
+
+
+def describe_node_changes(saved_nodes: Collection[str], graph: Graph) -> list[str]:
+    """Describe how the nodes of `graph` differ from the saved ones, as in ["new: a, b", "gone: c"]."""
+    added = [name for name in graph.nodes if name not in saved_nodes]
+    removed = [name for name in saved_nodes if name not in graph.nodes]
+    changes = []
     if added:
-        told.append(f"new: {', '.join(added)}")
+        changes.append(f"new: {', '.join(added)}")
     if removed:
-        told.append(f"gone: {', '.join(removed)}")
-    return told
+        changes.append(f"gone: {', '.join(removed)}")
+    return changes
+
+
+def misfit_error(subject: str, changes: Iterable[str]) -> StateError:
+    """Return the error for a state, called `subject`, that has other nodes than the graph."""
+    return StateError(
+        f"{subject} does not fit the graph: {'; '.join(changes)}; "
+        f"pass allow_changed=True to start new nodes without state and drop the state of removed ones"
+    )
+
+
+def _describe_kind_change(node: Node, snapshot: NodeSnapshot) -> str:
+    """Say what a node is and what it was, if its class has another name now and there is state; otherwise ""."""
+    old_kind = snapshot.marks.get("kind", node.kind)
+    if old_kind == node.kind or snapshot.state is None:
+        return ""
+    return f"{node.name}, a {node.kind} that was a {old_kind}"
+
+
+def decoded_snapshot(checkpoint: Checkpoint, name: str, node: Node | None) -> NodeSnapshot:
+    """Decode the snapshot of a node. `node` is None for the end of an edge between shards. Raises: StateError."""
+    stored = checkpoint.nodes[name]
+    pickled = node is not None and node.pickled_state
+    try:
+        values: dict[str, Any] = stored.value(pickled=pickled)
+    except StateError as error:
+        raise StateError(f"{name}: {error}") from error
+    marks = with_active_until_mark(values["marks"], node, checkpoint.taken_at)
+    return NodeSnapshot(stored.version, values["state"], marks, values["position"], pickled)

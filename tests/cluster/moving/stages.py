@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.moving import SavedRun, moved
+from streamweave_lab.cluster.moving import SavedRun, move_state
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import MemoryLog, VirtualShards
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, Cut
@@ -68,7 +68,7 @@ class Journey:
         return run
 
     def _moved(self, graph: sw.Graph, plan: Any) -> SavedRun:
-        saved = moved(self.saved, graph, plan)
+        saved = move_state(self.saved, graph, plan)
         stored = {n: {name: _stored(part) for name, part in each.items()} for n, each in saved.snapshots.items()}
         return replace(saved, snapshots=stored)
 

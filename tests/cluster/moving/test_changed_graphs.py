@@ -11,7 +11,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors, operators
-from streamweave_lab.cluster.moving import UnsettledError, is_settled, moved, without_a_way
+from streamweave_lab.cluster.moving import UnsettledError, dropped_items, is_settled, move_state
 from streamweave_lab.cluster.moving.next_edges import next_edges
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.errors import StateError
@@ -75,7 +75,7 @@ def test_unread_items_are_not_changed_again_by_a_node_that_they_have_passed() ->
 
 def test_unread_items_go_to_the_node_that_replaces_their_target() -> None:
     journey = poisoned(sums())
-    done = sum(part.marks["counts"]["in"]["in"] for part in journey.saved.parts("sum").values())
+    done = sum(part.marks["counts"]["in"]["in"] for part in journey.saved.snapshots_of("sum").values())
     run = journey.go(sw.Graph("sums", numbers() >> sw.Collect("rest")), Stage(3))
     assert POISON in run["rest"].items
     assert len(set(run["rest"].items)) == len(run["rest"].items) == 40 - done
@@ -91,11 +91,11 @@ def test_the_unread_items_of_a_removed_branch_are_counted() -> None:
         )
     ).saved
     sent, done = (
-        sum(part.marks["counts"]["edges"].get(edge, 0) for part in saved.parts(node).values())
+        sum(part.marks["counts"]["edges"].get(edge, 0) for part in saved.snapshots_of(node).values())
         for node, edge in [("n", "numbers.out -> n.in"), ("all", "sum.out -> all.in")]
     )
-    assert without_a_way(saved, sw.Graph("sums", numbers() >> sw.Count("n"))) == {"numbers.out -> sum.in": sent - done}
-    assert without_a_way(saved, sums()) == {}
+    assert dropped_items(saved, sw.Graph("sums", numbers() >> sw.Count("n"))) == {"numbers.out -> sum.in": sent - done}
+    assert dropped_items(saved, sums()) == {}
 
 
 def test_unread_items_go_to_a_new_file(tmp_path: Path) -> None:
@@ -133,7 +133,7 @@ def test_the_unread_items_of_a_shard_that_has_fallen_behind_are_not_late(shards:
     window = sw.Window("count", sw.count(), sw.Tumbling(seconds=4), key=by_rest, allowed_lateness=2)
     graph, journey = sw.Graph("g", numbers() >> window >> sw.Collect("all")), Journey()
     journey.go(graph, Stage(3, 0.3, "crash", gone=(0.1, 1)))
-    frontiers = [part.marks["frontier"] for part in journey.saved.parts("count").values()]
+    frontiers = [part.marks["frontier"] for part in journey.saved.snapshots_of("count").values()]
     assert max(frontiers) - min(frontiers) > 8
     assert items(journey.go(graph, Stage(shards))) == items(graph.run_to_end())
 
@@ -141,7 +141,7 @@ def test_the_unread_items_of_a_shard_that_has_fallen_behind_are_not_late(shards:
 def test_unread_items_survive_moves_without_a_run_between_them_and_a_crash_at_the_start() -> None:
     journey, graph = poisoned(sums()), sums(step=mended)
     for shards in (5, 2):
-        journey.saved = moved(journey.saved, graph, plan_spread(graph, shards))
+        journey.saved = move_state(journey.saved, graph, plan_spread(graph, shards))
     journey.go(sums(), Stage(None), may_fail=True)
     assert items(journey.go(graph, Stage(4))) == items(graph.run_to_end())
 
@@ -164,11 +164,11 @@ def test_the_progress_of_a_run_goes_on_when_nodes_are_added(shards: int) -> None
 
 def test_what_need_not_move_stays_the_same_and_nothing_is_changed_in_place() -> None:
     saved = poisoned(sums()).saved
-    before, same = deepcopy(saved), moved(saved, sums(), plan_spread(sums(), 3))
+    before, same = deepcopy(saved), move_state(saved, sums(), plan_spread(sums(), 3))
     assert same.blocks == saved.blocks
     assert all(same.snapshots[n][name] is part for n, each in saved.snapshots.items() for name, part in each.items())
     for graph, shards in ((sums(clean()), 3), (sums(), 7)):
-        moved(saved, graph, plan_spread(graph, shards))
+        move_state(saved, graph, plan_spread(graph, shards))
     assert repr(saved) == repr(before)
 
 
@@ -268,9 +268,9 @@ def test_nodes_whose_state_cannot_be_divided_are_all_refused_by_name() -> None:
     journey = Journey()
     journey.go(graph, Stage(3, 0.2))
     with pytest.raises(StateError, match=r"of halves, own, wrapped cannot move from 3 shards to one loop.*on 3 shards"):
-        moved(journey.saved, graph, None)
+        move_state(journey.saved, graph, None)
     with pytest.raises(StateError, match="the state of own, wrapped cannot move from 3 shards to 4 shards"):
-        moved(journey.saved, graph, plan_spread(graph, 4))
+        move_state(journey.saved, graph, plan_spread(graph, 4))
     assert journey.go(graph, Stage(3)).status().nodes[-1].items_in == {"in": 40}
 
 

@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.moving import misplaced
+from streamweave_lab.cluster.moving import misplaced_nodes
 from streamweave_lab.errors import StateError
 from tests.cluster.moving.stages import Journey, Stage
 
@@ -131,5 +131,5 @@ def test_a_node_whose_own_state_cannot_follow_another_key_function_is_named():
 
     journey = Journey()
     journey.go(graph_with(Own("totals", key=as_written)), Stage(2, 0.3))
-    assert misplaced(journey.saved, graph_with(Own("totals", key=as_written))) == []
-    assert misplaced(journey.saved, graph_with(Own("totals", key=lower))) == ["totals"]
+    assert misplaced_nodes(journey.saved, graph_with(Own("totals", key=as_written))) == []
+    assert misplaced_nodes(journey.saved, graph_with(Own("totals", key=lower))) == ["totals"]

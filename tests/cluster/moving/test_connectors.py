@@ -13,7 +13,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors
-from streamweave_lab.cluster.moving import moved
+from streamweave_lab.cluster.moving import move_state
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connector_base.destination_sink import DestinationSink
@@ -81,7 +81,7 @@ def test_rows_that_a_table_refuses_during_a_move_leave_by_the_port_error(tmp_pat
     sink = connectors.SQLiteTable("sink", tmp_path / "rows.db", "rows")
     graph, journey = into(sink, sink.error >> sw.Collect("refused"), is_spread=False), Journey()
     journey.go(graph, Stage(2, 0.2, "crash"))
-    assert any(part.state["rows"] for part in journey.saved.parts("sink").values())
+    assert any(part.state["rows"] for part in journey.saved.snapshots_of("sink").values())
     refused = journey.go(graph, Stage(None))["refused"].items
     assert sorted(each.item["n"] for each in refused) == list(range(0, 40, 2))
 
@@ -133,7 +133,7 @@ def test_a_move_itself_changes_no_file_and_neither_does_a_start_that_fails(tmp_p
     journey, graph = Journey(), into(sink := connectors.CSVFile("sink", tmp_path / "rows.csv"))
     journey.go(graph, Stage(3, 0.2))
     saved, before = journey.saved, files()
-    moved(saved, graph, plan_spread(graph, 5))
+    move_state(saved, graph, plan_spread(graph, 5))
     with pytest.raises(RunFailedError, match="a mistake"):
         journey.go(into(sink, sw.Replay("more", [1]) >> Broken("new")), Stage(2))
     assert files() == before

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main
 from streamweave_lab.cluster.resuming import backups
-from streamweave_lab.cluster.resuming.whole_state import delete_copy
+from streamweave_lab.cluster.resuming.copies import delete_copy
 from streamweave_lab.connectors.files.write.lines.lengths import cut_back, lengths_of
 from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
 from streamweave_lab.errors import StateError
@@ -124,7 +124,7 @@ def test_a_damaged_piece_that_the_newest_backups_share_leaves_an_older_one(site)
         backups.keep_if_new(site.log, 2)
     ask(run, "suspend")
     with site.store.reading() as db:
-        logs = backups._logs_of(site.log, db, backups.names(site.log, db)[0])
+        logs = backups._piece_logs_of(site.log, db, backups.names(site.log, db)[0])
     with site.store.transaction() as db:
         db.execute("UPDATE streamweave_pieces SET data = x'00' WHERE log = ?", (min(logs),))
     assert said(site.shift(graph), "run.started")[0].count("is damaged") == 3

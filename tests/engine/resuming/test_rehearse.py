@@ -25,9 +25,10 @@ from streamweave_lab import (
     Window,
     count,
 )
-from streamweave_lab.engine.resuming.rehearsal import difference, rehearse
+from streamweave_lab.engine.resuming.rehearsal import difference
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.port import ClosedPath
+from streamweave_lab.launch.resume import rehearse
 from streamweave_lab.state.store import Checkpoint
 from tests.engine.summing import Summing
 from tests.messages import mentions, wording

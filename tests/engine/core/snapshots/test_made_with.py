@@ -15,9 +15,9 @@ import streamweave_lab as sw
 from streamweave_lab import SqliteStore
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.made_with import MARK, changes, marks_of
-from streamweave_lab.engine.resuming.rehearsal import rehearse
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.code.instructions import PYTHON
+from streamweave_lab.launch.resume import rehearse
 from streamweave_lab.state.store import Checkpoint
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.ticking import ticks

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from streamweave_lab import Collect, Graph, Merge, Replay, SqliteStore, Step
-from streamweave_lab.engine.resuming.rehearsal import rehearse
+from streamweave_lab.launch.resume import rehearse
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.ticking import ticks
 

@@ -1,0 +1,154 @@
+"""Decide what happens to the rows that sinks have written after the state from which a run resumes.
+
+This matters when a run resumes from a savepoint or a backup, and workers are involved before or afterwards. Their
+shards (copies of the graph that each handle some of the keys) send rows in another order each time. So a sink must not
+simply skip as many rows as it has written, as it may on one event loop. It removes the later rows if it can. Otherwise
+it continues after them, and the run warns that they may be there twice.
+
+Nothing is removed here. The decision goes into the state that the sink gets, and the sink acts on it at its start.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from streamweave_lab.cluster.moving import SavedRun
+from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.cluster.resuming.finding import shards_saved_after
+from streamweave_lab.cluster.resuming.shard_state import newest_state_of_nodes
+from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.driver.handover import cut_back_to, handed_over, taken_back, writers_in
+from streamweave_lab.connector_base.lineage import root_of
+from streamweave_lab.engine.resuming.going_back import Effect, sources_without_replay
+from streamweave_lab.engine.resuming.resume import decoded_snapshot
+from streamweave_lab.engine.resuming.stored_state import WholeState
+from streamweave_lab.errors import StateError
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.own_names import users_hook
+from streamweave_lab.state.store import Store
+
+_StateByShard = Mapping[int, Any]
+"""The states of one sink."""
+
+
+def settle_later_output(
+    store: Store | None, resumed: WholeState, graph: Graph, plan: SpreadPlan | None, moved: SavedRun
+) -> tuple[SavedRun, tuple[Effect, ...]]:
+    """Return `moved` with states that make the sinks deal with their later rows, and a sentence for each sink.
+
+    `moved` is the `resumed` state after it was converted for the shards of `plan`, or for one loop if that is None.
+    """
+    sinks = [node for node in graph if isinstance(node, DestinationSink) and node.name in resumed.head.layout]
+    if not sinks:
+        return moved, ()
+    newest = newest_state_of_nodes(store, graph.name, [sink.name for sink in sinks])
+    if newest is None or not _may_be_later(newest, resumed):
+        return moved, ()
+    shards_wrote = bool(resumed.head.shards or newest.head.shards)
+    shards_wrote = shards_wrote or shards_saved_after(store, graph.name, resumed.first.id)
+
+    snapshots = {shard: dict(by_node) for shard, by_node in moved.snapshots.items()}
+    effects = []
+    for sink in sinks:
+        next_shards = sorted(plan.places[sink.name]) if plan else []
+        states, fate = _decide_for_sink(sink, graph, resumed, newest, next_shards, shards_wrote=shards_wrote)
+        for shard, state in states.items():
+            snapshot = snapshots.get(shard, {}).get(sink.name)
+            if snapshot is not None:
+                snapshots[shard][sink.name] = replace(snapshot, state=state, version=sink.state_version)
+        effects.append(Effect(sink.name, "sink.going_back", f"{sink.name} {fate}"))
+    return replace(moved, snapshots=snapshots), tuple(effects)
+
+
+def _may_be_later(newest: WholeState, resumed: WholeState) -> bool:
+    """Return whether rows may have been written between the resumed state and the newest one."""
+    if resumed.savepoint is not None:
+        return True
+    if resumed.head.shards:
+        return newest.head.commits != resumed.head.commits
+    # By time and not by id, because a checkpoint that the user has passed may be from another store.
+    return any(part.taken_at > resumed.head.taken_at for part in newest.parts.values())
+
+
+def _decide_for_sink(
+    sink: DestinationSink,
+    graph: Graph,
+    resumed: WholeState,
+    newest: WholeState,
+    next_shards: list[int],
+    *,
+    shards_wrote: bool,
+) -> tuple[_StateByShard, str]:
+    """Return the states that replace a sink's moved ones, if any, and a sentence on the fate of its later rows.
+
+    `next_shards` are those on which the sink will run; none for one loop.
+    """
+    rows = f"the rows that it has written since {resumed.label}"
+    removes = f"removes {rows}, and writes them again; copies that others have taken stay"
+    rows_come_again = not sources_without_replay(graph, sink, resumed.head.layout)
+    resumed_states = _readable_states(sink, resumed)
+    newest_states = _readable_states(sink, newest)
+    states: _StateByShard
+
+    if rows_come_again and not shards_wrote and sink._removes_rows():
+        return {}, removes  # the sink's own journal, which it keeps on one loop, says which rows to remove
+    if rows_come_again and sink.name in resumed.head.output and sink._can_undo:
+        file_lengths = resumed.head.output[sink.name]  # from a savepoint of an earlier release
+        return cut_back_to(file_lengths, next_shards), removes
+    if rows_come_again and sink._removes_rows() and _can_take_back(sink, resumed_states, resumed):
+        states = taken_back(resumed_states, _shards_of_sink(sink, resumed), next_shards, newest_states.values())
+        if not _first_writers(newest_states) <= _first_writers(resumed_states):
+            removes += "; so do the rows of a run that began anew, which may be there twice"
+        return states, removes
+
+    states = _states_after_all_rows(sink, newest, newest_states, next_shards)
+    if not states:
+        return {}, f"keeps {rows}, and skips as many of the next ones, whatever they are"
+    if key := sink._replaces_by():
+        return states, f"keeps {rows}, and replaces each when its key ({', '.join(key)}) comes again; the others stay"
+    return states, f"keeps {rows}; those that come again are there twice"
+
+
+def _readable_states(sink: DestinationSink, whole: WholeState) -> dict[int, Any]:
+    """Return a sink's states as far as they are intact, and of today's class and version."""
+    if users_hook(sink, ("snapshot", "restore")):  # it has state of its own, which must go back with all other state
+        return {}
+    states = {}
+    for shard in whole.head.layout.get(sink.name, ()):
+        with suppress(StateError, KeyError):  # damaged, or never committed
+            snapshot = decoded_snapshot(whole.parts[shard], sink.name, sink)
+            is_same_format = snapshot.marks.get("kind") == sink.kind and snapshot.version == sink.state_version
+            if snapshot.state is not None and is_same_format:
+                states[shard] = snapshot.state
+    return states
+
+
+def _shards_of_sink(sink: DestinationSink, whole: WholeState) -> list[int]:
+    """Return the shards on which a sink ran; none for one loop."""
+    return list(whole.head.layout.get(sink.name, ())) if whole.head.shards else []
+
+
+def _first_writers(states: _StateByShard) -> set[str]:
+    """Return the ids of the writers from which those in these states descend. A run that begins anew has new ones."""
+    return {root_of(writer) for writer in writers_in(states.values())}
+
+
+def _can_take_back(sink: DestinationSink, states: _StateByShard, resumed: WholeState) -> bool:
+    """Return whether the resumed states name all writers of the sink, so that it can tell their later rows."""
+    is_complete = len(states) == len(resumed.head.layout[sink.name])
+    return is_complete and bool(writers_in(states.values())) and not users_hook(sink, ("on_shard", "on_epoch"))
+
+
+def _states_after_all_rows(
+    sink: DestinationSink, newest: WholeState, newest_states: _StateByShard, next_shards: list[int]
+) -> _StateByShard:
+    """Return the states with which a sink goes on after all its rows; none if some of them are not known."""
+    if not newest_states or len(newest_states) < len(newest.head.layout.get(sink.name, ())):
+        return {}
+    last_shards = _shards_of_sink(sink, newest)
+    if last_shards == next_shards:
+        return newest_states
+    return handed_over(sink, newest_states, last_shards, next_shards, ())
