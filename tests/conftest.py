@@ -11,6 +11,8 @@ import pytest
 from hypothesis import HealthCheck, find, settings
 from hypothesis import strategies as st
 
+from streamweave_lab.state.class_names import _FIRST, first_name
+from streamweave_lab.state.codec import objects
 from tests import messages, sketches, suites
 from tests.benchmarks.jupyter.kernels import reserve_ports_of_kernels
 from tests.examples import ARE_ALWAYS_THE_SAME, examples
@@ -18,6 +20,8 @@ from tests.postgres import pgbouncer, pgbouncer_in_session_mode, postgres, postg
 from tests.recording.patience import patient_record
 
 __all__ = ["patient_record", "pgbouncer", "pgbouncer_in_session_mode", "postgres", "postgres_server"]
+
+_NEVER_MOVED = ("streamweave_lab.errors:", "streamweave_lab.examples.", "streamweave_lab.runbooks.")
 
 # How fast a machine is, and how long it stands still now and then, is not a property of what is tested.
 settings.register_profile(
@@ -36,6 +40,23 @@ def _search_path_as_before() -> Iterator[None]:
     before = [*sys.path]
     yield
     sys.path[:] = before
+
+
+@pytest.fixture(autouse=True)
+def _stored_classes_have_first_names() -> Iterator[None]:
+    """Fail if the test has encoded a class of the package whose stored name would change when its code moves."""
+    unlisted: set[str] = set()
+
+    def note(module: str, name: str) -> tuple[str, str]:
+        whole = f"{module}:{name}"
+        if whole.startswith("streamweave_lab.") and not whole.startswith(_NEVER_MOVED) and whole not in _FIRST:
+            unlisted.add(whole)
+        return first_name(module, name)
+
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        monkeypatch.setattr(objects, "first_name", note)
+        yield
+    assert not unlisted, "add them to FIRST_NAMES in state/class_names.py"
 
 
 @pytest.fixture(autouse=True)

@@ -102,14 +102,14 @@ def test_an_iterator_that_is_used_up_is_told_without_frames_of_the_package() -> 
 def test_a_bug_of_the_package_keeps_its_frames() -> None:
     run = ended()
     run.core = None
-    assert files(shortened(lambda: run["c"])) == {HERE, "run.py"}
+    assert files(shortened(lambda: run["c"])) == {HERE, "local_run.py"}
 
 
 def test_a_bug_of_the_package_keeps_its_frames_when_it_fails_a_run(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("streamweave_lab.operators.map.call_each", None)
     error = shortened(graph_with(Map("m", abs)).run_to_end)
     assert files(error) == {HERE}
-    assert {"core.py", "node.py", "map.py"} <= files(error.__cause__)
+    assert {"turns.py", "node.py", "map.py"} <= files(error.__cause__)
 
 
 def test_an_error_of_another_program_is_left_as_it_is() -> None:

@@ -11,6 +11,8 @@ import sys
 from types import FunctionType
 from typing import Final
 
+from streamweave_lab.state.moved_modules import MOVED_MODULES
+
 _PACKAGE: Final = __name__.partition(".")[0]
 _PUBLIC: Final = (_PACKAGE, f"{_PACKAGE}.connectors", f"{_PACKAGE}.testing")
 
@@ -215,6 +217,7 @@ FIRST_NAMES: Final = {
     "remote.line:LostError": "streamweave_lab.http.client.client:LostError",
     "remote.run:RemoteRun": "streamweave_lab.http.client.remote_run:RemoteRun",
     "state.committing:Committing": "streamweave_lab.state.committing:Committing",
+    "state.deltas:TableMark": "streamweave_lab.state.codec.deltas:TableMark",
     "state.folder_store:FolderStore": "streamweave_lab.state.stores.folder:FolderStore",
     "state.place:Place": "streamweave_lab.state.lease:Lease",
     "state.postgres_session:Statements": "streamweave_lab.state.stores.postgres.session:Statements",
@@ -281,15 +284,6 @@ Classes in `errors` and `examples` are not listed, because these modules are pub
 _TODAY: Final = {f"{_PACKAGE}.{first}": today for first, today in FIRST_NAMES.items()}
 _FIRST: Final = {today: first for first, today in _TODAY.items()}
 
-_SECOND_NAMES: Final = {
-    "connectors.nycflights:Flight": "connectors.flight_rows:Flight",
-    "connectors.nycflights:FlightRow": "connectors.flight_rows:FlightRow",
-    "connectors.nycflights:parse_flight": "connectors.flight_rows:parse_flight",
-    "connectors.nycweather:Weather": "connectors.weather_rows:Weather",
-}
-"""Where code was between two moves, and its first name. Users' own pickles may have these names."""
-_TODAY.update({f"{_PACKAGE}.{second}": FIRST_NAMES[first] for second, first in _SECOND_NAMES.items()})
-
 
 def first_name(module: str, name: str) -> tuple[str, str]:
     """Return the module and name to store for the class or function `name` of `module`."""
@@ -298,7 +292,11 @@ def first_name(module: str, name: str) -> tuple[str, str]:
 
 def today_name(module: str, name: str) -> tuple[str, str]:
     """Return today's module and name of the class or function that stored state calls `name` of `module`."""
-    return _renamed(_TODAY, module, name)
+    if f"{module}:{name}" in _TODAY:
+        return _renamed(_TODAY, module, name)
+    if module.startswith(f"{_PACKAGE}."):
+        return MOVED_MODULES.get(module.removeprefix(f"{_PACKAGE}."), module), name
+    return module, name
 
 
 def _renamed(names: dict[str, str], module: str, name: str) -> tuple[str, str]:

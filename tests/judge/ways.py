@@ -41,7 +41,7 @@ _FEWEST_ROWS = (
     "operators.windows.on_columns.sliding._ROWS_OF_A_PANE",
 )
 _BATCH_SIZES = (
-    "engine.to_end._FIXED_BATCH",
+    "engine.starting.run_to_end._FIXED_BATCH",
     "cluster.virtual._BATCH",
     "engine.core.columns.runners.LARGEST_OF_COLUMNS",
 )

@@ -130,7 +130,7 @@ def test_a_mistake_shows_cells_and_no_files(kernel: Kernel, code: str) -> None:
 
 
 def test_a_bug_of_the_package_and_the_verbose_mode_show_its_files(kernel: Kernel) -> None:
-    assert "run.py" in shown(kernel, "run = drawn(sw.Map('m', abs)).run_to_end()\nrun.core = None\nrun['out']")
+    assert "local_run.py" in shown(kernel, "run = drawn(sw.Map('m', abs)).run_to_end()\nrun.core = None\nrun['out']")
     said = shown(kernel, "%xmode Verbose\nsw.Tumbling('5 parsecs')")
     kernel.cell("%xmode Context")
     assert "durations.py" in said

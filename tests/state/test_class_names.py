@@ -19,6 +19,7 @@ from streamweave_lab.engine.core.snapshots.made_with import marks_of
 from streamweave_lab.state import class_names
 from streamweave_lab.state.class_names import FIRST_NAMES, first_name, today_name
 from streamweave_lab.state.codec.codec import decode, decode_pickled, encode, encode_pickled
+from streamweave_lab.state.moved_modules import MOVED_MODULES
 from tests.promises.stored_names import stored_names
 
 PUBLIC = ("streamweave_lab:", "streamweave_lab.errors:", "streamweave_lab.examples.")
@@ -56,6 +57,13 @@ def test_a_first_name_leads_to_one_class_or_function_and_back(first: str) -> Non
     assert first_name(*today) == (module, name)
     if _is_there(module):
         assert getattr(import_module(module), name, found) is found, "another class has taken its first name"
+
+
+@pytest.mark.parametrize("earlier", MOVED_MODULES)
+def test_a_class_that_was_stored_under_an_earlier_module_is_looked_for_in_one_that_exists(earlier: str) -> None:
+    module, name = today_name(f"streamweave_lab.{earlier}", "Unlisted")
+    assert (module, name) == (MOVED_MODULES[earlier], "Unlisted")
+    assert _is_there(module)
 
 
 def _is_there(module: str) -> bool:

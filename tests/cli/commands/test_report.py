@@ -67,8 +67,8 @@ def test_run_prints_how_the_run_before_failed(start, tmp_path):
     here = tmp_path / "here"
     ended(shop({}), sw.FolderStore(here / "state"))
     (here / "fixed.py").write_text(
-        "from streamweave_lab.engine import recorded\nfrom tests.recording.shop import shop\n"
-        "recorded.FIRST_SECONDS = 60.0  # else so short a run may end before the record has been read\n"
+        "from streamweave_lab.engine.events import recording\nfrom tests.recording.shop import shop\n"
+        "recording.FIRST_SECONDS = 60.0  # else so short a run may end before the record has been read\n"
         "graph = shop({}, read=len)"
     )
     with start("run", "fixed:graph", "--checkpoint", "state", "--record", "1MB", "--log", "off") as process:
