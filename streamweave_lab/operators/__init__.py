@@ -1,4 +1,11 @@
-"""The ready-made nodes, by name. Most are imported on first use, because a program needs only a few of them."""
+"""The ready-made nodes of a graph, such as Map, Window and the joins.
+
+Read `map.py` first: it has the simplest nodes. `clocked/` has those that wait for the clock, `combining/` the joins,
+`reshaping/` the nodes that change columns, `windows/` the windows and aggregates, and `replay/` the source for
+iterables. `keyed/` keeps state by key, `contents/` inspects that state, and `values/` copies and converts values.
+
+A program needs only a few nodes, so `__getattr__` below imports all but Replay on first use.
+"""
 
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
@@ -98,7 +105,7 @@ __all__ = [
     "sum",
 ]
 
-_FILES = {
+_NAMES_BY_MODULE = {
     "clocked.batches": ("Batches",),
     "combining.combine_latest": ("CombineLatest",),
     "combining.enrich": ("Enrich",),
@@ -140,10 +147,11 @@ _FILES = {
 
 
 def __getattr__(name: str) -> Any:
-    for file, names in _FILES.items():
+    for module, names in _NAMES_BY_MODULE.items():
         if name in names:
-            globals()[name] = found = getattr(import_module(f"{__name__}.{file}"), name)
-            return found
+            value = getattr(import_module(f"{__name__}.{module}"), name)
+            globals()[name] = value  # Python then finds it without calling this function
+            return value
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 

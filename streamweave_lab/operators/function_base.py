@@ -1,4 +1,13 @@
-"""The base class of nodes that call a function of the user's, and checks of what such functions return."""
+"""FunctionNode, the base class of nodes that call a user's function, and checks of what such functions return.
+
+Map, Filter, Reduce, Retry and others derive from it. It keeps the user's function in three forms:
+
+- `_f` is the function as it was given.
+- `_logic` is what the node calls: `_f` with the run's current configuration bound to it, if it takes one.
+- `_checked_logic` is `_logic` plus a check that the result is not a coroutine that nobody awaits.
+
+The functions at the end catch the same mistake, and generators, in key functions and other arguments.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +40,7 @@ class FunctionNode(Node):
     """The class of the configuration that the function takes as its last argument; None if it takes none."""
 
     one_value: bool = False
-    """Whether the node sends what the function returns as it is. Such a node refuses generator functions."""
+    """Whether the node treats the function's result as a single value. Such a node refuses generator functions."""
 
     @property
     def functions(self) -> tuple[Callable[[Any], Any], ...]:
@@ -39,26 +48,26 @@ class FunctionNode(Node):
         return (self._logic,)
 
     def configure(self, config: Config) -> None:
-        """Use `config` from the next item on. Raises: ConfigError if it is not of the class that was drawn."""
+        """Use `config` from the next item on. Raises: ConfigError if it is not an instance of `config_type`."""
         if self.config_type is not None:
             self._check_config(config)
             self._set_logic(self._bind(config))
 
     def _check_config(self, config: Config | None) -> None:
         """Raise ConfigError if the function takes a configuration, and this one is not of its class."""
-        wanted = self.config_type
-        if wanted is None or isinstance(config, wanted):
+        config_type = self.config_type
+        if config_type is None or isinstance(config, config_type):
             return
-        name = wanted.__name__
+        name = config_type.__name__
         if config is None:
-            problem = _wrong_config(wanted, "the run has no configuration")
-        elif type(config).__name__ == name:
+            problem = _wrong_config_message(config_type, "the run has no configuration")
+        elif type(config).__name__ == name:  # a notebook cell has defined the class again
             problem = (
                 f"the class {name} was defined again, and its function and the configuration have different versions; "
                 f"draw the graph again, and start it with {name}(**dict(config))"
             )
         else:
-            problem = _wrong_config(wanted, f"the run has a {type(config).__name__}")
+            problem = _wrong_config_message(config_type, f"the run has a {type(config).__name__}")
         raise ConfigError(self.name, (problem,))
 
     def _set_function(self, f: Callable[..., Any], config: type[Config] | None) -> None:
@@ -73,54 +82,60 @@ class FunctionNode(Node):
         self._set_logic(f if config is None else _without_config(self.name, config))
 
     def _set_picker(self, f: Any, config: type[Config] | None, read: Callable[..., Any] = picker) -> None:
-        """Do the same if `f` may also be a field name, a list of names or an expression."""
+        """Like `_set_function`, but `f` may also be a field name, a list of names or a `sw.col` expression.
+
+        `read` turns these into a function of an item.
+        """
         if is_named(f) and config is not None:
             raise GraphError(f"{self!r}: config= needs a function of an item and the configuration, not {f!r}")
         self._set_function(read(self, "f", f) if is_named(f) else f, config)
 
     def _check_kind(self, f: Callable[..., Any]) -> None:
         """Raise GraphError if this node cannot use what `f` returns."""
-        kind = kind_of(f)
-        usable = (self.awaits and kind == "coroutine") or (kind == "generator" and not self.one_value)
-        if kind is not None and not usable:
+        kind = kind_of(f)  # None for a plain function
+        is_awaited = kind == "coroutine" and self.awaits
+        is_iterated = kind == "generator" and not self.one_value
+        if kind is not None and not is_awaited and not is_iterated:
             raise wrong_kind_error(self, "f", f, kind)
 
     def _bind(self, config: Any) -> Callable[..., Any]:
+        """Return the user's function with `config` as its last argument."""
         f = self._f
         return lambda item: f(item, config)
 
     def _set_logic(self, logic: Callable[..., Any]) -> None:
-        self._logic, self._checked_logic = logic, refusing_coroutines(self.kind, logic)
+        self._logic = logic
+        self._checked_logic = refusing_coroutines(self.kind, logic)
 
     def _reject_failed(self, batch: Batch, failed: Failed) -> list[float] | None:
-        """Reject the items of `batch` that failed, and return the event times of the others."""
+        """Send the failed items of `batch` to the port `error`, and return the event times of the others."""
         times = batch.times
         for index, error in failed:
             self.reject(batch.items[index], error, None if times is None else times[index])
         if times is None:
             return None
-        kept = list(times)
+        other_times = list(times)
         for index, _ in reversed(failed):
-            del kept[index]
-        return kept
+            del other_times[index]
+        return other_times
 
 
-def _without_config(node: str, wanted: type[Config]) -> Callable[..., Any]:
-    """Return a function that says that the configuration is missing.
+def _without_config(node_name: str, config_type: type[Config]) -> Callable[..., Any]:
+    """Return the stand-in for the user's function until `configure` is called. It raises a ConfigError.
 
     It holds only texts, and not the node, so that it can be sent to a worker process.
     """
-    problem = _wrong_config(wanted, "the run has no configuration")
+    problem = _wrong_config_message(config_type, "the run has no configuration")
 
     def raise_error(*_: Any) -> Any:
-        raise ConfigError(node, (problem,))
+        raise ConfigError(node_name, (problem,))
 
     return raise_error
 
 
-def _wrong_config(wanted: type[Config], but: str) -> str:
-    name = wanted.__name__
-    return f"its function takes a {name}, but {but}; start the graph with config={name}()"
+def _wrong_config_message(config_type: type[Config], actual: str) -> str:
+    name = config_type.__name__
+    return f"its function takes a {name}, but {actual}; start the graph with config={name}()"
 
 
 def is_async(f: object) -> bool:
@@ -135,10 +150,10 @@ def refusing_coroutines(kind: str, logic: Callable[..., Any]) -> Callable[[Any],
     """
 
     def check(item: Any) -> Any:
-        answer = logic(item)
-        if type(answer) is CoroutineType:
-            raise not_awaited_error(kind, answer)
-        return answer
+        result = logic(item)
+        if type(result) is CoroutineType:
+            raise not_awaited_error(kind, result)
+        return result
 
     return check
 
@@ -150,19 +165,19 @@ def check_value(node: Node, argument: str, value: Any) -> None:
 
     Raises: NotAwaitedError for a coroutine, which is closed; TypeError for a generator.
     """
-    _check(f"{node.kind}({argument}=…)", argument, value)
+    _refuse_non_value(f"{node.kind}({argument}=…)", argument, value)
 
 
 def check_key(key: Any) -> None:
-    """Reject a coroutine or generator as the key of a dictionary that does not know its node.
+    """Reject a coroutine or generator as a key, like `check_value`, for callers that have no node to name.
 
-    It is enough to check new keys, because each coroutine and each generator is one.
+    It is enough to check keys that are new, because a coroutine or generator never equals an earlier key.
     """
     if type(key) in NOT_VALUES:
-        _check("key=", "key", key)
+        _refuse_non_value("key=", "key", key)
 
 
-def _check(where: str, argument: str, value: Any) -> None:
+def _refuse_non_value(where: str, argument: str, value: Any) -> None:
     if type(value) is CoroutineType:
         raise not_awaited_error(where, value)
     if type(value) in NOT_VALUES:

@@ -1,6 +1,11 @@
 """Map, Filter, FlatMap and MapAsync: nodes that call a function for every item.
 
-An item on which the function raises leaves by the port `error`, and is not tried again.
+The engine gives each node its items in batches, with or without a parallel list of event times. An item on which the
+function raises leaves by the port `error`, and is not tried again.
+
+The user's function is `_logic` (see `FunctionNode`). The loops call its slower twin `_checked_logic`, which notices a
+function that should have been awaited, until one item has passed, and then switch to `_logic`. These loops run for
+every item, so Filter and FlatMap each have two of them, with and without event times.
 """
 
 from __future__ import annotations
@@ -27,7 +32,7 @@ from streamweave_lab.showing import show, show_text
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
 
-# The loops below write `out.append(…)` out, because CPython 3.11 calls a method of a list faster than a bound method
+# The loops below spell out `out.append(…)`, because CPython 3.11 calls a method of a list faster than a bound method
 # that is kept in a variable. They cost 3 % more than a comprehension, which could not say which item failed.
 
 Where = Literal["processes", "threads"]
@@ -49,8 +54,9 @@ class Map(Step[I_contra, O_co], FunctionNode):
     `error` with a WorkerLostError. `on="threads"` uses threads instead, for functions that release the GIL.
     `run_to_end()` is deterministic: it uses no workers and calls `f` in this process.
 
-    With `timeout`, a worker gets one item at a time. If that takes more than so many seconds, the item leaves by
-    `error` with a CallTimeoutError, and a new worker takes over. A process is killed; a thread is left to itself.
+    `timeout` needs `workers`. A worker then gets one item at a time, which slows quick functions down. If a call takes
+    more than `timeout` seconds, the item leaves by `error` with a CallTimeoutError, and a new worker takes over. A
+    process is killed; a thread cannot be, and is abandoned. A node abandons at most 100 calls; the next one hangs.
 
     Raises: GraphError if `workers` is less than 1, or `f` cannot be sent to a process; MissingExtraError if processes
     need cloudpickle and it is not installed.
@@ -68,7 +74,7 @@ class Map(Step[I_contra, O_co], FunctionNode):
     spread = "anywhere"
 
     @property
-    def keeps_times(self) -> bool:  # type: ignore[override]
+    def keeps_times(self) -> bool:  # type: ignore[override]  # a constant in other nodes
         """Whether each item leaves at once; workers hold items back."""
         return not self.workers
 
@@ -106,7 +112,8 @@ class Map(Step[I_contra, O_co], FunctionNode):
         super().__init__(name, timeout=timeout)
         self._set_picker(f, config)
         _check_workers(self, self._f, workers, on)
-        self.workers, self.on = workers, on
+        self.workers = workers
+        self.on = on
 
     @property
     def logic(self) -> Callable[[Any], Any]:
@@ -114,18 +121,23 @@ class Map(Step[I_contra, O_co], FunctionNode):
         return self._logic
 
     def on_batch(self, port: str, batch: Batch) -> None:
-        """Call the function for each item, and send the results."""
-        out, failed = call_each(self._logic if self._call_timeout is None else self._call_in_time, batch.items)
+        """Call the function for each item, and send the results. With workers, the engine calls `logic` instead."""
+        f = self._logic if self._call_timeout is None else self._call_in_time
+        out, failed = call_each(f, batch.items)
         if out and type(out[0]) is CoroutineType:
             out, failed = self._without_coroutines(out, dict(failed))
-        self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
+        times = self._reject_failed(batch, failed) if failed else batch.times
+        self.send("out", out, times)
 
     @property
     def _can_time_out(self) -> bool:
         return bool(self.workers)
 
     def _call_in_time(self, item: Any) -> Any:
-        """Call the function in virtual time, which has no workers. The timeout is in real seconds."""
+        """Call the function in a thread, and raise if it takes longer than `timeout` in real seconds.
+
+        This serves `run_to_end()`, which has no workers to enforce the timeout.
+        """
         outcomes: list[Outcome] = []
         thread = Thread(target=lambda: outcomes.append(call_each(self._logic, [item])), daemon=True)
         thread.start()
@@ -134,22 +146,26 @@ class Map(Step[I_contra, O_co], FunctionNode):
             raise self._timeout_error()
         out, failed = outcomes[0]
         if failed:
-            raise failed[0][1]
+            _, error = failed[0]
+            raise error
         return out[0]
 
     def _without_coroutines(self, out: list[Any], failed: dict[int, Exception]) -> tuple[list[Any], Failed]:
-        results, kept = iter(out), []
+        """Turn each result that is a coroutine into a failure of its item. `failed` has the errors by index."""
+        results = iter(out)
+        values = []
         for index in range(len(out) + len(failed)):
             if index not in failed:
                 result = next(results)
                 if type(result) is CoroutineType:
                     failed[index] = not_awaited_error(self.kind, result)
                 else:
-                    kept.append(result)
-        return kept, sorted(failed.items())
+                    values.append(result)
+        return values, sorted(failed.items())
 
 
 def _check_workers(node: object, f: Callable[..., Any], workers: int | None, on: str) -> None:
+    """Raise GraphError if `workers` or `on` is invalid, or if `f` cannot be pickled for a worker process."""
     if on not in ("processes", "threads"):
         raise GraphError(f'{node!r}: on must be "processes" or "threads", not {on!r}')
     if workers is None:
@@ -204,16 +220,20 @@ class Filter(Step[T, T], FunctionNode, TakesColumns):
         self._set_picker(f, config, predicate_of)
 
     def _fields_needed(self) -> frozenset[str] | str:
+        """Return the fields that the condition reads, or the reason why this node cannot work on whole columns."""
         expression = expression_of(self._logic)
         return "it has a function instead of sw.col" if expression is None else frozenset(expression.fields)
 
     def _take_columns(self, columns: Any, times: Any) -> None:
+        """Filter a batch that has arrived as columns, without making rows of it."""
         from streamweave_lab.columns.evaluation import rows_where
 
         expression: Any = expression_of(self._logic)
-        kept = rows_where(expression, columns)
-        if len(kept) < len(columns):
-            columns, times = columns.at(kept), times and times.at(kept)
+        passing = rows_where(expression, columns)
+        if len(passing) < len(columns):
+            columns = columns.at(passing)
+            if times:
+                times = times.at(passing)
         self.send("out", columns, times)
 
     def on_batch(self, port: str, batch: Batch) -> None:
@@ -279,12 +299,12 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
         out: list[Any] = []
         for item in batch.items:
             try:
-                made = f(item)
-                if type(made) is not list:
-                    if type(made) in _NOT_LISTS:
-                        raise _not_a_list(made)
-                    made = list(made)  # first, because it may raise halfway
-                out += made
+                results = f(item)
+                if type(results) is not list:
+                    if type(results) in _NOT_LISTS:
+                        raise _not_a_list(results)
+                    results = list(results)  # before any is added to `out`, because it may raise halfway
+                out += results
                 f = unchecked
             except user_failure() as error:
                 self.reject(item, error)
@@ -296,13 +316,13 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
         out_times: list[float] = []
         for item, time in zip(items, times, strict=True):
             try:
-                made = f(item)
-                if type(made) in _NOT_LISTS:
-                    raise _not_a_list(made)
-                out.extend(made)
+                results = f(item)
+                if type(results) in _NOT_LISTS:
+                    raise _not_a_list(results)
+                out.extend(results)
                 f = unchecked
             except user_failure() as error:
-                del out[len(out_times) :]
+                del out[len(out_times) :]  # the results that the iterable gave before it raised
                 self.reject(item, error, time)
             out_times.extend([time] * (len(out) - len(out_times)))
         self.send("out", out, out_times)
@@ -312,10 +332,11 @@ _NOT_LISTS = frozenset((str, bytes, bytearray, dict, type(None)))
 """Types that nearly always mean one item, though most of them can be iterated."""
 
 
-def _not_a_list(made: Any) -> TypeError:
-    if made is None:
+def _not_a_list(result: Any) -> TypeError:
+    """Return the error for a result of one of the `_NOT_LISTS` types."""
+    if result is None:
         return TypeError("the function of a FlatMap returned None, not a list of items: return [] to send nothing")
-    kind = type(made).__name__
+    kind = type(result).__name__
     parts = "f(item).items()" if kind == "dict" else "list(f(item))"
     return TypeError(
         f"the function of a FlatMap returned a {kind}, not a list of items: return [it] to send it whole, or "
@@ -331,9 +352,12 @@ class MapAsync(Step[I_contra, O_co], FunctionNode):
         sw.MapAsync("pages", fetch, concurrency=20)
 
     Results leave in the order of their items, or with `ordered=False` as soon as they are ready. An item whose
-    coroutine raises leaves by `error`. A call that takes more than `timeout` seconds is cancelled, and its item leaves
-    there with a CallTimeoutError. Without `timeout`, a call that hangs makes the run not ready. With
-    `config=FlightsConfig` the node calls `f(item, config)` with the current configuration.
+    coroutine raises leaves by `error`. With `config=FlightsConfig` the node calls `f(item, config)` with the current
+    configuration.
+
+    A call that takes more than `timeout` seconds is cancelled and has a second to clean up; its item leaves by `error`
+    with a CallTimeoutError. A node abandons at most 100 calls that do not end; the next one hangs. Without `timeout`, a
+    call that hangs makes the run not ready.
 
     Raises: GraphError if `concurrency` is less than 1.
     """
@@ -380,7 +404,7 @@ class MapAsync(Step[I_contra, O_co], FunctionNode):
         self.ordered = ordered
 
     def work(self, item: Any) -> CoroutineType[Any, Any, Any]:
-        """Return the coroutine of one item. To await it here would cost another coroutine."""
+        """Return the coroutine of one item, for the engine to await. An `async def` would cost a second coroutine."""
         coroutine: CoroutineType[Any, Any, Any] = self._logic(item)
         return coroutine
 

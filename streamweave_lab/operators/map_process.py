@@ -1,7 +1,11 @@
-"""The program of a worker process: it calls a function for every item that it is sent.
+"""The program of a worker process of `Map(workers=…)`: it calls a function for every item that it is sent.
 
-Run as a script, this file is that process. It imports nothing of this package, so that a new worker starts at once.
-Frames travel on its stdin and stdout, each after its length. Whatever the function prints goes to stderr.
+Run as a script, this file is that process. It imports nothing of this package at its start, so that it starts at once.
+The engine imports the file too, for `call_each` and the protocol.
+
+Frames travel on the worker's stdin and stdout. Each is a length, one byte for its kind, and a pickle. The worker gets
+PATH first, then PROGRAM, which it answers with READY, then any number of ITEMS, each answered with an OUTCOME, and at
+last END. A later PROGRAM replaces the function. Whatever the function prints goes to stderr.
 """
 
 from __future__ import annotations
@@ -29,7 +33,7 @@ PATH, PROGRAM, ITEMS, END = b"PFIE"
 READY, OUTCOME, UNREADABLE = b"RON"
 """The first byte of a worker's answer. After UNREADABLE comes the error that the worker met when it read the frame."""
 
-_TRACEBACK = 4000
+_MAX_TRACEBACK_CHARACTERS = 4000
 """Characters of a traceback that are sent, counted from its end."""
 
 
@@ -43,20 +47,21 @@ def call_each(f: Callable[[Any], Any], items: Iterable[Any]) -> Outcome:
         except KeyboardInterrupt:
             raise
         except StopIteration as error:  # an iterator would take this error for the end of its items
-            instead = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
-            failed.append((len(out) + len(failed), instead))
+            replacement = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
+            failed.append((len(out) + len(failed), replacement))
         except BaseException as error:
             failed.append((len(out) + len(failed), error))
     return out, failed
 
 
 def read(stream: BinaryIO) -> bytes:
-    """Return the next frame. Raises: EOFError if the other process is gone."""
+    """Return the next frame: the byte for its kind, and its body. Raises: EOFError if the other process is gone."""
     head = stream.read(LENGTH.size)
     if len(head) < LENGTH.size:
         raise EOFError
-    body = stream.read(LENGTH.unpack(head)[0])
-    if len(body) < LENGTH.unpack(head)[0]:
+    (length,) = LENGTH.unpack(head)
+    body = stream.read(length)
+    if len(body) < length:
         raise EOFError
     return body
 
@@ -69,23 +74,27 @@ def write(stream: BinaryIO, kind: int, body: bytes = b"") -> None:
 
 
 def own_modules_first(path: list[str]) -> list[str]:
-    """Return the search path of a program for a process that it starts: Python's own modules first, the rest as it was.
+    """Return the import path for a new process: Python's standard library first, and the rest in its order.
 
-    A program has usually imported Python's modules before it adds a folder to its path. In a new process, a file of
-    that folder with a name like `queue.py` would otherwise take the place of Python's module.
+    A program has usually imported the standard modules before it adds a folder to its path. In a new process, a file of
+    that folder with a name like `queue.py` would otherwise take the place of the standard module.
     """
     library = os.path.dirname(os.__file__)  # noqa: PTH120 - pathlib would be one more import for each new worker
-    own = [each for each in path if each in (library, os.path.join(library, "lib-dynload"))]  # noqa: PTH118 - as above
-    return own + [each for each in path if each not in own]
+    extensions = os.path.join(library, "lib-dynload")  # noqa: PTH118 - as above
+    standard = [folder for folder in path if folder in (library, extensions)]
+    return standard + [folder for folder in path if folder not in standard]
 
 
 def _main() -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C and "Interrupt kernel" are for the run, which ends us
+    # The pipes move to private descriptors, so that the function cannot disturb them: its stdin is empty, and its
+    # stdout is stderr.
     source = os.fdopen(os.dup(0), "rb")
     answers = os.fdopen(os.dup(1), "wb")
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
-    sys.path[:] = own_modules_first(pickle.loads(read(source)[1:]))  # noqa: S301 - from the process that started this one
+    path_frame = read(source)
+    sys.path[:] = own_modules_first(pickle.loads(path_frame[1:]))  # noqa: S301 - from the process that started this one
     frames: SimpleQueue[bytes | None] = SimpleQueue()
     # Reading never waits for the function. Otherwise both processes could hang, each writing into a full pipe.
     threading.Thread(target=_listen, args=(source, frames), daemon=True).start()
@@ -96,6 +105,7 @@ def _main() -> None:
 
 
 def _listen(source: BinaryIO, frames: SimpleQueue[bytes | None]) -> None:
+    """Put each frame that arrives into `frames`, and None at the end. This runs in its own thread."""
     while True:
         try:
             frame = read(source)
@@ -108,7 +118,8 @@ def _listen(source: BinaryIO, frames: SimpleQueue[bytes | None]) -> None:
 
 
 def _serve(frames: SimpleQueue[bytes | None], answers: BinaryIO) -> None:
-    function: Callable[[Any], Any] = repr
+    """Answer each frame, until the end."""
+    function: Callable[[Any], Any] = repr  # a placeholder until PROGRAM arrives
     while (frame := frames.get()) is not None:
         try:
             content = pickle.loads(memoryview(frame)[1:])  # noqa: S301 - from the process that started this one
@@ -121,10 +132,11 @@ def _serve(frames: SimpleQueue[bytes | None], answers: BinaryIO) -> None:
             else:
                 began = default_timer()  # real time, even if the run's own time is virtual
                 outcome = call_each(function, content)
-                write(answers, OUTCOME, _as_bytes(*outcome, default_timer() - began))
+                write(answers, OUTCOME, _outcome_as_bytes(*outcome, default_timer() - began))
 
 
-def _as_bytes(out: list[Any], failed: list[tuple[int, BaseException]], seconds: float) -> bytes:
+def _outcome_as_bytes(out: list[Any], failed: list[tuple[int, BaseException]], seconds: float) -> bytes:
+    """Pickle the body of an OUTCOME: the results, the failures, and the seconds that the calls took."""
     failed = [(index, _portable(error)) for index, error in failed]
     try:
         return _dump((out, failed, seconds))
@@ -134,27 +146,28 @@ def _as_bytes(out: list[Any], failed: list[tuple[int, BaseException]], seconds: 
 
 def _without_unpicklable(out: list[Any], failed: list[tuple[int, BaseException]]) -> Outcome:
     """Turn each result that cannot be pickled into a failure of its item."""
-    errors, results = dict(failed), iter(out)
-    kept: list[Any] = []
+    errors = dict(failed)
+    results = iter(out)
+    picklable: list[Any] = []
     for index in range(len(out) + len(failed)):
         if index not in errors:
             result = next(results)
             try:
                 _dump(result)
-                kept.append(result)
+                picklable.append(result)
             except BaseException as error:
-                errors[index] = _unpicklable(result, error)
-    return kept, sorted(errors.items())
+                errors[index] = _unpicklable_error(result, error)
+    return picklable, sorted(errors.items())
 
 
-def _unpicklable(result: Any, error: BaseException) -> Exception:
+def _unpicklable_error(result: Any, error: BaseException) -> Exception:
     if type(result) is not CoroutineType:
-        return TypeError(f"the result cannot be sent back from a worker process: {_text(error)}")
+        return TypeError(f"the result cannot be sent back from a worker process: {_error_text(error)}")
     refusal: Exception = import_module("streamweave_lab.graph.checks.user_functions").not_awaited_error("Map", result)
     return refusal
 
 
-def _text(error: BaseException) -> str:
+def _error_text(error: BaseException) -> str:
     """Return `str(error)`, or only its type if that raises, as for a KeyError whose key has a broken `repr`."""
     try:
         return str(error)
@@ -163,15 +176,18 @@ def _text(error: BaseException) -> str:
 
 
 def _portable(error: BaseException) -> BaseException:
-    """Return the error with its traceback as a note, because pickling loses the traceback itself."""
-    said = "".join(traceback.format_exception(error))[-_TRACEBACK:].rstrip()
-    for one in (error, RuntimeError(f"{type(error).__name__}: {_text(error)}")):
+    """Return an error that survives pickling: this one if possible, else a RuntimeError that describes it.
+
+    Its traceback becomes a note, because pickling loses the traceback itself.
+    """
+    traceback_text = "".join(traceback.format_exception(error))[-_MAX_TRACEBACK_CHARACTERS:].rstrip()
+    for candidate in (error, RuntimeError(f"{type(error).__name__}: {_error_text(error)}")):
         try:
-            one.add_note(f"In worker process {os.getpid()}:\n{said}")
-            pickle.loads(_dump(one))  # noqa: S301 - our own bytes
+            candidate.add_note(f"In worker process {os.getpid()}:\n{traceback_text}")
+            pickle.loads(_dump(candidate))  # noqa: S301 - our own bytes
         except BaseException:  # noqa: S112 - try the simpler one
             continue
-        return one
+        return candidate
     return RuntimeError(f"{type(error).__name__}, which cannot be sent back from a worker process")
 
 

@@ -1,4 +1,13 @@
-"""Reduce, which keeps a running value for every key, and TopK, which keeps the best items."""
+"""Reduce, which keeps a running value for every key, and TopK, which keeps the best items of every key.
+
+Both keep their state in a dict by key, which the base class `ExpiringNode` wraps as `_key_table`. To "touch" a key is
+to note that it was used: for the next checkpoint, which saves only the changed keys, and for `expire_after`, which
+forgets idle ones. A fold is an aggregate such as `sw.mean("temp")`; a shard is one of several copies of the graph, each
+with a part of the keys.
+
+Reduce has one loop for each kind of value: numbers, other values, and folds. They run for every item and are measured
+by benchmarks, so they repeat code where a call would cost time.
+"""
 
 from __future__ import annotations
 
@@ -79,7 +88,9 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     keeps_times = True
     one_value = True
     _fold: Fold[Any, Any] | None = None
+    """All folds combined into one; None if the node has a function instead."""
     _row_layout: RowLayout | None = None
+    """The columns of the rows that are sent for folds; None if the node has a function."""
 
     @overload
     def __init__(
@@ -127,13 +138,15 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         if isinstance(f, Fold | Mapping) and not callable(f):
             if initial is not _NOT_GIVEN or config is not None:
                 raise GraphError(f"{self!r}: initial= and config= are for a function; leave them out with folds")
-            parts = (f.parts or {"value": f}) if isinstance(f, Fold) else f
+            parts = f
+            if isinstance(f, Fold):
+                parts = f.parts or {"value": f}
             self._fold = combined(self, parts)
             self._row_layout = RowLayout(self, dict(parts), self._key, timed=False)
             self._set_logic(self._fold.step)
             return
         if initial is _NOT_GIVEN:
-            refuse_uncalled(self, f)
+            refuse_uncalled(self, f)  # such as `sw.count` for `sw.count()`
         self._set_function(f, config)
         if initial is _NOT_GIVEN:
             raise _NoInitialError(f"{self!r}: a function needs the value to begin with, such as initial=0")
@@ -146,7 +159,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
-        # Python looks up keys faster in a dict than in a subclass of it.
+        # `_values` is a plain dict, in which look-ups are faster. `_first_values` stays empty, and only supplies the
+        # initial value of a new key.
         self._values: dict[Any, Any] = self._keep_by_key({}, self._fold.save if self._fold else None)
         self._first_values = Accumulators(self._fold.initial if self._fold else self._initial)
         self._row_maker = self._row_layout and self._row_layout.maker(copies=True)
@@ -154,7 +168,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved values their meaning; none while there are no values."""
-        if vars(self).get("_values") == {}:
+        if vars(self).get("_values") == {}:  # it is absent until the node is opened
             return {}
         return {"f": self._fold or self._f, "key": self._key}
 
@@ -164,21 +178,25 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
 
     @returns_copy
     def snapshot(self) -> Any:
-        """Return the value of each key."""
+        """Return the value of each key. With folds, return a list of that and what is known of the rows' columns."""
         if not self._row_maker or not self._values:
             return self._table_with_ages()
         return [self._table_with_ages(), self._row_maker.snapshot()]
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        dealt = super()._dealt([state[0] if isinstance(state, list) else state for state in states], deal)
-        learned = [state[1] for state in states if isinstance(state, list)]
-        return {shard: [state, learned[0]] for shard, state in dealt.items()} if learned else dealt
+        """Redistribute snapshots, in either form, among the shards of `deal`."""
+        tables = [state[0] if isinstance(state, list) else state for state in states]
+        table_by_shard = super()._dealt(tables, deal)
+        row_maker_states = [state[1] for state in states if isinstance(state, list)]
+        if not row_maker_states:
+            return table_by_shard
+        return {shard: [table, row_maker_states[0]] for shard, table in table_by_shard.items()}
 
     def restore(self, state: Any) -> None:
         """Continue with these values. They are copied, because the function may change them in place."""
         if self._row_maker and isinstance(state, list):
-            state, learned = state
-            self._row_maker.restore(learned)
+            state, row_maker_state = state
+            self._row_maker.restore(row_maker_state)
         values = copy_state(self._load_key_ages(state))
         if self._fold and (load := self._fold.load):
             values = {key: load(value) for key, value in values.items()}
@@ -199,27 +217,28 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
 
     def _next_numbers(self, key: Callable[[Any], Any], items: list[Any]) -> tuple[list[Any], Failed]:
-        """Do what `_next_values` does, for counts and sums. The word count needs this loop to be short."""
+        """Do what `_next_values` does, with a shorter loop for counts and sums that need not touch their keys."""
         f, values = self._logic, self._values
         out: list[Any] = []
         failed: Failed = []
-        scalar = type(self._initial)
-        rest = iter(items)
+        last_scalar_type = type(self._initial)
+        remaining = iter(items)
+        # The `try` is outside the item loop, for speed. After a failure, the loop continues with the next item.
         while True:
             try:
-                for item in rest:
+                for item in remaining:
                     k = key(item)
                     try:
-                        before = values[k]
+                        previous = values[k]
                     except KeyError:
-                        before = self._initial if type(k) in SCALARS else self._first_values[k]
-                    value = f(before, item)
+                        previous = self._initial if type(k) in SCALARS else self._first_values[k]
+                    value = f(previous, item)
                     values[k] = value
-                    if type(value) is not scalar:
+                    if type(value) is not last_scalar_type:
                         if type(value) in SCALARS:
-                            scalar = type(value)
+                            last_scalar_type = type(value)
                         else:
-                            value = self._copy_to_send(value, before)
+                            value = self._copy_to_send(value, previous)
                     out.append(value)
             except user_failure() as error:
                 failed.append((len(out) + len(failed), error))
@@ -227,14 +246,19 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
                 return out, failed
 
     def _next_values(self, key: Callable[[Any], Any], items: list[Any]) -> tuple[list[Any], Failed]:
-        """Update the value of each item's key. Return the values to send, and the places of the items that failed."""
+        """Update the value of each item's key. Return the values to send, and the indexes and errors of failed items.
+
+        A value that could change later is sent as a copy. Scalars, and short tuples of scalars, need none.
+        """
         f, values = self._logic, self._values
         out: list[Any] = []
         failed: Failed = []
-        scalar: type = int  # the type of the last value that needed no copy: quicker to check than a set of types
-        flat: Any = tuple  # the same for tuples and named tuples, which need no copy if they hold only scalars
+        # The types of the last values that needed no copy. Comparing with one type is quicker than a look-up in a set.
+        last_scalar_type: type = int
+        last_tuple_type: Any = tuple
         initial = self._initial
-        plain_keys = SCALARS if self._first_values.is_shared else ()  # new ones need neither a check nor a copy
+        # A new key of these types can start from `initial` itself, without a check of the key or a copy of the value.
+        plain_key_types = SCALARS if self._first_values.is_shared else ()
         touch = self._key_table.toucher()
         for item in items:
             try:
@@ -242,33 +266,38 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
                 if touch is not None:  # first, because a function that fails may have changed the value
                     touch(k)
                 try:
-                    before = values[k]
+                    previous = values[k]
                 except KeyError:
-                    before = initial if type(k) in plain_keys else self._first_values[k]
-                values[k] = value = f(before, item)
-                if type(value) is scalar:
+                    previous = initial if type(k) in plain_key_types else self._first_values[k]
+                values[k] = value = f(previous, item)
+                if type(value) is last_scalar_type:
                     out.append(value)
                     continue
-                if type(value) is flat and len(value) <= PIECE:
+                if type(value) is last_tuple_type and len(value) <= PIECE:
                     for part in value:  # for a few parts, this takes half the time of `issuperset`
                         if type(part) not in SCALARS:
-                            value = self._copy_to_send(value, before)
+                            value = self._copy_to_send(value, previous)
                             break
                     out.append(value)
                 elif type(value) in SCALARS:
-                    scalar = type(value)
+                    last_scalar_type = type(value)
                     out.append(value)
                 else:
-                    out.append(sent := self._copy_to_send(value, before))
+                    sent = self._copy_to_send(value, previous)
+                    out.append(sent)
                     if sent is value and isinstance(value, tuple) and not hasattr(value, "__dict__"):
-                        flat = type(value)
+                        last_tuple_type = type(value)
             except user_failure() as error:
                 failed.append((len(out) + len(failed), error))
         return out, failed
 
     def _send_rows(self, maker: RowMaker, batch: Batch) -> None:
+        """Add each item to the folds of its key, and send a row with their results so far."""
         maker.learn(batch.items)
-        step, make, key, values = self._logic, maker.make, self._touching_keys(self._key or no_key), self._values
+        step = self._logic
+        make_row = maker.make
+        key = self._touching_keys(self._key or no_key)
+        values = self._values
         out: list[Any] = []
         failed: Failed = []
         touch = self._key_table.toucher()
@@ -277,9 +306,9 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
                 k = key(item)
                 if touch is not None:
                     touch(k)
-                seen = step(values.get(k) or self._first_values[k], item)
-                out.append(make(k, seen))
-                values[k] = seen
+                accumulator = step(values.get(k) or self._first_values[k], item)
+                out.append(make_row(k, accumulator))
+                values[k] = accumulator
             except user_failure() as error:
                 failed.append((len(out) + len(failed), error))
         self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
@@ -287,12 +316,19 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     def _describe_stored(self, stored: Any) -> Held:
         return so_far(self._fold, stored) if self._fold else Held(stored)
 
-    def _copy_to_send(self, value: Any, before: Any) -> Any:
+    def _copy_to_send(self, value: Any, previous: Any) -> Any:
+        """Return a copy of a key's new value, or for a large value at most a shallow one.
+
+        Warn once if the result shares mutable parts with the previous value, which shows that `f` changes it in place.
+        """
         try:
             return copy_to_send(value)
         except TooLargeError:
-            sent = copy(value) if value is before and type(value) in CONTAINER_TYPES else value
-        if not self._has_warned_of_sharing and (sent is before or mutable_parts(sent) & mutable_parts(before)):
+            is_changed_in_place = value is previous and type(value) in CONTAINER_TYPES
+            sent = copy(value) if is_changed_in_place else value
+        if self._has_warned_of_sharing:
+            return sent
+        if sent is previous or mutable_parts(sent) & mutable_parts(previous):
             self._has_warned_of_sharing = True
             warn_of_shared_value(self)
         return sent
@@ -305,7 +341,9 @@ class Accumulators(dict[Any, Any]):
         super().__init__()
         self._initial = initial
         # deepcopy returns the same object if nothing in it can change. Then all keys may share it.
-        self.is_shared = deepcopy(initial) is initial if shared is None else shared
+        if shared is None:
+            shared = deepcopy(initial) is initial
+        self.is_shared = shared
 
     def fresh(self) -> Self:
         """Return an empty dictionary with the same initial value."""
@@ -378,12 +416,14 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         by = picker(self, "by", by, needed=True)
         key = picker(self, "key", key)
         self._set_key_expiry(expire_after)
-        self._k, self._by, self._key = k, by, key or no_key
+        self._k = k
+        self._by = by
+        self._key = key or no_key
 
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
-        # For each key the values of `by`, worst first, and the items.
+        # For each key two parallel tuples, worst first: the values of `by`, and their items.
         self._best: dict[Any, tuple[tuple[Any, ...], tuple[Any, ...]]] = self._keep_by_key({})
 
     def on_batch(self, port: str, batch: Batch) -> None:
@@ -403,11 +443,16 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         self.send("out", out, [batch.times[index] for index in indexes] if batch.times else None)
 
     def _describe_stored(self, stored: Any) -> Held:
-        return Held(Items("in", reversed(stored[1])), None, len(stored[1]))
+        _, items = stored
+        return Held(Items("in", reversed(items)), items=len(items))
 
     def _enter(self, key: Any, item: Any) -> Ranking[Any, Any] | None:
+        """Put an item into the ranking of its key.
+
+        Return the new ranking, or None if the item is not among the best.
+        """
         value = self._by(item)
-        if value is None and expression_of(self._by) is not None:
+        if value is None and expression_of(self._by) is not None:  # a missing value of a named field
             return None
         if type(key) in NOT_VALUES:
             check_value(self, "key", key)
@@ -415,9 +460,10 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
             check_value(self, "by", value)
         check_order(value)
         values, items = self._best.get(key, ((), ()))
+        # Numbers that were read as text sort wrongly ("10" < "9"), and the user is warned of that.
         if type(value) is str and values and may_be_mistaken_text(self._by):
-            for known in (values[0], values[-1]):
-                doubt_order_of_texts(f"by={function_name(self._by)}", value, known)
+            for ranked_value in (values[0], values[-1]):
+                doubt_order_of_texts(f"by={function_name(self._by)}", value, ranked_value)
         if len(values) == self._k and not values[0] < value:
             return None
         # Worst first. Of equal items the earlier ones are better, so the new one goes before them.
@@ -437,9 +483,9 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
 
     def gathered(self, parts: Sequence[Any]) -> Any:
         """Return a node with the rankings of several shards."""
-        whole = super().gathered(parts)
-        whole._best = whole._keep_by_key({key: best for part in parts for key, best in part._best.items()})
-        return whole
+        merged = super().gathered(parts)
+        merged._best = merged._keep_by_key({key: best for part in parts for key, best in part._best.items()})
+        return merged
 
     @returns_copy
     def snapshot(self) -> Any:
@@ -452,12 +498,13 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         self._best = self._keep_by_key(state.copy())
         for key, (values, items) in state.items():
             if not _are_ordered(values):  # earlier versions accepted such values, and no other item could pass them
-                sound = [pair for pair in zip(values, items, strict=True) if _are_ordered(pair[:1])]
-                sound.sort(key=itemgetter(0))
-                self._best[key] = (tuple(value for value, _ in sound), tuple(item for _, item in sound))
+                usable = [pair for pair in zip(values, items, strict=True) if _are_ordered(pair[:1])]
+                usable.sort(key=itemgetter(0))
+                self._best[key] = (tuple(value for value, _ in usable), tuple(item for _, item in usable))
 
 
 def _are_ordered(values: tuple[Any, ...]) -> bool:
+    """Return whether these values can be sorted: none is None or NaN, and they can be compared with each other."""
     try:
         check_orders([*values])
     except UnorderedError:

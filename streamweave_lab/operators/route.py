@@ -1,9 +1,13 @@
-"""Route, which sends items to several ports, and Iterate, which repeats a function until its result has converged."""
+"""Route, which sends items to several ports, and Iterate, which repeats a function until its result has converged.
+
+Neither keeps anything between items. An item on which a user's function raises leaves by the port `error`. Both also
+reject a coroutine as a result, because it would count as true although nobody has awaited it.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from inspect import Parameter
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, overload
@@ -47,7 +51,8 @@ class Route(Node, Inlet[T], Generic[T]):
                 raise GraphError(f"{self!r} cannot have a port {port!r}; choose another name")
         self._predicates = {port: predicate_of(self, port, predicate) for port, predicate in predicates.items()}
         # Ports are drawn in this order, so `rest` and `error` are last.
-        self.outputs = {**{port: Out[Any](self, port) for port in predicates}, **self.outputs}
+        routes = {port: Out[Any](self, port) for port in predicates}
+        self.outputs = {**routes, **self.outputs}
 
     def __getitem__(self, port: str) -> Out[T]:
         """Return the output port of a predicate, or `rest`. Raises: GraphError if there is no such port."""
@@ -62,9 +67,10 @@ class Route(Node, Inlet[T], Generic[T]):
         return tuple(self._predicates.values())
 
     def _head(self) -> In[Any]:
+        """Return the port to which `a >> route` connects."""
         return self.in_
 
-    if not TYPE_CHECKING:
+    if not TYPE_CHECKING:  # these only explain mistakes, which type checkers should still find
 
         def __rshift__(self, target: object) -> object:
             raise GraphError(f"{self!r} >> {target!r}: it has no port out; {named_outputs(self)}")
@@ -85,42 +91,44 @@ class Route(Node, Inlet[T], Generic[T]):
         self.send("rest", batch.items, batch.times)
 
     def _split(self, predicate: Callable[[Any], object], batch: Batch) -> tuple[Batch, Batch]:
+        """Return the items for which `predicate` is true, and the others. Reject those on which it raises."""
         if batch.times is not None:
             return self._split_with_times(predicate, batch.items, batch.times)
         f = refusing_coroutines(self.kind, predicate)
-        yes: list[Any] = []
-        no: list[Any] = []
+        accepted: list[Any] = []
+        others: list[Any] = []
         for item in batch.items:
             try:
                 if f(item):
-                    yes.append(item)
+                    accepted.append(item)
                 else:
-                    no.append(item)
-                f = predicate
+                    others.append(item)
+                f = predicate  # one item has passed the check for coroutines, and the others skip it
             except user_failure() as error:
                 self.reject(item, error)
-        return Batch(yes), Batch(no)
+        return Batch(accepted), Batch(others)
 
     def _split_with_times(
         self, predicate: Callable[[Any], object], items: list[Any], times: list[float]
     ) -> tuple[Batch, Batch]:
+        """Do the same for items with event times. This loop runs for every item, so it is not shared with `_split`."""
         f = refusing_coroutines(self.kind, predicate)
-        yes: list[Any] = []
-        no: list[Any] = []
-        yes_times: list[float] = []
-        no_times: list[float] = []
+        accepted: list[Any] = []
+        others: list[Any] = []
+        accepted_times: list[float] = []
+        other_times: list[float] = []
         for item, time in zip(items, times, strict=True):
             try:
                 if f(item):
-                    yes.append(item)
-                    yes_times.append(time)
+                    accepted.append(item)
+                    accepted_times.append(time)
                 else:
-                    no.append(item)
-                    no_times.append(time)
-                f = predicate
+                    others.append(item)
+                    other_times.append(time)
+                f = predicate  # one item has passed the check for coroutines, and the others skip it
             except user_failure() as error:
                 self.reject(item, error, time)
-        return Batch(yes, yes_times), Batch(no, no_times)
+        return Batch(accepted, accepted_times), Batch(others, other_times)
 
 
 class Iterate(Step[T, T], FunctionNode):
@@ -163,17 +171,22 @@ class Iterate(Step[T, T], FunctionNode):
         until = None if until is None else predicate_of(self, "until", until)
         if not isinstance(limit, int) or limit < 1:
             raise GraphError(f"{self!r}: limit= needs a number of rounds, at least 1, not {limit!r}")
-        self._until, self._limit = until, limit
-        self._rounds = _until_settled if until is None else _until_pair if _takes_two(until) else _until_value
+        self._until = until
+        self._limit = limit
+        self._rounds = _loop_for(until)
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Repeat the function for each item."""
-        rounds, f, until, limit = self._rounds, self._logic, self._until, self._limit
-        times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]
-        sent: dict[bool, tuple[list[Any], list[Any]]] = {True: ([], []), False: ([], [])}
+        repeat = self._rounds
+        f = self._logic
+        until = self._until
+        limit = self._limit
+        times: Sequence[float | None] = batch.times or [None] * len(batch.items)
+        # The values and their event times, by whether they have converged.
+        results: dict[bool, tuple[list[Any], list[Any]]] = {True: ([], []), False: ([], [])}
         for item, time in zip(batch.items, times, strict=True):
             try:
-                converged, value = rounds(item, f, until, limit)
+                converged, value = repeat(item, f, until, limit)
                 if type(converged) in NOT_VALUES:  # a coroutine counts as true
                     check_value(self, "until", converged)
                 if type(value) is CoroutineType:
@@ -181,27 +194,42 @@ class Iterate(Step[T, T], FunctionNode):
             except user_failure() as error:
                 self.reject(item, error, time)
             else:
-                values, its_times = sent[bool(converged)]
+                values, value_times = results[bool(converged)]
                 values.append(value)
-                its_times.append(time)
-        for converged, (values, its_times) in sent.items():
+                value_times.append(time)
+        for converged, (values, value_times) in results.items():
             if values:
-                self.send("out" if converged else "unconverged", values, None if batch.times is None else its_times)
+                output = "out" if converged else "unconverged"
+                self.send(output, values, None if batch.times is None else value_times)
+
+
+def _loop_for(until: Callable[..., object] | None) -> Callable[..., tuple[object, Any]]:
+    """Return the one of the three loops below that fits `until`.
+
+    Each loop returns whether the value has converged, and the last value. It stops early if `f` returns a coroutine,
+    which `Iterate.on_batch` then rejects.
+    """
+    if until is None:
+        return _until_settled
+    return _until_pair if _takes_two(until) else _until_value
 
 
 def _until_value(value: Any, f: Callable[..., Any], until: Any, limit: int) -> tuple[object, Any]:
+    """Repeat `f` until `until(value)` is true."""
     for _ in range(limit):
         if converged := until(value):
             return converged, value
         value = f(value)
-        if type(value) is CoroutineType:  # `on_batch` rejects it
+        if type(value) is CoroutineType:
             return True, value
     return until(value), value
 
 
 def _until_pair(value: Any, f: Callable[..., Any], until: Any, limit: int) -> tuple[object, Any]:
+    """Repeat `f` until `until(before, after)` is true."""
     for _ in range(limit):
-        before, value = value, f(value)
+        before = value
+        value = f(value)
         if type(value) is CoroutineType:
             return True, value
         if converged := until(before, value):
@@ -210,13 +238,16 @@ def _until_pair(value: Any, f: Callable[..., Any], until: Any, limit: int) -> tu
 
 
 def _until_settled(value: Any, f: Callable[..., Any], _until: Any, limit: int) -> tuple[object, Any]:
+    """Repeat `f` until it no longer changes the value."""
     return _until_pair(value, f, lambda before, after: bool(before == after), limit)
 
 
 def _takes_two(until: Callable[..., object]) -> bool:
+    """Return whether `until` has exactly two required positional parameters."""
     try:
         parameters = signature_of(until).parameters.values()
     except (TypeError, ValueError):  # some built-in functions have no signature
         return False
     positional = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
-    return sum(p.kind in positional and p.default is Parameter.empty for p in parameters) == 2
+    required = [each for each in parameters if each.kind in positional and each.default is Parameter.empty]
+    return len(required) == 2

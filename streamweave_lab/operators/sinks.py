@@ -1,7 +1,11 @@
 """Collect, Latest, Count and ForEach: the sinks for results in Python.
 
-What they keep belongs to the run, `run["board"].items`; a drawn sink has nothing. Checkpoints save it, so a resumed run
-continues with it. A notebook shows `run["board"]` as a live table.
+The sink that you put into a graph (the "drawing") holds nothing. Each run works on its own copy, so read the results
+there: `run["board"].items`. A notebook shows `run["board"]` as a live table. Checkpoints save what a sink holds, and a
+resumed run continues with it.
+
+A run may have several shards, each a copy of the graph for a part of the keys. Then `gathered` merges their sinks into
+one for the user, and `_dealt` redistributes their snapshots when the number of shards changes.
 """
 
 from __future__ import annotations
@@ -50,7 +54,9 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, Generic[T]):
 
     guarantee = "effectively once"
     _items: list[T] | None = None
+    """None until a run opens the sink."""
     _item_table: GrowingList | None = None
+    """Wraps `_items`, so that a checkpoint can write only the new ones."""
 
     spread = "anywhere"
 
@@ -71,22 +77,24 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, Generic[T]):
 
     def gathered(self, parts: Sequence[Collect[T]]) -> Collect[T]:
         """Return a sink with the items of several shards."""
-        whole = copy(self)
-        whole.restore([item for part in parts for item in part.items])
-        return whole
+        merged = copy(self)
+        merged.restore([item for part in parts for item in part.items])
+        return merged
 
     @returns_copy
     def snapshot(self) -> list[T]:
         """Return the items so far."""
-        return cast(list[T], self._state_tables()[0])
+        return cast(list[T], self._state_tables()[0])  # `returns_copy` turns the wrapper into a plain list
 
     def _state_tables(self) -> Sequence[Table]:
+        """Return the wrapper of the list, and make a new one if the list was replaced."""
         if self._item_table is None or self._item_table.values is not self.items:
             self._item_table = GrowingList(self.items)
         return (self._item_table,)
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        return deal.to_first([item for items in states for item in items], [])
+        all_items = [item for items in states for item in items]
+        return deal.to_first(all_items, [])
 
     def restore(self, state: list[T]) -> None:
         """Continue after these items."""
@@ -105,6 +113,7 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
 
     guarantee = "effectively once"
     _items: dict[Any, T] | None = None
+    """None until a run opens the sink."""
 
     def __init__(
         self, name: str, key: Callable[[T], Hashable] | Names | None = None, *, expire_after: Duration | None = None
@@ -131,22 +140,22 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep the last item of each key."""
-        items, key = self.items, self._key
+        items, key_of = self.items, self._key
         if self._key_expiry:
-            key = self._key_expiry.touching(key or no_key)
-        if key is None:
+            key_of = self._key_expiry.touching(key_of or no_key)  # also notes that each key is not idle
+        if key_of is None:
             if batch.items:
                 self._key_table.set(None, batch.items[-1])
             return
-        touch = self._key_table.toucher()
+        touch = self._key_table.toucher()  # notes a changed key for the next checkpoint; None if that saves all keys
         for item in batch.items:
             try:
-                k = key(item)
-                if type(k) in NOT_VALUES:
-                    check_value(self, "key", k)
-                items[k] = item
+                key = key_of(item)
+                if type(key) in NOT_VALUES:  # a coroutine or generator
+                    check_value(self, "key", key)
+                items[key] = item
                 if touch is not None:
-                    touch(k)
+                    touch(key)
             except user_failure() as error:
                 self.reject(item, error)
 
@@ -160,9 +169,9 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
 
     def gathered(self, parts: Sequence[Latest[T]]) -> Latest[T]:
         """Return a sink with the items of several shards."""
-        whole: Latest[T] = super().gathered(parts)
-        whole._items = whole._keep_by_key({key: item for part in parts for key, item in part.items.items()})
-        return whole
+        merged: Latest[T] = super().gathered(parts)
+        merged._items = merged._keep_by_key({key: item for part in parts for key, item in part.items.items()})
+        return merged
 
     @returns_copy
     def snapshot(self) -> Any:
@@ -174,6 +183,7 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
         self._items = self._keep_by_key(dict(self._load_key_ages(state)))
 
     def _describe_stored(self, stored: Any) -> Held:
+        """Say, for tables and look-ups of state, that the value of a key is an item of the port `in`."""
         return Held(Item("in", stored))
 
 
@@ -182,6 +192,7 @@ class Count(Sink[object], Tabular, Divisible):
 
     guarantee = "effectively once"
     _count: int | None = None
+    """None until a run opens the sink."""
 
     spread = "anywhere"
 
@@ -202,9 +213,9 @@ class Count(Sink[object], Tabular, Divisible):
 
     def gathered(self, parts: Sequence[Count]) -> Count:
         """Return a sink with the count of several shards."""
-        whole = copy(self)
-        whole.restore(sum(part.count for part in parts))
-        return whole
+        merged = copy(self)
+        merged.restore(sum(part.count for part in parts))
+        return merged
 
     def snapshot(self) -> int:
         """Return the count so far."""
@@ -275,11 +286,11 @@ class ForEach(Sink[I_contra], FunctionNode):
         for index, item in enumerate(batch.items):
             try:
                 f(item)
-                f = unchecked
+                f = unchecked  # one item has passed the check for coroutines, and the others skip it
             except user_failure() as error:
                 self.reject(item, error, batch.times[index] if batch.times else None)
 
     def work(self, item: Any) -> CoroutineType[Any, Any, Any]:
-        """Return the coroutine of one item. To await it here would cost another coroutine."""
+        """Return the coroutine of one item, for the engine to await. An `async def` would cost a second coroutine."""
         coroutine: CoroutineType[Any, Any, Any] = self._logic(item)
         return coroutine

@@ -1,4 +1,10 @@
-"""Take, Sample and Deduplicate: steps that send only some of their items."""
+"""Take, Sample and Deduplicate: steps that send only some of their items.
+
+Deduplicate goes by event time, the time written in an item. Its frontier is the event time before which no more items
+are expected. The base class `HoldingNode` rounds the frontier down to a multiple of `within`, keeps that as `_reached`,
+and calls `_advance_to` whenever it grows. The base class `ExpiringNode` provides the table of keys (`_key_table`) and
+the option `expire_after`.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +48,8 @@ class Take(Step[T, T]):
     def opened(self) -> None:
         """Start counting."""
         self._left = self._n
-        self.wake_at(self.clock.now())
+        """How many more items to send."""
+        self.wake_at(self.clock.now())  # `restore` comes after this method, so `woken` checks the count
 
     def woken(self, now: float) -> None:
         """End the sources in the first turn if a resumed run has already had all items."""
@@ -92,7 +99,9 @@ class Sample(Step[T, T]):
         if not 0 <= share <= 1:
             raise GraphError(f"{self!r}: share must be from 0 to 1, not {share!r}")
         key = picker(self, "key", key)
-        self._share, self._seed, self._key = share, seed, key
+        self._share = share
+        self._seed = seed
+        self._key = key
 
     def opened(self) -> None:
         """Start with the seed."""
@@ -109,18 +118,20 @@ class Sample(Step[T, T]):
         times = [batch.times[index] for index in chosen] if batch.times else None
         self.send("out", [batch.items[index] for index in chosen], times)
 
-    def _is_chosen(self, key: Callable[[Any], Any], batch: Batch, index: int) -> bool:
+    def _is_chosen(self, key_of: Callable[[Any], Any], batch: Batch, index: int) -> bool:
+        """Return whether the hash of an item's key falls into the share. Reject the item if `key_of` raises."""
         item = batch.items[index]
         try:
-            k = key(item)
-            if type(k) in NOT_VALUES:
-                check_value(self, "key", k)
-            text = f"{self._seed} {k!r}"
+            key = key_of(item)
+            if type(key) in NOT_VALUES:
+                check_value(self, "key", key)
+            text = f"{self._seed} {key!r}"
         except user_failure() as error:
             self.reject(item, error, batch.times[index] if batch.times else None)
             return False
         # Not hash(), which differs from process to process.
-        return int.from_bytes(blake2b(text.encode(), digest_size=7).digest()) < self._share * 2**56
+        digest = blake2b(text.encode(), digest_size=7).digest()  # 56 bits
+        return int.from_bytes(digest) < self._share * 2**56
 
     def key_for(self, port: str) -> Callable[[Any], Any] | None:
         """Return the function that gives the key of an item."""
@@ -168,55 +179,63 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
         key = picker(self, "key", key, needed=True)
         self._forever = within == math.inf
         within = math.inf if self._forever else seconds_above_zero(self, "within", within)
-        self._advance_every(1.0 if self._forever else within, hold)
+        self._advance_every(1.0 if self._forever else within, hold)  # with `_forever`, only `hold` matters
         if self._forever:
-            self.window_granularity = None
-        self._key, self._within = key, within
+            self.window_granularity = None  # it needs no watermarks at exact times
+        self._key = key
+        self._within = within
         self._set_key_expiry(expire_after)
 
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
         self._last: dict[Any, float] = self._keep_by_key({})
+        """For each key, the event time of its last sent item; 0 if that had none."""
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Send the items that are not duplicates."""
         key_of = self._touching_keys(self._key)
         out = [(item, time) for item, time in self._on_time(batch) if self._is_new(key_of, item, time)]
-        self.send("out", [item for item, _ in out], [t for _, t in out] if batch.times else None)
+        times = [time for _, time in out] if batch.times else None
+        self.send("out", [item for item, _ in out], times)
 
     def _is_new(self, key_of: Callable[[Any], Any], item: Any, time: float | None) -> bool:
-        last = self._last
+        """Return whether to send an item, and if so remember its key. Reject the item if that fails."""
+        last_sent = self._last
         try:
             key = key_of(item)
-            if key in last:
-                if self._forever or time is None or time < plus(last[key], self._within):
+            if key in last_sent:
+                if self._forever or time is None or time < plus(last_sent[key], self._within):
                     return False
             elif type(key) in NOT_VALUES:  # only a new key can be a coroutine
                 check_value(self, "key", key)
-            elif len(last) >= self._hold:
+            elif len(last_sent) >= self._hold:
                 raise HoldFullError(self.name, self._hold, "keys")
-            last[key] = 0.0 if time is None else time
+            last_sent[key] = 0.0 if time is None else time
             if (touched := self._key_table.touched) is not None:
-                touched.add(key)
+                touched.add(key)  # so that the next checkpoint saves this key
         except user_failure() as error:
             self.reject(item, error, time)
             return False
         return True
 
     def _describe_stored(self, stored: Any) -> Held:
+        """Describe the value of a key, for tables and look-ups of state."""
         return Held(Parts(seen=Fact(True)) if self._forever else Parts(sent_at=Fact(instant(stored))))
 
     def _on_time(self, batch: Batch) -> Iterator[tuple[Any, Any]]:
+        """Return the items that are not late, with their event times. With `within=math.inf`, none is late."""
         if not self._forever:
             return super()._on_time(batch)
         times: list[Any] = batch.times or [None] * len(batch.items)
         return zip(batch.items, times, strict=True)
 
     def _advance_to(self, reached: float) -> None:
+        """Forget the keys of which no item from `reached` on can be a duplicate."""
         if not self._forever:
-            over = plus(reached, -self._within)
-            self._last = self._key_table.keep_only({key: time for key, time in self._last.items() if time > over})
+            cutoff = plus(reached, -self._within)
+            recent = {key: time for key, time in self._last.items() if time > cutoff}
+            self._last = self._key_table.keep_only(recent)
 
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier, because no items are held back."""
@@ -236,9 +255,13 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
         return {"reached": self._reached, "last": self._table_with_ages()}
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        reached, last = min(state["reached"] for state in states), super()._dealt([s["last"] for s in states], deal)
+        """Redistribute snapshots among the shards of `deal`. All continue from the earliest frontier."""
+        reached = min(state["reached"] for state in states)
+        last = super()._dealt([s["last"] for s in states], deal)
         return {shard: {"reached": reached, "last": last[shard]} for shard in deal.shards}
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
-        self._reached, self._last = state["reached"], self._keep_by_key(self._load_key_ages(state["last"]).copy())
+        self._reached = state["reached"]
+        last_sent = self._load_key_ages(state["last"])
+        self._last = self._keep_by_key(last_sent.copy())

@@ -1,4 +1,4 @@
-"""Nodes whose items wait for the clock.
+"""Nodes that go by the clock: Delay, Batches, Retry, Throttle and Debounce.
 
 Read `delay.py` first.
 """

@@ -1,4 +1,12 @@
-"""Batches: gathers items into lists, by their number and by the clock."""
+"""Batches: gathers items into lists, by their number and by the clock.
+
+Each key has at most one open list. The lists are kept in the order in which they began, so the first one is always the
+next that is due, and one alarm is enough.
+
+The base class `WaitingStep` provides that `_alarm`, `holds` (the number of waiting items) and `_earliest`, which keeps
+the frontier (the event time that later nodes take as complete) behind the waiting lists. `_key_table` wraps the lists,
+and is told of each changed key ("touch"), so that a checkpoint can write only those.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +31,9 @@ from streamweave_lab.operators.keyed.table import HasTables, KeyedTable
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
 
+_OpenList = tuple[float, list[Any], list[float]]
+"""The time of day at which a list began, its items, and the event times of those that have one."""
+
 
 class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
     """Sends the items of each key as a list, once there are `items` of them or the first has waited `seconds`.
@@ -33,6 +44,8 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
     A list has the latest event time of its items, and holds the frontier back until it is sent. When `hold` items of
     all keys wait, the oldest list is sent early. When the input ends, all lists are sent at once. An item on which
     `key` raises leaves by `error`.
+
+    Checkpoints save the waiting items. Later windows wait for them, so give `seconds` if a list may stay incomplete.
 
     Raises: GraphError without `items` and `seconds`, or if one of them or `hold` is out of range.
     """
@@ -58,16 +71,18 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
         if seconds is not None:
             seconds = seconds_above_zero(self, "seconds", seconds)
         key = picker(self, "key", key)
-        self._items, self._seconds, self._key = items or hold, seconds or math.inf, key
+        self._items = items or hold
+        self._seconds = seconds or math.inf
+        self._key = key
         self._list_size = items if key is None else None
-        """After how many items a list is complete, if that is known."""
+        """After how many input items a list is complete; None if that varies. The engine plans with it."""
 
     def opened(self) -> None:
         """Start without items."""
         super().opened()
-        self._open: OrderedDict[Any, tuple[float, list[Any], list[float]]] = OrderedDict()
-        """For each key, oldest first: when its list began, its items, and the event times of those that have one."""
-        self._key_table = KeyedTable(self._open, "rows")
+        self._open: OrderedDict[Any, _OpenList] = OrderedDict()
+        """The open list of each key, the oldest first."""
+        self._key_table = KeyedTable(self._open, "rows")  # saved as a list of (key, began, items, times)
 
     def accepts(self, port: str) -> bool:
         """Return True: the node makes room by sending a list, because only further items may complete one."""
@@ -75,7 +90,9 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Add each item to the list of its key, and send the lists that are complete."""
-        now, key_of, lists = self._alarm.now(), self._key or no_key, self._open
+        now = self._alarm.now()
+        key_of = self._key or no_key
+        lists = self._open
         touch = self._key_table.toucher()
         for item, time in with_times(batch):
             try:
@@ -92,13 +109,14 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
             items.append(item)
             self.holds += 1
             if time is not None:
-                if not times:
+                if not times:  # one time for each list is enough, because the list leaves with its latest
                     self._earliest.add(time)
                 times.append(time)
             if len(items) >= self._items:
                 self._send_list(key)
             elif self.holds >= self._hold:
-                self._send_list(next(iter(lists)))
+                oldest_key = next(iter(lists))
+                self._send_list(oldest_key)
         self._set_alarm()
 
     def woken(self, now: float) -> None:
@@ -123,7 +141,9 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
         return self._key_table
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        return {shard: sorted(rows, key=itemgetter(1)) for shard, rows in deal.lists(states, itemgetter(0)).items()}
+        """Redistribute the saved lists by key among shards (copies of the graph), each shard's oldest first."""
+        by_shard = deal.lists(states, key_of=itemgetter(0))
+        return {shard: sorted(rows, key=itemgetter(1)) for shard, rows in by_shard.items()}
 
     def restore(self, state: Any) -> None:
         """Continue with these lists."""
@@ -135,24 +155,30 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
         self._set_alarm()
 
     def _next_due(self) -> float:
-        return next(iter(self._open.values()))[0] + self._seconds
+        """Return the time of day at which the oldest list is due."""
+        began, _, _ = next(iter(self._open.values()))
+        return began + self._seconds
 
     def _set_alarm(self) -> None:
         if self._open and self._seconds < math.inf:
             self._alarm.set(self._next_due())
 
     def _sending(self, until: float) -> Iterator[None]:
+        """Send the lists that are due by `until`. Yield after each, so that other nodes get a turn."""
         while self._open and self._next_due() <= until:
             self._send_list(next(iter(self._open)))
             yield
         self._set_alarm()
 
     def _state_views(self) -> Iterable[StateView]:
-        return (StateView(self._open, lambda own: Held(Items("in", own[1]), None, len(own[1]))),)
+        """Return the open lists, for users who inspect the state."""
+        return (StateView(self._open, _describe_list),)
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
-        is_timed = key in self._open and self._seconds < math.inf
-        return [Due("the list is sent", self._open[key][0] + self._seconds)] if is_timed else ()
+        if key not in self._open or self._seconds == math.inf:
+            return ()
+        began, _, _ = self._open[key]
+        return [Due("the list is sent", began + self._seconds)]
 
     def _send_list(self, key: Any) -> None:
         _, items, times = self._open[key]
@@ -160,3 +186,8 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
         self._earliest.remove(times[0] if times else None)
         self.holds -= len(items)
         self._put_out(items, float(max(times)) if times else None)
+
+
+def _describe_list(open_list: _OpenList) -> Held:
+    _, items, _ = open_list
+    return Held(Items("in", items), items=len(items))

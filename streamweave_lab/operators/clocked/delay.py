@@ -1,4 +1,10 @@
-"""The base classes of steps whose items wait for the clock, and Delay, the simplest of these steps."""
+"""The base classes of steps whose items wait for the clock, and Delay, the simplest of these steps.
+
+`WaitingStep` (for Batches, too) bounds the number of waiting items, and holds back the frontier: the event time that
+later nodes take as complete must not pass that of a waiting item. `PostponingStep` (for Delay and Retry) adds a heap of
+items by the time of day at which they are due. It sets an alarm for the first; the engine then calls `woken`, which
+passes each due item to the subclass's `_release`.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +12,14 @@ import math
 from collections.abc import Iterator, Sequence
 from heapq import heappop, heappush
 from itertools import repeat
+from operator import itemgetter
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, T
-from streamweave_lab.operators.clocked.throttle import EarliestTime
+from streamweave_lab.operators.clocked.earliest_time import EarliestTime
 from streamweave_lab.operators.clocked.timers import Alarm
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
@@ -26,7 +33,7 @@ def with_times(batch: Batch) -> Iterator[tuple[Any, float | None]]:
 class WaitingStep(Step[I_contra, O_co]):
     """A step whose items wait for the clock. They hold the frontier back, and `hold` of them make the sender wait."""
 
-    choosy = True
+    choosy = True  # the engine asks `accepts` before each batch
 
     def __init__(self, name: str, hold: int, *, timeout: Duration | None = None) -> None:
         super().__init__(name, timeout=timeout)
@@ -49,15 +56,19 @@ class WaitingStep(Step[I_contra, O_co]):
 
     def _put_out(self, item: Any, time: float | None) -> None:
         """Send an item with exactly this event time. `emit` would give the frontier to an item that has none."""
-        if self._emitted and (self._emitted["out"][1][-1] is None) is not (time is None):
-            self.flush()  # a batch has event times for all of its items or for none
+        # `_emitted` is the buffer that the engine sends as a batch, and a batch has event times for all of its items or
+        # for none.
+        if self._emitted:
+            _, buffered_times = self._emitted["out"]
+            if (buffered_times[-1] is None) != (time is None):
+                self.flush()
         items, times = self._emitted.setdefault("out", ([], []))
         items.append(item)
         times.append(time)
 
 
 class PostponingStep(WaitingStep[I_contra, O_co], Divisible):
-    """A step that keeps each waiting item until a time of its own."""
+    """A step that keeps each waiting item until the time of day at which that item is due."""
 
     _longest: float
     """The most seconds that an item waits at a time."""
@@ -66,8 +77,9 @@ class PostponingStep(WaitingStep[I_contra, O_co], Divisible):
         """Start without items."""
         super().opened()
         self._waiting: list[tuple[float, int, Any, float | None, int]] = []
-        """A heap: when the item is due, a number for the order, the item, its event time, how often it was tried."""
+        """A heap of (time of day when due, serial number, item, event time, attempts made so far)."""
         self._number = 0
+        """The last serial number. It keeps items that are due at the same time in their order."""
 
     def woken(self, now: float) -> None:
         """Process the items that are due."""
@@ -84,37 +96,44 @@ class PostponingStep(WaitingStep[I_contra, O_co], Divisible):
     def restore(self, state: Any) -> None:
         """Continue with these items. Those that have become due meanwhile are processed soon."""
         latest = self._alarm.now() + self._longest  # the clock may have been set back
-        for due, _, item, time, tried in sorted(state):
-            self._postpone(min(due, latest), item, time, tried)
+        for due, _, item, time, attempts in sorted(state):
+            self._postpone(min(due, latest), item, time, attempts)
         self._set_alarm()
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        """It has no keys, so `deal` gives the shard of an item."""
-        waiting = sorted((each for state in states for each in state), key=lambda each: (each[0], each[1]))
-        numbered = [(due, number, *rest) for number, (due, _, *rest) in enumerate(waiting)]
-        return deal.lists([numbered], lambda each: each[2])
+        """Redistribute the waiting items among shards (copies of the graph), with new serial numbers.
 
-    def _release(self, item: Any, time: float | None, tried: int) -> None:
+        The node has no keys, so `deal.shard_of` is given the item itself.
+        """
+        entries = [entry for state in states for entry in state]
+        entries.sort(key=itemgetter(0, 1))
+        renumbered = [(due, number, *rest) for number, (due, _, *rest) in enumerate(entries)]
+        return deal.lists([renumbered], key_of=itemgetter(2))
+
+    def _release(self, item: Any, time: float | None, attempts: int) -> None:
         """Process an item that is due."""
         raise NotImplementedError
 
-    def _postpone(self, due: float, item: Any, time: float | None, tried: int = 0) -> None:
+    def _postpone(self, due: float, item: Any, time: float | None, attempts: int = 0) -> None:
+        """Keep an item until the time of day `due`. The caller sets the alarm."""
         self._number += 1
-        heappush(self._waiting, (due, self._number, item, time, tried))
+        heappush(self._waiting, (due, self._number, item, time, attempts))
         self._earliest.add(time)
         self.holds += 1
 
     def _take_due(self, until: float) -> Iterator[tuple[Any, float | None, int]]:
+        """Remove the items that are due by `until`, one by one. Yield each with its event time and its attempts."""
         while self._waiting and self._waiting[0][0] <= until:
-            _, _, item, time, tried = heappop(self._waiting)
+            _, _, item, time, attempts = heappop(self._waiting)
             self._earliest.remove(time)
             self.holds -= 1
-            yield item, time, tried
+            yield item, time, attempts
 
     def _releasing(self, until: float) -> Iterator[None]:
-        for due in self._take_due(until):
-            self.holds += 1  # the item stays in the account if it fails the run
-            self._release(*due)
+        """Release the items that are due by `until`. Yield after each, so that other nodes get a turn."""
+        for item, time, attempts in self._take_due(until):
+            self.holds += 1  # if the item makes the run fail, it must still count as held, or its loss goes unreported
+            self._release(item, time, attempts)
             self.holds -= 1
             yield
         self._set_alarm()
@@ -151,9 +170,13 @@ class Delay(PostponingStep[T, T]):
         self._set_alarm()
 
     def _seconds_left(self) -> float:
-        """Return the seconds until the last item is due; all of `seconds` if none waits. From any thread."""
-        last = getattr(self, "_waiting", ())[-1:]  # items are added in the order in which they are due
-        return max(0.0, last[0][0] - self._alarm.now()) if last else self._longest
+        """Return the seconds until the last item is due; all of `seconds` if none waits. Any thread may call this."""
+        # `_waiting` is absent before `opened`. The slice cannot fail if another thread empties the list.
+        newest = getattr(self, "_waiting", ())[-1:]  # items are added in the order in which they are due
+        if not newest:
+            return self._longest
+        due = newest[0][0]
+        return max(0.0, float(due) - self._alarm.now())
 
-    def _release(self, item: Any, time: float | None, tried: int) -> None:
+    def _release(self, item: Any, time: float | None, attempts: int) -> None:
         self._put_out(item, time)

@@ -1,4 +1,14 @@
-"""Retry: calls a function for every item, and again after a delay if it fails."""
+"""Retry: calls a function for every item, and again after a delay if it fails.
+
+A failed item waits in the heap of the base class `PostponingStep`, together with its number of attempts so far. An
+attempt takes one of two paths:
+
+- A plain function is called by `_release`: from `on_batch` for the first attempt, and from `woken` for later ones.
+- A coroutine function is awaited by the engine, which gets the coroutine from `work` and reports the outcome to
+  `_end_attempt`. The engine begins first attempts itself, and `woken` asks it to begin later ones.
+
+Both paths pass failures to `_try_later`.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +30,8 @@ from streamweave_lab.operators.map import check_concurrency
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
 
-_TELL_EVERY = 60.0
+_REPORT_EVERY = 60.0
+"""The least seconds between two `node.retrying` events of a node."""
 
 
 class Retry(PostponingStep[I_contra, O_co], FunctionNode):
@@ -32,8 +43,8 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
     further one is `backoff` times as long, up to `max_delay` (by default 60 seconds, or `delay` if that is longer).
     The item leaves by `error` with its last failure, or at once with one that is not among `errors`. A coroutine
     function is awaited, for at most `concurrency` items at a time, and an attempt that takes more than `timeout`
-    seconds fails with a CallTimeoutError. With `config=FlightsConfig` the node calls `f(item, config)` with the
-    current configuration.
+    seconds is cancelled and fails with a CallTimeoutError. With `config=FlightsConfig` the node calls
+    `f(item, config)` with the current configuration.
 
     Other items pass those that wait, so the order may change. Waiting items hold the frontier back, and checkpoints
     save them. The end of the input and a drain wait for their attempts. Once `hold` items wait, the sender waits, as
@@ -69,22 +80,28 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
         self._longest = max(60.0, delay) if max_delay is None else seconds_above_zero(self, "max_delay", max_delay)
         if not isinstance(backoff, int | float) or not 1 <= backoff < math.inf:
             raise GraphError(f"{self!r}: backoff must be a finite number of at least 1, not {backoff!r}")
-        kinds = errors if isinstance(errors, tuple) else (errors,)
-        if not kinds or not all(isinstance(kind, type) and issubclass(kind, Exception) for kind in kinds):
+        error_types = errors if isinstance(errors, tuple) else (errors,)
+        are_exceptions = all(isinstance(kind, type) and issubclass(kind, Exception) for kind in error_types)
+        if not error_types or not are_exceptions:
             raise GraphError(f"{self!r}: errors must be an exception class or a tuple of them, not {errors!r}")
         check_concurrency(self, concurrency)
         if concurrency > 1 and not self.awaits:
             raise GraphError(f"{self!r}: concurrency={concurrency} needs a coroutine function, not {f!r}")
         self.concurrency = concurrency
-        self._attempts, self._delay, self._backoff, self._errors = attempts, delay, float(backoff), kinds
+        self._attempts = attempts
+        self._delay = delay
+        self._backoff = float(backoff)
+        self._errors = error_types
 
     def opened(self) -> None:
         """Start without items."""
         super().opened()
         self._tell_at = -math.inf
+        """The time of day from which the next retry is reported."""
         self._retries = 0
         self._in_flight: dict[object, int] = {}
-        """For each awaited attempt but the first: how often its item was tried before."""
+        """For each awaited attempt but the first, by the engine's handle for it: how often its item was tried before.
+        """
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Make the first attempt for each item."""
@@ -101,41 +118,45 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
         if not self.awaits:
             super().woken(now)
             return
-        runner: Any = self._outbox
-        for item, time, tried in islice(self._take_due(self._alarm.woken(now)), runner.room()):
-            self._earliest.add(time)
-            self._in_flight[runner.begin_attempt(item, time)] = tried
+        runner: Any = self._outbox  # the part of the engine that awaits this node's calls
+        due_items = self._take_due(self._alarm.woken(now))
+        for item, time, attempts_made in islice(due_items, runner.room()):
+            self._earliest.add(time)  # its event time holds later nodes back until the attempt has ended
+            attempt = runner.begin_attempt(item, time)
+            self._in_flight[attempt] = attempts_made
         self._set_alarm()
 
     def _end_attempt(self, attempt: object, item: Any, time: float | None, error: BaseException | None) -> bool:
         """Note the outcome of an awaited attempt, and return whether the item stays for another."""
-        if tried := self._in_flight.pop(attempt, 0):
+        if attempts_made := self._in_flight.pop(attempt, 0):
             self._earliest.remove(time)
-        return error is not None and self._try_later(item, time, tried + 1, error)
+        return error is not None and self._try_later(item, time, attempts_made + 1, error)
 
-    def _release(self, item: Any, time: float | None, tried: int) -> None:
+    def _release(self, item: Any, time: float | None, attempts_made: int) -> None:
+        """Make one attempt with a plain function, and send the result, keep the item for later, or reject it."""
         try:
             result = self._checked_logic(item)
         except user_failure() as error:
-            if not self._try_later(item, time, tried + 1, error):
+            if not self._try_later(item, time, attempts_made + 1, error):
                 self.reject(item, error, time)
         else:
             self._put_out(result, time)
 
-    def _try_later(self, item: Any, time: float | None, tried: int, error: BaseException) -> bool:
+    def _try_later(self, item: Any, time: float | None, attempts_made: int, error: BaseException) -> bool:
         """Keep a failed item if it gets another attempt, and return whether it does."""
-        if tried >= self._attempts or not isinstance(error, self._errors) or isinstance(error, NotAwaitedError):
+        is_retryable = isinstance(error, self._errors) and not isinstance(error, NotAwaitedError)
+        if attempts_made >= self._attempts or not is_retryable:
             return False
         try:
-            wait = min(self._delay * self._backoff ** (tried - 1), self._longest)
+            wait = min(self._delay * self._backoff ** (attempts_made - 1), self._longest)
         except OverflowError:
             wait = self._longest
         now = self._alarm.now()
-        self._postpone(now + wait, item, time, tried)
+        self._postpone(now + wait, item, time, attempts_made)
         self._set_alarm()
         self._retries += 1
         if now >= self._tell_at:
-            self._tell_at = now + _TELL_EVERY
-            said = f"{self.name} tries an item again after {type(error).__name__}; retries so far: {self._retries:,}"
-            self.tell("node.retrying", said, "warning")
+            self._tell_at = now + _REPORT_EVERY
+            message = f"{self.name} tries an item again after {type(error).__name__}; retries so far: {self._retries:,}"
+            self.tell("node.retrying", message, "warning")
         return True

@@ -1,11 +1,18 @@
-"""Throttle and Debounce: steps that go by the clock, so that the nodes after them are not flooded."""
+"""Throttle and Debounce: steps that go by the clock, so that the nodes after them are not flooded.
+
+Both keep one small tuple for each key. `_key_table` wraps that dict and is told of each changed key ("touch"), so that
+a checkpoint can write only those. Times are times of day, compared with the rounding tolerance `TICK`. The frontier is
+the event time that later nodes take as complete.
+
+Two kinds of hooks serve others: `_state_views` and `_timers_of` describe the state to users who inspect it, and
+`_dealt` redistributes snapshots by key when a run resumes on another number of shards (copies of the graph).
+"""
 
 from __future__ import annotations
 
 import math
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
-from heapq import heapify, heappop, heappush
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
@@ -14,6 +21,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
+from streamweave_lab.operators.clocked.earliest_time import EarliestTime
 from streamweave_lab.operators.clocked.timers import TICK, WallTime
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.contents.facts import Due, Fact, Held, Item, Parts
@@ -33,7 +41,8 @@ class _ClockStep(Step[T, T], HasTables, Divisible, WithStateViews):
     def _set_rate(self, seconds: Duration, key: Callable[[T], Hashable] | Names | None) -> None:
         seconds = seconds_above_zero(self, "seconds", seconds)
         key = picker(self, "key", key)
-        self._seconds, self._key = seconds, key or no_key
+        self._seconds = seconds
+        self._key = key or no_key
 
     def opened(self) -> None:
         """Start following the clock."""
@@ -84,35 +93,44 @@ class Throttle(_ClockStep[T]):
         self._sent: dict[Any, tuple[float, int]] = self._key_table.values
         """When each key's current period began, and how many items were sent since."""
         self._clean_up_at = -math.inf
+        """The time of day at which to delete the keys whose period is over."""
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Send the items that are within the limit."""
-        now, times = self._time.now(), batch.times
+        now = self._time.now()
+        times = batch.times
         if now >= self._clean_up_at:
-            going_on = {key: sent for key, sent in self._sent.items() if sent[0] + self._seconds > now}
-            self._sent = self._key_table.keep_only(going_on)
+            current = {key: period for key, period in self._sent.items() if period[0] + self._seconds > now}
+            self._sent = self._key_table.keep_only(current)
             self._clean_up_at = now + self._seconds
-        indexes: dict[str, list[int]] = {"out": [], "excess": []}
+        indexes_by_port: dict[str, list[int]] = {"out": [], "excess": []}
         for index, item in enumerate(batch.items):
             try:
-                indexes["out" if self._may_send(self._key(item), now) else "excess"].append(index)
+                output = "out" if self._may_send(self._key(item), now) else "excess"
+                indexes_by_port[output].append(index)
             except user_failure() as error:
                 self.reject(item, error, times[index] if times else None)
-        for name, chosen in indexes.items():
-            self.send(name, [batch.items[i] for i in chosen], [times[i] for i in chosen] if times else None)
+        for output, indexes in indexes_by_port.items():
+            items = [batch.items[index] for index in indexes]
+            self.send(output, items, [times[index] for index in indexes] if times else None)
 
     def _state_views(self) -> Iterable[StateView]:
-        return (StateView(self._sent, lambda sent: Held(Parts(sent=Fact(sent[1]), since=Fact(instant(sent[0]))))),)
+        return (StateView(self._sent, _describe_period),)
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
-        return [Due("the period ends", self._sent[key][0] + self._seconds)] if key in self._sent else ()
+        if key not in self._sent:
+            return ()
+        since, _ = self._sent[key]
+        return [Due("the period ends", since + self._seconds)]
 
     def _may_send(self, key: Any, now: float) -> bool:
+        """Return whether this key is still within its limit, and if so count one more item for it."""
         if type(key) in NOT_VALUES:
             check_value(self, "key", key)
         since, sent = self._sent.get(key, (-math.inf, 0))
         if since + self._seconds <= now + TICK:
-            since, sent = now, 0
+            since = now
+            sent = 0
         if sent >= self._items:
             return False
         self._key_table.set(key, (since, sent + 1))
@@ -125,11 +143,16 @@ class Throttle(_ClockStep[T]):
         self._key_table = KeyedTable(self._sent)
 
 
-_Held = tuple[Any, float | None, float]
-"""An item, its event time, and when it is due, both in seconds."""
+def _describe_period(period: tuple[float, int]) -> Held:
+    since, sent = period
+    return Held(Parts(sent=Fact(sent), since=Fact(instant(since))))
 
-_FEW = 64
-"""How many outdated entries are always tolerated."""
+
+_HeldItem = tuple[Any, float | None, float]
+"""An item, its event time, and the time of day at which it is due."""
+
+_TOLERATED_OUTDATED = 64
+"""How many replaced items the queue of a Debounce may always contain."""
 
 
 class Debounce(_ClockStep[T], WaitsForItems):
@@ -159,9 +182,13 @@ class Debounce(_ClockStep[T], WaitsForItems):
     def opened(self) -> None:
         """Start without items."""
         super().opened()
-        self._held: dict[Any, _Held] = self._key_table.values
-        self._due: deque[tuple[Any, _Held]] = deque()
-        """Keys and their held items in the order in which they are due. Many entries may be outdated."""
+        self._held: dict[Any, _HeldItem] = self._key_table.values
+        """The last item of each key."""
+        self._due: deque[tuple[Any, _HeldItem]] = deque()
+        """A queue of keys and their items, in the order in which they are due.
+
+        Replaced items stay until they are skipped.
+        """
         self._earliest = EarliestTime()
         self._wakeup_set = False
         self.holds = 0
@@ -170,35 +197,41 @@ class Debounce(_ClockStep[T], WaitsForItems):
         """Hold each item in the place of the one before, unless that one is due."""
         now = self._time.now()
         if self._held and self._next_due() <= now + TICK:  # the wakeup may come after this batch
-            self.holds += len(batch.items)
+            self.holds += len(batch.items)  # the batch waits while the due items are sent
             do_in_turns(self, self._sending_due(now + TICK, batch))
         else:
             self._take(batch, now)
 
     def _take(self, batch: Batch, now: float) -> None:
-        due, times = now + self._seconds, batch.times
-        held, in_order, touch = self._held, self._due, self._key_table.toucher()
+        """Make each item the held one of its key, due `seconds` after `now`."""
+        due = now + self._seconds
+        times = batch.times
+        held = self._held
+        queue = self._due
+        touch = self._key_table.toucher()
         for index, item in enumerate(batch.items):
             time = times[index] if times else None
             try:
                 key = self._key(item)
-                before = held.pop(key, None)
-                if before is not None:
-                    self._earliest.remove(before[1])
+                replaced = held.pop(key, None)
+                if replaced is not None:
+                    _, replaced_time, _ = replaced
+                    self._earliest.remove(replaced_time)
                 elif type(key) in NOT_VALUES:  # only a new key can be a coroutine
                     check_value(self, "key", key)
                 elif len(held) >= self._hold:
                     raise HoldFullError(self.name, self._hold, "keys")
-                # The dictionary is in the order in which items are due as well, because a snapshot is a copy of it.
+                # The key was popped and is now added last, so the dict is in due order too. A snapshot has only the
+                # dict.
                 held[key] = entry = (item, time, due)
                 if touch is not None:
                     touch(key)
-                in_order.append((key, entry))
+                queue.append((key, entry))
                 self._earliest.add(time)
             except user_failure() as error:
                 self.reject(item, error, time)
         self.holds = len(held)
-        if len(in_order) > 2 * len(held) + _FEW:
+        if len(queue) > 2 * len(held) + _TOLERATED_OUTDATED:
             self._due = deque(held.items())
         self._set_wakeup()
 
@@ -211,16 +244,20 @@ class Debounce(_ClockStep[T], WaitsForItems):
         return (StateView(self._held, lambda held: Held(Item("in", held[0]))),)
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
-        return [Due("the item is sent", self._held[key][2])] if key in self._held else ()
+        if key not in self._held:
+            return ()
+        _, _, due = self._held[key]
+        return [Due("the item is sent", due)]
 
     def _next_due(self) -> float:
         """Return when the first held item is due, and remove the outdated entries before it."""
-        held, in_order = self._held, self._due
-        while in_order:
-            key, entry = in_order[0]
+        held, queue = self._held, self._due
+        while queue:
+            key, entry = queue[0]
             if held.get(key) is entry:
-                return entry[2]
-            in_order.popleft()
+                _, _, due = entry
+                return due
+            queue.popleft()
         return math.inf
 
     def woken(self, now: float) -> None:
@@ -239,7 +276,7 @@ class Debounce(_ClockStep[T], WaitsForItems):
             self._key_table.remove(key)
             self._earliest.remove(time)
             self.holds -= 1
-            items, times = self._emitted.setdefault("out", ([], []))
+            items, times = self._emitted.setdefault("out", ([], []))  # the buffer that the engine sends as a batch
             items.append(item)
             times.append(time)
             yield
@@ -253,6 +290,7 @@ class Debounce(_ClockStep[T], WaitsForItems):
         return min(frontier, self._earliest.time)
 
     def _put_off(self, standstill: Standstill) -> None:
+        """Postpone the held items after a downtime or pause, because newer items of their keys may be waiting."""
         latest = self._time.now() + self._seconds  # the items that come next must not be due earlier
         for key, (item, time, due) in [*self._held.items()]:
             if due < standstill.horizon:
@@ -260,52 +298,17 @@ class Debounce(_ClockStep[T], WaitsForItems):
         self._due = deque(self._held.items())
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        by_due = sorted((entry for state in states for entry in state.items()), key=lambda entry: entry[1][2])
-        return deal.dicts([dict(by_due)])
+        entries = [entry for state in states for entry in state.items()]
+        entries.sort(key=lambda entry: entry[1][2])  # each is (key, (item, event time, due))
+        return deal.dicts([dict(entries)])
 
     def restore(self, state: Any) -> None:
         """Continue with these items."""
         latest = self._time.now() + self._seconds  # the clock may have been set back, as in Throttle
         self._held = {key: (item, time, min(due, latest)) for key, (item, time, due) in state.items()}
-        self._key_table, self._due = KeyedTable(self._held), deque(self._held.items())
+        self._key_table = KeyedTable(self._held)
+        self._due = deque(self._held.items())
         for _, time, _ in self._held.values():
             self._earliest.add(time)
         self.holds = len(self._held)
         self._set_wakeup()
-
-
-class EarliestTime:
-    """The earliest of many event times (seconds) that are added and removed. Items without a time do not count."""
-
-    def __init__(self) -> None:
-        self._times: dict[float, int] = {}
-        """How many items have each time."""
-        self._heap: list[float] = []
-        """These times, and some that were removed."""
-
-    def add(self, time: float | None) -> None:
-        """Add the time of an item."""
-        if time is not None:
-            n = self._times.get(time, 0)
-            self._times[time] = n + 1
-            if not n:
-                heappush(self._heap, time)
-
-    def remove(self, time: float | None) -> None:
-        """Remove the time of an item that was added."""
-        if time is None:
-            return
-        if self._times[time] > 1:
-            self._times[time] -= 1
-            return
-        del self._times[time]
-        if len(self._heap) > 2 * len(self._times) + _FEW:  # an early time would keep all removed ones behind it
-            self._heap = list(self._times)
-            heapify(self._heap)
-
-    @property
-    def time(self) -> float:
-        """The earliest time; infinity if there is none."""
-        while self._heap and self._heap[0] not in self._times:
-            heappop(self._heap)
-        return self._heap[0] if self._heap else math.inf

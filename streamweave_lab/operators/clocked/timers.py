@@ -1,4 +1,9 @@
-"""Timers by key, and the time of day for nodes that go by the clock."""
+"""Timers by key, and the time of day for nodes that go by the clock.
+
+`Timers` is the priority queue behind the timers and timeouts of a KeyedStep. `WallTime` and `Alarm` connect two clocks:
+the engine wakes a node by the monotonic `node.clock.now()`, but deadlines are kept as times of day, because they are
+saved in checkpoints and must hold in another process.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,7 @@ from streamweave_lab.operators.contents.state_views import TimerView
 from streamweave_lab.operators.keyed.standstill import Standstill
 from streamweave_lab.operators.keyed.table import KeyedTable
 
-_FEW = 64
+_TOLERATED_CANCELLED = 64
 """How many cancelled entries the heap may always contain."""
 
 
@@ -27,88 +32,94 @@ class Timers:
     """
 
     def __init__(self, entries: Iterable[tuple[float, Any]] = ()) -> None:
-        self._set: dict[int, tuple[float, Any]] = {}
-        self.table = KeyedTable(self._set, "values")
-        """In a snapshot it stands for `entries()`."""
-        self._of: defaultdict[Any, dict[float, int]] = defaultdict(dict)
+        self._by_number: dict[int, tuple[float, Any]] = {}
+        """The instant and key of each timer, by its serial number."""
+        self.table = KeyedTable(self._by_number, "values")
+        """Wraps `_by_number` for checkpoints, and is told of each change ("touch"). It is saved as `entries()`."""
+        self._numbers_by_key: defaultdict[Any, dict[float, int]] = defaultdict(dict)
+        """For each key: the number of its timer at each instant."""
         self._heap: list[tuple[float, int]] = []
-        self._count = 0
+        """The instant and number of all timers. Cancelled ones stay until they reach the top."""
+        self._last_number = 0
         for instant, key in entries:
             self.set(instant, key)
 
     def __len__(self) -> int:
-        return len(self._set)
+        return len(self._by_number)
 
     def __contains__(self, key: object) -> bool:
-        return key in self._of
+        return key in self._numbers_by_key
 
     def set(self, instant: float, key: Any) -> None:
         """Set a timer. Raises: ValueError unless `instant` is finite."""
         if not math.isfinite(instant):
             raise ValueError(f"a timer cannot be set for {instant}")
-        own = self._of[key]
-        if instant not in own:
-            self._count += 1
-            own[instant] = self._count
-            self._set[self._count] = instant, key
+        key_timers = self._numbers_by_key[key]
+        if instant not in key_timers:
+            self._last_number += 1
+            key_timers[instant] = self._last_number
+            self._by_number[self._last_number] = instant, key
             if self.table.touched is not None:
-                self.table.touch((self._count,))
-            heappush(self._heap, (instant, self._count))
+                self.table.touch((self._last_number,))
+            heappush(self._heap, (instant, self._last_number))
 
     def cancel(self, key: Any) -> None:
         """Cancel every timer of `key`."""
-        for number in self._of.pop(key, {}).values():
-            del self._set[number]
+        for number in self._numbers_by_key.pop(key, {}).values():
+            del self._by_number[number]
             if self.table.touched is not None:
                 self.table.touch((number,))
         # A key that moves its timer with every item would fill the heap with cancelled entries.
-        if len(self._heap) > 2 * len(self._set) + _FEW:
-            self._heap = [(instant, number) for number, (instant, _) in self._set.items()]
+        if len(self._heap) > 2 * len(self._by_number) + _TOLERATED_CANCELLED:
+            self._heap = [(instant, number) for number, (instant, _) in self._by_number.items()]
             heapify(self._heap)
 
     def next(self) -> float:
         """Return the earliest instant; infinity if no timer is set."""
-        while self._heap and self._heap[0][1] not in self._set:
+        while self._heap and self._heap[0][1] not in self._by_number:
             heappop(self._heap)
         return self._heap[0][0] if self._heap else math.inf
 
     def pop(self) -> tuple[float, Any]:
         """Remove the earliest timer, and return its instant and key. Raises: IndexError if no timer is set."""
-        self.next()
+        self.next()  # removes cancelled entries from the top
         instant, number = heappop(self._heap)
-        _, key = self._set.pop(number)
+        _, key = self._by_number.pop(number)
         if self.table.touched is not None:
             self.table.touch((number,))
-        own = self._of[key]
-        del own[instant]
-        if not own:
-            del self._of[key]
+        key_timers = self._numbers_by_key[key]
+        del key_timers[instant]
+        if not key_timers:
+            del self._numbers_by_key[key]
         return instant, key
 
     def put_off(self, standstill: Standstill) -> None:
-        """Put off the timers of a clock, which items may cancel that the run could not take."""
-        early = []
+        """Postpone the timers after a downtime or pause, so that the waiting items can still cancel them.
+
+        This is only for timers whose instants are times of day.
+        """
+        affected = []
         while self.next() < standstill.horizon:
-            early.append(self.pop())
-        for instant, key in early:
+            affected.append(self.pop())
+        for instant, key in affected:
             later = standstill.put_off(instant)
-            while later in self._of.get(key, ()):  # a key has only one timer for each instant
+            while later in self._numbers_by_key.get(key, ()):  # a key has only one timer for each instant
                 later = math.nextafter(later, math.inf)
             self.set(later, key)
 
     def view(self, what: str, by: Literal["event time", "clock"]) -> TimerView:
-        """Return the timers by key, to look at."""
-        return TimerView(self._of, lambda own: (Due(what, instant, by) for instant in own))
+        """Return the timers by key, for users who inspect the state. `what` and `by` label each of them."""
+        return TimerView(self._numbers_by_key, lambda key_timers: (Due(what, instant, by) for instant in key_timers))
 
     def entries(self) -> list[tuple[float, Any]]:
         """Return all timers in the order in which they were set. `Timers(entries)` is an equal copy."""
-        return list(self._set.values())
+        return list(self._by_number.values())
 
 
 TICK = 1e-6
-"""Seconds that a reading of the clock loses when it is converted to seconds since 1970."""
-_LOOK_AGAIN = 60.0
-"""Seconds after which a waiting node looks at the clock again, at the latest."""
+"""The tolerance, in seconds, for comparing times of day: a float of seconds since 1970 is about this precise."""
+_MAX_SLEEP = 60.0
+"""Seconds after which a waiting node checks the time of day again, at the latest, in case it has jumped."""
 
 
 class WallTime:
@@ -122,10 +133,11 @@ class WallTime:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._offset = -math.inf
+        """The time of day minus the monotonic clock. It only grows, and `now()` sets it for the first time."""
         self.now()
 
     def now(self) -> float:
-        """Return the time."""
+        """Return the time of day."""
         clock = self._node.clock
         wall = clock.wall()  # first, so that the time between the two readings does not count as a jump
         now = clock.now()
@@ -133,14 +145,16 @@ class WallTime:
         return now + self._offset
 
     def at(self, now: float) -> float:
-        """Return the time at which the node's clock shows `now`, or the present time if that is later."""
+        """Return the time of day at which the monotonic clock shows `now`, or the present one if that is later."""
         return max(self.now(), now + self._offset)
 
     def wake_at(self, instant: float) -> None:
         """Wake the node at `instant`, or earlier to look at the clock again, because the time may jump."""
         clock = self._node.clock
         when = instant - self._offset
-        self._node.wake_at(when if isinstance(clock, VirtualClock) else min(when, clock.now() + _LOOK_AGAIN))
+        if not isinstance(clock, VirtualClock):  # simulated time, as in `run_to_end()`, does not jump
+            when = min(when, clock.now() + _MAX_SLEEP)
+        self._node.wake_at(when)
 
     def continue_from(self, instant: float) -> None:
         """Jump to `instant`, which an earlier run had reached, unless the time is already later."""
@@ -154,6 +168,7 @@ class Alarm:
         self._node = node
         self._time = WallTime(node)
         self._set_for = math.inf
+        """The pending wakeup, by the monotonic clock; infinity if there is none."""
 
     def now(self) -> float:
         """Return the time of day."""
@@ -161,8 +176,11 @@ class Alarm:
 
     def set(self, instant: float) -> None:
         """Wake the node at `instant` or before. Set the alarm again after each wakeup."""
-        clock, wait = self._node.clock, max(0.0, instant - self.now())
-        when = clock.now() + (wait if isinstance(clock, VirtualClock) else min(wait, _LOOK_AGAIN))
+        clock = self._node.clock
+        wait = max(0.0, instant - self.now())
+        if not isinstance(clock, VirtualClock):
+            wait = min(wait, _MAX_SLEEP)
+        when = clock.now() + wait
         if when < self._set_for - TICK:
             self._set_for = when
             self._node.wake_at(when)

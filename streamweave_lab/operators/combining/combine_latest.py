@@ -1,4 +1,12 @@
-"""CombineLatest: the latest item of each of several streams, together."""
+"""CombineLatest: the latest item of each of several streams, together.
+
+The node keeps the latest item of each input for each key, and `_use` updates that and sends the tuple. By default
+`on_batch` calls it at once. With `in_order`, items first wait in a heap until the frontier, the event time before which
+no more items are expected, has passed them.
+
+`JoiningNode` provides the matching of keys (`_join_keys`) and the rows of `flat=True` (`_flat_rows`), `ExpiringNode`
+the table of keys and `expire_after`, and `HoldingNode` the tracking of the frontier, with calls of `_advance_to`.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +35,7 @@ from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
 
 P = TypeVar("P", default=tuple[Any, ...])
-"""What the node sends: tuples, or with `flat=True` rows."""
+"""The type that the node sends: tuples, or with `flat=True` rows."""
 _Key = Callable[[Any], Hashable] | Names
 
 
@@ -97,7 +105,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         for port in inputs:
             if not isinstance(port, str) or not port.isidentifier() or port in ("in", "in_", *self.outputs):
                 raise GraphError(f'{self!r} cannot have an input {port!r}; give it a name such as "prices"')
-        if not 1 < len(set(inputs)) == len(inputs):
+        if len(inputs) < 2 or len(set(inputs)) < len(inputs):
             raise GraphError(f'{self!r} needs two or more inputs with different names, such as "prices", "rates"')
         self._keys: dict[str, Any] = dict(key) if isinstance(key, Mapping) else dict.fromkeys(inputs, key)
         if set(self._keys) != set(inputs):
@@ -106,9 +114,10 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         self._advance_every(every, hold)
         self._set_key_expiry(expire_after)
         if not in_order:
-            self.window_granularity = None
+            self.window_granularity = None  # it needs no watermarks at exact times
             warn_of_no_effect(self, "add in_order=True", every=self._every.seconds != 1)
-        self._ports, self._in_order = inputs, in_order
+        self._ports = inputs
+        self._in_order = in_order
         arguments = {port: KeyArgument("key", pick or no_key) for port, pick in self._keys.items()}
         self._set_inputs(arguments, {port: f"_{port}" for port in inputs}, flat=flat)
         self.inputs = {port: In(self, port) for port in inputs}
@@ -120,23 +129,26 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         return self.inputs[port]
 
     def _tail(self) -> Out[P]:
+        """Return the port from which `node >> b` connects."""
         return self.out
 
     def opened(self) -> None:
         """Start without items."""
         super().opened()
         self._latest: dict[Any, dict[str, Any]] = self._keep_by_key({})
-        """The items of each key by input."""
+        """For each key, the latest item of each input, by the input's name."""
         self._waiting: list[tuple[float, int, int, Any]] = []
+        """With `in_order`: a heap of (event time, index of the input, arrival number, item)."""
         self._number = 0
+        """The last arrival number."""
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Use the items, or with `in_order` keep them until the frontier has passed them."""
         if self._flat_rows:
             batch = self._flat_rows.with_fields(port, batch)
         if not self._in_order:
-            for timed in with_times(batch):
-                self._use(port, *timed)
+            for item, item_time in with_times(batch):
+                self._use(port, item, item_time)
             return
         index = self._ports.index(port)
         for item, time in self._on_time(batch):
@@ -171,8 +183,12 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         return {"latest": self._table_with_ages(), **waiting, **saved_fields(self._flat_rows)}
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        """Redistribute snapshots by key among the shards (copies of the graph) on which the node runs next."""
+
         def key_of(entry: tuple[float, int, int, Any]) -> Any:
-            return (self._keys[self._ports[entry[1]]] or no_key)(entry[3])
+            _, input_index, _, item = entry
+            read_key = self._keys[self._ports[input_index]] or no_key
+            return read_key(item)
 
         latest = super()._dealt([state["latest"] for state in states], deal)
         common = {"reached": min(state["reached"] for state in states), **fields_of_all(states)}
@@ -183,14 +199,18 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
-        self._latest = self._keep_by_key(self._load_key_ages(rekeyed(state["latest"], comparable, or_)))
-        self._waiting, self._number, self._reached = state["waiting"][:], state["number"], state["reached"]
+        # Earlier versions saved keys as they came. If two of them now count as one, their dicts are merged.
+        saved = rekeyed(state["latest"], convert=comparable, merge=or_)
+        self._latest = self._keep_by_key(self._load_key_ages(saved))
+        self._waiting = state["waiting"][:]
+        self._number = state["number"]
+        self._reached = state["reached"]
         self.holds = len(self._waiting)
         if self._flat_rows:
             self._flat_rows.restore(state, self._kept())
 
     def _kept(self) -> Iterator[tuple[str, Any]]:
-        """Yield each item that the node has, after its port."""
+        """Yield `(input name, item)` for each item that the node has."""
         for latest in self._latest.values():
             yield from latest.items()
         yield from ((self._ports[index], item) for _, index, _, item in self._waiting)
@@ -200,6 +220,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
             do_in_turns(self, self._using(reached))
 
     def _using(self, reached: float) -> Iterator[None]:
+        """Use the items that wait before the event time `reached`. Yield after each, so that other nodes get a turn."""
         while self._waiting and self._waiting[0][0] < reached:
             time, index, _, item = heappop(self._waiting)
             self.holds -= 1
@@ -207,12 +228,14 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
             yield
 
     def _describe_stored(self, stored: Any) -> Held:
+        """Describe the value of a key, for users who inspect the state."""
         return Held(Parts({port: Item(port, item) for port, item in stored.items()}))
 
     def _waits_without_key(self) -> int:
         return self.holds
 
     def _use(self, port: str, item: Any, time: float | None) -> None:
+        """Keep an item as the latest of its input and key, and send the combination if every input has one."""
         try:
             key = self._join_keys.of(port, item)
             if key not in self._latest and len(self._latest) >= self._hold:
@@ -220,11 +243,12 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         except user_failure() as error:
             self.reject(item, error, time)
             return
-        self._key_table.set(key, latest := {**self._latest.get(key, {}), port: item})
+        latest = {**self._latest.get(key, {}), port: item}
+        self._key_table.set(key, latest)
         if self._key_expiry:
             self._key_expiry.touch(key)
         if len(latest) == len(self._ports):
-            items, times = self._emitted.setdefault("out", ([], []))
+            items, times = self._emitted.setdefault("out", ([], []))  # the buffer that the engine sends as a batch
             combined = tuple(map(latest.get, self._ports))
             items.append(self._flat_rows.row(*combined) if self._flat_rows else combined)
             times.append(time)

@@ -1,4 +1,13 @@
-"""Enrich: combines each item with the row that a slowly changing table has for its key."""
+"""Enrich: combines each item with the row that a slowly changing table has for its key.
+
+Items arrive on the port `in`, and rows on `table`. The node keeps the current row of each key, and has two modes. By
+arrival, it uses rows and items at once. By event time, both wait in heaps until the frontier (the event time before
+which no more are expected) has passed them, and are then processed in the order of time.
+
+`HoldingNode` tracks the frontier as `_reached` and calls `_advance_to`, `JoiningNode` provides the matching of keys
+(`_join_keys`) and the rows of `flat=True`, and `ExpiringNode` the table of keys and `expire_after`. To "touch" a key is
+to note that it was used, for that option and for the next checkpoint.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +48,7 @@ K = TypeVar("K", bound=Any, default=Any)
 Entry = tuple[float, int, Any, Any]
 """Event time in seconds, a number that keeps items with equal times in their order, key, item or row."""
 
-_PIECE = 100
+_ITEMS_PER_TURN = 100
 """Items to process at a time, so that the loop can do other work in between."""
 
 _USE_LOOKUP = "for a table without times, use sw.Lookup(name, table, on=…) instead, which reads it first"
@@ -111,13 +120,14 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
                 )
         self._advance_every(every, hold)
         if not as_of:
-            self.window_granularity = None
+            self.window_granularity = None  # it needs no watermarks at exact times
             warn_of_no_effect(
                 self, "let items wait with as_of=True", every=self._every.seconds != 1, hold=hold != HoldingNode._hold
             )
         arguments = {"in": KeyArgument("key", self._key), "table": KeyArgument("table_key", self._table_key)}
         self._set_inputs(arguments, {"in": "", "table": "_right"}, flat=flat)
-        self._how, self._otherwise = how, otherwise
+        self._how = how
+        self._otherwise = otherwise
         self._as_of = as_of
         self._set_key_expiry(expire_after)
         self._within = math.inf if within is None else within
@@ -126,11 +136,18 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         """Start without rows."""
         super().opened()
         self._current: dict[Any, tuple[float, Any]] = self._keep_by_key({})
+        """For each key: the event time of its current row (minus infinity with `as_of=False`), and the row."""
         self._items: list[Entry] = []
+        """A heap of the items that wait for the frontier."""
         self._rows: list[Entry] = []
+        """A heap of the rows that wait for the frontier."""
         self._number = 0
+        """The number for the next Entry."""
         self._answered = Answered()
-        """By event time: all items that were sent. By arrival: only those that found no row."""
+        """The keys that were looked up, to notice rows that come too late.
+
+        With `as_of=False`, only those without a row.
+        """
         self._has_warned_of_table = False
         self._combine: Any = self._flat_rows.row if self._flat_rows else self._how
 
@@ -138,25 +155,30 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         """Keep rows and items until the frontier has passed them, or with `as_of=False` use them at once."""
         if self._flat_rows:
             batch = self._flat_rows.with_fields(port, batch)
-        if not self._as_of:
-            self._use_rows(batch) if port == "table" else self._send_items(batch)
+        if self._as_of:
+            if port == "table":
+                self._hold_back(port, self._rows, self._use_late_rows(batch))
+            else:
+                self._hold_back(port, self._items, batch)
         elif port == "table":
-            self._hold_back(port, self._rows, self._use_late_rows(batch))
+            self._use_rows(batch)
         else:
-            self._hold_back(port, self._items, batch)
+            self._send_items(batch)
 
     # By event time (`as_of=True`)
 
     def _hold_back(self, port: str, waiting: list[Entry], batch: Batch) -> None:
-        key_of, plain = self._key_arguments[port].read, self._join_keys.plain[port]
+        """Push the items or rows of a batch onto the heap `waiting`. Late ones leave by `late`."""
+        key_of = self._key_arguments[port].read
+        plain_key_types = self._join_keys.plain[port]
         number = self._number
-        full = number + self._hold - self.holds
+        full_at_number = number + self._hold - self.holds
         for item, time in self._on_time(batch):
             try:
                 key = key_of(item)
-                if type(key) not in plain:
-                    key = self._join_keys.settled(port, key)
-                if number >= full:
+                if type(key) not in plain_key_types:
+                    key = self._join_keys.settled(port, key)  # the form in which equal values match
+                if number >= full_at_number:
                     raise HoldFullError(self.name, self._hold, "items and rows that wait for the frontier")
             except user_failure() as error:
                 self.reject(item, error, time)
@@ -168,22 +190,25 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
 
     def _use_late_rows(self, batch: Batch) -> Batch:
         """Use the late rows whose key has no newer one, reject those without a time, and return the rest."""
-        if batch.times is not None and None not in batch.times and min(batch.times, default=math.inf) >= self._reached:
+        has_times = batch.times is not None and None not in batch.times
+        if has_times and min(batch.times or (), default=math.inf) >= self._reached:
             return batch
-        rest: list[tuple[Any, float]] = []
+        remaining: list[tuple[Any, float]] = []
         missed: list[tuple[Any, float]] = []
         for row, time in with_times(batch):
             if time is None:
                 self._reject(row, NoEventTimeError(self.name, _USE_LOOKUP))
-            elif not (time < self._reached and self._use_late_row(row, time, missed)):
-                rest.append((row, time))
+                continue
+            is_handled = time < self._reached and self._use_late_row(row, time, missed)
+            if not is_handled:
+                remaining.append((row, time))
         report_partly_late(self, [row for row, _ in missed], [time for _, time in missed])
-        return Batch([row for row, _ in rest], [time for _, time in rest])
+        return Batch([row for row, _ in remaining], [time for _, time in remaining])
 
     def _use_late_row(self, row: Any, time: float, missed: list[tuple[Any, float]]) -> bool:
-        """Use a late row or reject it. Return False if its key has a newer one.
+        """Make a late row the current one of its key, or reject it. Return False instead if there is a newer one.
 
-        Add it to `missed` if an item that was sent should have had it.
+        Add it to `missed` if an item that was already sent should have had it.
         """
         try:
             key = self._join_keys.of("table", row)
@@ -197,42 +222,46 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         return True
 
     def _advance_to(self, reached: float) -> None:
+        """Process the items and rows that wait before the event time `reached`, if there are any."""
         if any(waiting and waiting[0][0] < reached for waiting in (self._items, self._rows)):
             do_in_turns(self, self._sending(reached))
 
     def _sending(self, reached: float) -> Iterator[None]:
         """Send the results of the items before `reached`, some at a time."""
-        items, find, answered = self._items, self._row_finder(), self._answered.times
+        items = self._items
+        find_row = self._row_finder()
+        lookup_times = self._answered.times
         while items and items[0][0] < reached:
             out: list[Any] = []
             times: list[float] = []
-            held = len(items) + len(self._rows)
-            for _ in range(_PIECE):
+            waiting_before = len(items) + len(self._rows)
+            for _ in range(_ITEMS_PER_TURN):
                 if not items or items[0][0] >= reached:
                     break
                 time, _, key, item = heappop(items)
                 self._use_rows_until(time)
-                found = find(key)
-                answered[key] = time
+                timed_row = find_row(key)
+                lookup_times[key] = time
                 try:
-                    recent = found is not None and found[0] >= plus(time, -self._within)
-                    out.append(self._combined(item, found if recent else None))
+                    is_recent = timed_row is not None and timed_row[0] >= plus(time, -self._within)
+                    out.append(self._combined(item, timed_row if is_recent else None))
                     times.append(time)
                 except user_failure() as error:
                     self.reject(item, error, time)
-            self.holds -= held - len(items) - len(self._rows)
+            self.holds -= waiting_before - len(items) - len(self._rows)
             self._answered.trim()
             self.send("out", out, times)
             yield
-        held = len(self._rows)
+        waiting_before = len(self._rows)
         self._use_rows_until(math.nextafter(reached, -math.inf))
-        self.holds -= held - len(self._rows)
+        self.holds -= waiting_before - len(self._rows)
 
     def _use_rows_until(self, time: float) -> None:
+        """Make the waiting rows up to and including `time` the current ones of their keys."""
         rows = self._rows
         while rows and rows[0][0] <= time:
-            at, _, key, row = heappop(rows)
-            self._keep_row(key, (at, row))
+            row_time, _, key, row = heappop(rows)
+            self._keep_row(key, (row_time, row))
 
     def frontier_out(self, frontier: float) -> float:
         """Return the last multiple of `every` that the frontier has passed; with `as_of=False` the frontier itself."""
@@ -253,7 +282,8 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         for row, time in with_times(batch):
             try:
                 key = self._join_keys.of("table", row)
-                if time is None and key not in self._current and self._answered.until(key) > -math.inf:
+                is_first_row = key not in self._current
+                if time is None and is_first_row and self._answered.until(key) > -math.inf:  # an item has missed it
                     self._warn_of_table()
                 self._keep_row(key, (-math.inf, row))
             except user_failure() as error:
@@ -266,30 +296,35 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             self.tell("data.row_after_item", f"{message}; {_USE_LOOKUP}", "warning")
 
     def _send_items(self, batch: Batch) -> None:
-        find, out, indexes = self._row_finder(), [], []
-        plain, answered = self._join_keys.plain["in"], self._answered.times
+        """Combine each item with the current row of its key, and send the results."""
+        find_row = self._row_finder()
+        out = []
+        sent_indexes = []
+        plain_key_types = self._join_keys.plain["in"]
+        lookup_times = self._answered.times
         for index, item in enumerate(batch.items):
             try:
                 key = self._key(item)
-                if type(key) not in plain:
+                if type(key) not in plain_key_types:
                     key = self._join_keys.settled("in", key)
-                if (found := find(key)) is None:
-                    answered[key] = math.inf
-                out.append(self._combined(item, found))
-                indexes.append(index)
+                if (timed_row := find_row(key)) is None:
+                    lookup_times[key] = math.inf  # any row of this key comes too late for it
+                out.append(self._combined(item, timed_row))
+                sent_indexes.append(index)
             except user_failure() as error:
                 self.reject(item, error, batch.times[index] if batch.times else None)
         self._answered.trim()
-        self.send("out", out, [batch.times[index] for index in indexes] if batch.times else None)
+        self.send("out", out, [batch.times[index] for index in sent_indexes] if batch.times else None)
 
     def _describe_stored(self, stored: Any) -> Held:
-        return Held(Item("table", stored[1]))
+        _, row = stored
+        return Held(Item("table", row))
 
     def _waits_without_key(self) -> int:
         return self.holds
 
-    def _keep_row(self, key: Any, timed: tuple[float, Any]) -> None:
-        self._key_table.set(key, timed)
+    def _keep_row(self, key: Any, timed_row: tuple[float, Any]) -> None:
+        self._key_table.set(key, timed_row)
         if self._key_expiry:
             self._key_expiry.touch(key)
 
@@ -300,26 +335,28 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             return current.get
 
         def find(key: Any) -> tuple[float, Any] | None:
-            if (found := current.get(key)) is not None:
+            if (timed_row := current.get(key)) is not None:
                 self._key_table.touch((key,))  # `how` may change the row in place
                 if expiry:
                     expiry.touch(key)
-            return found
+            return timed_row
 
         return find
 
-    def _combined(self, item: Any, found: tuple[float, Any] | None) -> Any:
-        if found is not None:
-            result = self._combine(item, found[1])
+    def _combined(self, item: Any, timed_row: tuple[float, Any] | None) -> Any:
+        """Return the result for an item. `timed_row` is `(event time, row)`, or None if the item has no row."""
+        if timed_row is not None:
+            result = self._combine(item, timed_row[1])
         elif self._otherwise is not None:
             result = self._otherwise(item)
         else:
             result = self._unmatched(item)
         if type(result) is CoroutineType:
-            check_value(self, "otherwise" if found is None else "how", result)
+            check_value(self, "otherwise" if timed_row is None else "how", result)
         return result
 
     def _unmatched(self, item: Any) -> Any:
+        """Return the flat row of an item without a table row. Raises: UnmatchedError without `flat=True`."""
         if self._flat_rows:
             return self._flat_rows.row(item, None)
         hint = "" if self._as_of else f"its row may still come; {_USE_LOOKUP}"
@@ -345,8 +382,10 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         }
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        """Redistribute snapshots by key among the shards (copies of the graph) on which the node runs next."""
         current = super()._dealt([state["current"] for state in states], deal)
-        items, rows = (deal.heaps([state[name] for state in states], itemgetter(2)) for name in ("items", "rows"))
+        items = deal.heaps([state["items"] for state in states], key_of=itemgetter(2))
+        rows = deal.heaps([state["rows"] for state in states], key_of=itemgetter(2))
         common = {"reached": min(state["reached"] for state in states), **fields_of_all(states)}
         return {
             shard: {
@@ -361,18 +400,21 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
-        self._reached, self._number = state["reached"], state["number"]
-        restored = self._join_keys.restored
-        current = rekeyed(state["current"], partial(restored, "table"), partial(max, key=itemgetter(0)))
+        self._reached = state["reached"]
+        self._number = state["number"]
+        # Earlier versions saved keys as they came. If two of them now count as one, the newer row stays.
+        restored_key = self._join_keys.restored
+        newer_row = partial(max, key=itemgetter(0))
+        current = rekeyed(state["current"], convert=partial(restored_key, "table"), merge=newer_row)
         self._current.update(self._load_key_ages(current))
-        self._items = [(time, number, restored("in", key), item) for time, number, key, item in state["items"]]
-        self._rows = [(time, number, restored("table", key), row) for time, number, key, row in state["rows"]]
+        self._items = [(time, number, restored_key("in", key), item) for time, number, key, item in state["items"]]
+        self._rows = [(time, number, restored_key("table", key), row) for time, number, key, row in state["rows"]]
         self._answered = Answered(self._reached)
         self.holds = len(self._items) + len(self._rows)
         if self._flat_rows:
             self._flat_rows.restore(state, self._kept())
 
     def _kept(self) -> Iterator[tuple[str, Any]]:
-        """Yield each item and row that the node has, after its port."""
+        """Yield `(port, item or row)` for everything that the node has."""
         yield from (("in", entry[-1]) for entry in self._items)
         yield from (("table", entry[-1]) for entry in (*self._current.values(), *self._rows))

@@ -1,11 +1,19 @@
-"""Helpers for nodes that hold items back, such as joins and windows: long work, event time, checks of arguments."""
+"""HoldingNode, the base class of nodes that hold items back by event time, and helpers that such nodes share.
+
+Event time is the time written in an item. Sources send watermarks, which promise that no earlier item will follow, and
+a node's frontier is the earliest watermark of its inputs. A subclass such as Merge or a join calls `_advance_every` in
+its constructor, reads each batch through `_on_time`, which sorts out late items, and defines `_advance_to`, which sends
+or forgets what the frontier has passed.
+
+`do_in_turns` spreads long work over several turns; a turn is the short time for which the engine runs one node.
+"""
 
 from __future__ import annotations
 
 import math
 import warnings
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
@@ -27,11 +35,11 @@ def do_in_turns(node: Node, work: Iterator[object]) -> None:
     items, marks, barriers and timers wait, and so does whatever it sends after this call. Without an engine, as in
     `sw.testing.Drive`, all of the work is done at once.
     """
-    begin = getattr(node._outbox_for("do_in_turns"), "do_in_turns", None)
-    if begin is None:
-        deque(work, maxlen=0)
+    hand_to_engine = getattr(node._outbox_for("do_in_turns"), "do_in_turns", None)
+    if hand_to_engine is None:
+        deque(work, maxlen=0)  # runs it to its end
     else:
-        begin(work)
+        hand_to_engine(work)
 
 
 class HoldingNode(Node):
@@ -44,17 +52,19 @@ class HoldingNode(Node):
     _reached: float = -math.inf
     """The last multiple of `every` that the frontier has passed. Earlier items are late."""
     _hold: int = 1_000_000
+    """The most items that the node may hold, as counted in `holds`."""
 
     def _advance_every(self, every: Duration, hold: int) -> None:
-        """Check and keep the arguments. Raises: GraphError if `every` or `hold` is out of range."""
+        """Advance at the multiples of `every` seconds. Raises: GraphError if `every` or `hold` is out of range."""
         self._advance_by_windows(Tumbling(seconds=seconds_above_zero(self, "every", every)), hold)
 
     def _advance_by_windows(self, size: Tumbling, hold: int) -> None:
         """Advance at the ends of these windows instead. Raises: GraphError if `hold` is out of range."""
         check_at_least_one(self, "hold", hold)
-        self._every, self._late_rule = size, LateRule(size)
+        self._every = size
+        self._late_rule = LateRule(size)
         self._hold = hold
-        self.window_granularity = size.grain
+        self.window_granularity = size.grain  # tells the sources where they must send watermarks
 
     def opened(self) -> None:
         """Start without items."""
@@ -77,44 +87,57 @@ class HoldingNode(Node):
         raise NotImplementedError
 
     def _floor(self, frontier: float) -> float:
-        return self._every.bounds(frontier)[0] if math.isfinite(frontier) else frontier
+        """Round a frontier down to a multiple of `every`. An infinite one stays as it is."""
+        if not math.isfinite(frontier):
+            return frontier
+        start, _ = self._every.bounds(frontier)
+        return start
 
     def _on_time(self, batch: Batch) -> Iterator[tuple[Any, float]]:
         """Return the items to accept, with their event times.
 
         Late items leave by `late`, and those without a usable event time by `error`.
         """
-        items, times, reached = batch.items, batch.times, self._reached
-        if times is not None and _are_all_from(reached, times):
+        items = batch.items
+        times = batch.times
+        reached = self._reached
+        if times is not None and _are_all_on_time(reached, times):
             return zip(items, times, strict=True)
         on_time: list[tuple[Any, float]] = []
         late: list[tuple[Any, float]] = []
-        for item, time in zip(items, times or [None] * len(items), strict=True):  # type: ignore[list-item]
+        optional_times: Sequence[float | None] = times or [None] * len(items)
+        for item, time in zip(items, optional_times, strict=True):
             if time is None:
                 self._reject(item, NoEventTimeError(self.name))
             elif not math.isfinite(time):
                 self._reject(item, ValueError(f"an event time must be a finite number of seconds, not {time}"), time)
+            elif time >= reached:
+                on_time.append((item, time))
             else:
-                (on_time if time >= reached else late).append((item, time))
+                late.append((item, time))
         if late:
             self._outbox_for("late").late([item for item, _ in late], [time for _, time in late])
         return iter(on_time)
 
     def _reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
-        """Call `reject`, even if a subclass has a port of that name."""
+        """Send an item to the port `error`. This works even if a user's subclass has a port called `reject`."""
         type(self).reject(self, item, error, time)
 
     def _check_room(self, what: str) -> None:
-        """Raise HoldFullError if this node already holds as much as it may."""
+        """Raise HoldFullError if the node already holds as much as it may.
+
+        `what` names the held things in the message.
+        """
         if self.holds >= self._hold:
             raise HoldFullError(self.name, self._hold, what)
 
 
-def _are_all_from(reached: float, times: list[float]) -> bool:
+def _are_all_on_time(reached: float, times: list[float]) -> bool:
+    """Return whether every time is a finite number, and none is before `reached`. This is the quick, usual case."""
     try:
         # A sum is finite only if every time in it is.
         return math.isfinite(sum(times)) and min(times, default=math.inf) >= reached
-    except TypeError:
+    except TypeError:  # a time is None
         return False
 
 
@@ -125,6 +148,10 @@ def check_at_least_one(node: Node, argument: str, number: int) -> None:
 
 
 def warn_of_no_effect(node: Node, remedy: str, **is_given: bool) -> None:
-    """Warn, from a constructor, of options that do nothing. An error would stop programs whose results are right."""
-    for option in filter(is_given.get, is_given):
-        warnings.warn(f"{node!r}: {option}= has no effect here; leave it out, or {remedy}", stacklevel=3)
+    """Warn, from a constructor, of options that do nothing. Each keyword says whether the user gave that option.
+
+    It is only a warning, because an error would stop programs whose results are right.
+    """
+    for option, was_given in is_given.items():
+        if was_given:
+            warnings.warn(f"{node!r}: {option}= has no effect here; leave it out, or {remedy}", stacklevel=3)

@@ -1,4 +1,12 @@
-"""IntervalJoin and WindowJoin: pairs of items of two streams that have the same key and belong together in time."""
+"""IntervalJoin and WindowJoin: pairs of items of two streams that have the same key and belong together in time.
+
+Both keep items until the frontier, the event time before which no more items are expected, shows that no partner can
+come. `HoldingNode` tracks the frontier as `_reached`, calls `_advance_to`, and counts kept items in `holds`.
+`JoiningNode` provides `_flat_rows` for `flat=True`, and `_join_keys`, whose `settled` gives each key the form in which
+equal values match; the loops skip that call for the types that need no conversion.
+
+`_dealt` redistributes snapshots by key when a run resumes on another number of shards (copies of the graph).
+"""
 
 from __future__ import annotations
 
@@ -37,7 +45,7 @@ L = TypeVar("L", bound=Any, default=Any)
 R = TypeVar("R", bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
 P = TypeVar("P", default=tuple[L, R])
-"""What a join sends: pairs, or with `flat=True` rows."""
+"""The type that a join sends: pairs, or with `flat=True` rows."""
 
 
 class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, WithStateViews, Generic[L, R, P]):
@@ -65,14 +73,18 @@ class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, WithState
         self.send("out", pairs if self._flat_rows is None else self._flat_rows.rows(pairs), times)
 
     def _send_unmatched(self, port: str, items: list[Any], times: list[float]) -> None:
-        if items:
-            self.send(f"{port}_only", items if self._flat_rows is None else self._flat_rows.alone(port, items), times)
+        if not items:
+            return
+        if self._flat_rows is not None:
+            items = self._flat_rows.alone(port, items)
+        self.send(f"{port}_only", items, times)
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
         return {f"{side}_key": key for side, key in self._keys.items()}
 
     def _tail(self) -> Out[P]:
+        """Return the port from which `join >> b` connects."""
         return self.out
 
     def key_for(self, port: str) -> Callable[[Any], Any]:
@@ -87,8 +99,10 @@ class IntervalJoin(_Join[L, R, P]):
 
     Draw the two streams to its ports `left` and `right`, and give the key functions in the same order.
 
-    Keys match by their value, so 7 matches 7.0. A missing key matches nothing, except that a None which your own
-    function returns is an ordinary key. Keys that can never match, such as 7 and "7", give a warning.
+    Keys match by their value: 7 matches 7.0 and `Decimal(7)`, a date matches its midnight, and times with a zone match
+    if they are the same instant. A missing key matches nothing, and neither does a list of names with a missing part.
+    But a None that your own function returns is an ordinary key; if both sides have it among other keys, the run warns.
+    It also warns of keys that can never match, such as 7 and "7".
 
     `within=(before, after)` is in seconds: the right item may come up to `before` seconds before the left one and up to
     `after` seconds after it, both included. Either may be negative: `(-5, 10)` means 5 to 10 seconds after. Event times
@@ -101,9 +115,9 @@ class IntervalJoin(_Join[L, R, P]):
     of the pairs.
 
     With `flat=True` it sends rows instead of pairs: dicts with the fields of both items. A key that has the same name
-    on both sides is one column, and other fields of the right item get the suffix `_right` if the left has their name.
-    `left_only` and `right_only` then send such rows too, with None for the other side. For an outer join, draw them to
-    the same node as `out`.
+    on both sides is one column. Other fields of the right item get the suffix `_right` if the left has their name, and
+    get it again if that name is taken too. `left_only` and `right_only` then send such rows too, with None for the
+    other side. For an outer join, draw them to the same node as `out`.
 
     An item is late, and leaves by `late`, if it is earlier than the last multiple of `every` seconds that the frontier
     has passed. The frontier promised downstream advances in the same steps. A greater `every` is less work if a stream
@@ -149,12 +163,7 @@ class IntervalJoin(_Join[L, R, P]):
         flat: bool = False,
     ) -> None:
         super().__init__(name, left_key, right_key, flat=flat)
-        is_pair = isinstance(within, Sequence) and not isinstance(within, str)
-        match [seconds_if_duration(self, "within", each) for each in within] if is_pair else within:
-            case (int() | float() as before, int() | float() as after) if -math.inf < -before <= after < math.inf:
-                pass
-            case _:
-                raise GraphError(f"{self!r}: within=(before, after) must be an interval in seconds, not {within!r}")
+        before, after = _interval_in_seconds(self, within)
         self._advance_every(every, hold)
         # For an item of each side: how long before and after it an item of the other side can match.
         self._seconds_after = {"left": after, "right": before}
@@ -165,39 +174,44 @@ class IntervalJoin(_Join[L, R, P]):
         super().opened()
         self._buffers = {"left": JoinBuffer(), "right": JoinBuffer()}
         self._number = 0
+        """The serial number for the next item. The buffers store their items under these numbers."""
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Pair each item with those of the other side, and keep it for those that are still to come."""
         if self._flat_rows:
             batch = self._flat_rows.with_fields(port, batch)
-        key, plain, (before, after) = self._keys[port], self._join_keys.plain[port], self._bounds[port]
-        mine, other = self._buffers[port], self._buffers["right" if port == "left" else "left"]
+        key_of = self._keys[port]
+        plain_key_types = self._join_keys.plain[port]
+        before, after = self._bounds[port]
+        own_buffer = self._buffers[port]
+        other_buffer = self._buffers["right" if port == "left" else "left"]
         pairs: list[tuple[Any, Any]] = []
         times: list[float] = []
-        my_matches: list[int] = []
-        other_matches: list[int] = []
-        mine.row_table.touch(range(self._number, self._number + len(batch.items)))
+        own_matched: list[int] = []
+        other_matched: list[int] = []
+        # Note, for the next checkpoint, all numbers that this batch may use.
+        own_buffer.row_table.touch(range(self._number, self._number + len(batch.items)))
         for item, time in self._on_time(batch):
             try:
                 self._check_room("items that may still have a match")
-                k = key(item)
-                if type(k) not in plain:
-                    k = self._join_keys.settled(port, k)
-                mine.add(self._number, (time, k, item))
+                key = key_of(item)
+                if type(key) not in plain_key_types:
+                    key = self._join_keys.settled(port, key)
+                own_buffer.add(self._number, (time, key, item))
             except user_failure() as error:
                 self.reject(item, error, time)
                 continue
-            for at, number in other.between(k, time, before, after):
-                match = other.rows[number][2]
-                pairs.append((item, match) if port == "left" else (match, item))
-                times.append(max(time, at))
-                other_matches.append(number)
-                my_matches.append(self._number)
+            for partner_time, number in other_buffer.between(key, time, before, after):
+                partner = other_buffer.rows[number][2]
+                pairs.append((item, partner) if port == "left" else (partner, item))
+                times.append(max(time, partner_time))
+                other_matched.append(number)
+                own_matched.append(self._number)
             self._number += 1
             self.holds += 1
         if pairs:
-            mine.note_matches(my_matches)
-            other.note_matches(other_matches)
+            own_buffer.note_matches(own_matched)
+            other_buffer.note_matches(other_matched)
             self._send_pairs(pairs, times)
 
     def _advance_to(self, reached: float) -> None:
@@ -210,15 +224,16 @@ class IntervalJoin(_Join[L, R, P]):
 
     def _forget(self, port: str, reached: float) -> None:
         """Forget the items that no item from `reached` on can match, and send those that had no match."""
-        after, seconds = self._bounds[port][1], self._seconds_after[port]
+        after = self._bounds[port][1]
+        seconds = self._seconds_after[port]
         unmatched: list[Any] = []
         times: list[float] = []
-        before = len(self._buffers[port])
+        length_before = len(self._buffers[port])
         for (time, _, item), matched in self._buffers[port].forget(after, reached):
             if not matched:
                 unmatched.append(item)
-                times.append(max(time, plus(time, seconds)))
-        self.holds -= before - len(self._buffers[port])
+                times.append(max(time, plus(time, seconds)))  # the last time at which a match could have come
+        self.holds -= length_before - len(self._buffers[port])
         self._send_unmatched(port, unmatched, times)
 
     def _state_views(self) -> Iterable[StateView]:
@@ -235,7 +250,8 @@ class IntervalJoin(_Join[L, R, P]):
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
-        self._reached, self._number = state["reached"], state["number"]
+        self._reached = state["reached"]
+        self._number = state["number"]
         for port in ("left", "right"):
             self._buffers[port] = JoinBuffer.restored(state[port], partial(self._join_keys.restored, port))
         self.holds = sum(map(len, self._buffers.values()))
@@ -244,29 +260,43 @@ class IntervalJoin(_Join[L, R, P]):
             self._flat_rows.restore(state, kept)
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        numbers = renumbered([*state["left"][0], *state["right"][0]] for state in states)
-        common = {"reached": _earliest_reached(states), "number": sum(map(len, numbers)), **fields_of_all(states)}
-        dealt: dict[int, Any] = {shard: {**common, "left": ({}, set()), "right": ({}, set())} for shard in deal.shards}
-        for state, new in zip(states, numbers, strict=True):
+        # Each side is saved as ({number: (time, key, item)}, {numbers that had a match}). The old shards have used the
+        # same numbers, so each gets a mapping to new ones.
+        renumberings = renumbered([*state["left"][0], *state["right"][0]] for state in states)
+        common = {"reached": _earliest_reached(states), "number": sum(map(len, renumberings)), **fields_of_all(states)}
+        by_shard: dict[int, Any] = {
+            shard: {**common, "left": ({}, set()), "right": ({}, set())} for shard in deal.shards
+        }
+        for state, new_numbers in zip(states, renumberings, strict=True):
             for port in ("left", "right"):
                 rows, matched = state[port]
                 for number, row in rows.items():
-                    own_rows, own_matched = dealt[deal.shard_of(row[1])][port]
-                    own_rows[new[number]] = row
+                    _, key, _ = row
+                    new_rows, new_matched = by_shard[deal.shard_of(key)][port]
+                    new_rows[new_numbers[number]] = row
                     if number in matched:
-                        own_matched.add(new[number])
-        return dealt
+                        new_matched.add(new_numbers[number])
+        return by_shard
+
+
+def _interval_in_seconds(node: IntervalJoin[Any, Any, Any], within: Any) -> tuple[float, float]:
+    """Return `within=(before, after)` as two numbers. Raises: GraphError unless it is a finite, non-empty interval."""
+    if isinstance(within, Sequence) and not isinstance(within, str):
+        match [seconds_if_duration(node, "within", each) for each in within]:
+            case [int() | float() as before, int() | float() as after] if -math.inf < -before <= after < math.inf:
+                return before, after
+    raise GraphError(f"{node!r}: within=(before, after) must be an interval in seconds, not {within!r}")
 
 
 def _earliest_reached(states: Sequence[Any]) -> float:
-    """Return how far the shard had come that was furthest behind, so that a move makes no item late."""
+    """Return the earliest frontier of the old shards' snapshots. Continuing from there makes no item late."""
     return min((float(state["reached"]) for state in states), default=-math.inf)
 
 
 _WindowItems = list[tuple[bool, Any, Any]]
-"""The items of one window in the order in which they arrived: whether it is of the left side, its key, the item."""
+"""The items of one window in the order in which they arrived, each as `(is_left, key, item)`."""
 
-_PIECE = 100
+_PAIRS_PER_TURN = 100
 """Pairs to send at a time: 1,000 items on each side with one key make a million pairs."""
 
 
@@ -341,15 +371,17 @@ class WindowJoin(_Join[L, R, P]):
         """Put each item into its window."""
         if self._flat_rows:
             batch = self._flat_rows.with_fields(port, batch)
-        key, plain, left = self._keys[port], self._join_keys.plain[port], port == "left"
-        start = end = -math.inf
+        key_of = self._keys[port]
+        plain_key_types = self._join_keys.plain[port]
+        is_left = port == "left"
+        start = end = -math.inf  # the window of the previous item, which is usually that of the next one too
         items: _WindowItems = []
         for item, time in self._on_time(batch):
             try:
                 self._check_room("items of windows that are still open")
-                k = key(item)
-                if type(k) not in plain:
-                    k = self._join_keys.settled(port, k)
+                key = key_of(item)
+                if type(key) not in plain_key_types:
+                    key = self._join_keys.settled(port, key)
             except user_failure() as error:
                 self.reject(item, error, time)
                 continue
@@ -358,7 +390,7 @@ class WindowJoin(_Join[L, R, P]):
                 if start not in self._windows:
                     self._windows[start] = GrowingList([])
                 items = self._windows[start].values
-            items.append((left, k, item))
+            items.append((is_left, key, item))
             self.holds += 1
 
     def frontier_out(self, frontier: float) -> float:
@@ -370,9 +402,11 @@ class WindowJoin(_Join[L, R, P]):
             do_in_turns(self, self._sending(reached))
 
     def _sending(self, reached: float) -> Iterator[None]:
+        """Send and forget the windows that begin before `reached`. Yield in between, so that other nodes get a turn."""
         for start in sorted(start for start in self._windows if start < reached):
             items = self._windows.pop(start).values
-            yield from self._send_window(items, last_instant(self._every.bounds(start)[1]))
+            _, end = self._every.bounds(start)
+            yield from self._send_window(items, last_instant(end))
             self.holds -= len(items)
 
     def finished(self) -> None:
@@ -380,17 +414,19 @@ class WindowJoin(_Join[L, R, P]):
         self._advance_to(math.inf)
 
     def _send_window(self, items: _WindowItems, time: float) -> Iterator[None]:
-        rights: dict[Any, list[Any]] = defaultdict(list)
-        for left, key, item in items:
-            if not left:
-                rights[key].append(item)
-        lefts = {key for left, key, _ in items if left}
-        pairs = ((item, other) for left, key, item in items if left for other in rights.get(key, ()))
-        while some := list(islice(pairs, _PIECE)):
-            self._send_pairs(some, [time] * len(some))
+        """Send the pairs of one window, and then its unmatched items, all with the event time `time`."""
+        right_items_by_key: dict[Any, list[Any]] = defaultdict(list)
+        for is_left, key, item in items:
+            if not is_left:
+                right_items_by_key[key].append(item)
+        left_keys = {key for is_left, key, _ in items if is_left}
+        left_items = ((key, item) for is_left, key, item in items if is_left)
+        pairs = ((item, partner) for key, item in left_items for partner in right_items_by_key.get(key, ()))
+        while next_pairs := list(islice(pairs, _PAIRS_PER_TURN)):
+            self._send_pairs(next_pairs, [time] * len(next_pairs))
             yield
-        left_only = [item for left, key, item in items if left and key not in rights]
-        right_only = [item for left, key, item in items if not left and key not in lefts]
+        left_only = [item for is_left, key, item in items if is_left and key not in right_items_by_key]
+        right_only = [item for is_left, key, item in items if not is_left and key not in left_keys]
         for port, unmatched in (("left", left_only), ("right", right_only)):
             self._send_unmatched(port, unmatched, [time] * len(unmatched))
 
@@ -428,18 +464,20 @@ class WindowJoin(_Join[L, R, P]):
         self.holds = sum(map(len, self._windows.values()))
         if self._flat_rows:
             entries = chain.from_iterable(state["windows"].values())
-            self._flat_rows.restore(state, (("left" if left else "right", item) for left, _, item in entries))
+            self._flat_rows.restore(state, (("left" if is_left else "right", item) for is_left, _, item in entries))
 
     def _restored(self, items: _WindowItems) -> _WindowItems:
-        restored = self._join_keys.restored
-        return [(left, restored("left" if left else "right", key), item) for left, key, item in items]
+        """Return the saved items of a window, with their keys in the current form."""
+        restored_key = self._join_keys.restored
+        return [(is_left, restored_key("left" if is_left else "right", key), item) for is_left, key, item in items]
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         windows: dict[int, dict[float, _WindowItems]] = {shard: {} for shard in deal.shards}
         for start in sorted({start for state in states for start in state["windows"]}):
-            for shard, items in deal.lists((s["windows"].get(start, ()) for s in states), itemgetter(1)).items():
+            old_items = (state["windows"].get(start, ()) for state in states)
+            for shard, items in deal.lists(old_items, key_of=itemgetter(1)).items():
                 if items:
                     windows[shard][start] = items
         size = next(({"size": state["size"]} for state in states if "size" in state), {})  # for `restore` to check
         common = {"reached": _earliest_reached(states), **size, **fields_of_all(states)}
-        return {shard: {**common, "windows": own} for shard, own in windows.items()}
+        return {shard: {**common, "windows": shard_windows} for shard, shard_windows in windows.items()}

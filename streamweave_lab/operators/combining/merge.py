@@ -1,12 +1,16 @@
-"""Merge and Zip: several streams become one, sorted by event time or paired in order of arrival."""
+"""Merge and Zip: several streams become one, sorted by event time or paired in order of arrival.
+
+Event time is the time written in an item, and a node's frontier is the event time before which it expects no more
+items. Merge keeps its items in a heap. Its base class `HoldingNode` tracks the frontier as `_reached`, sorts out late
+items in `_on_time`, and calls `_advance_to` when items can leave. Zip keeps a queue for each side, of which at most one
+has items. Both report the number of items that they keep in `holds`.
+"""
 
 from __future__ import annotations
 
 import math
-from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from heapq import heappop, heappush
-from itertools import accumulate
 from typing import Any, Generic, Literal, overload
 
 from typing_extensions import TypeVar
@@ -18,13 +22,14 @@ from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, In, Out, Outlet, T
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, check_at_least_one, do_in_turns
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, Row, saved_fields
+from streamweave_lab.operators.combining.timed_queue import TimedQueue
 
 L = TypeVar("L", bound=Any, default=Any)
 R = TypeVar("R", bound=Any, default=Any)
 P = TypeVar("P", default=tuple[L, R])
-"""What a Zip sends: pairs, or with `flat=True` rows."""
+"""The type that a Zip sends: pairs, or with `flat=True` rows."""
 
-_PIECE = 100
+_ITEMS_PER_TURN = 100
 """Items to send at a time, so that the loop can do other work in between."""
 
 
@@ -54,30 +59,34 @@ class Merge(Step[T, T], HoldingNode):
         """Start without items."""
         super().opened()
         self._waiting: list[tuple[float, int, T]] = []
+        """A heap of (event time, arrival number, item)."""
         self._number = 0
+        """The next arrival number."""
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Hold the items until the frontier has passed them."""
         waiting, number = self._waiting, self._number
-        room = number + self._hold - len(waiting)
+        full_at_number = number + self._hold - len(waiting)
         for item, time in self._on_time(batch):
-            if number < room:
+            if number < full_at_number:
                 heappush(waiting, (time, number, item))
                 number += 1
             else:
                 self.reject(item, HoldFullError(self.name, self._hold, WAITING), time)
-        self._number, self.holds = number, len(waiting)
+        self._number = number
+        self.holds = len(waiting)
 
     def _advance_to(self, reached: float) -> None:
         if self._waiting and self._waiting[0][0] < reached:
             do_in_turns(self, self._sending(reached))
 
     def _sending(self, reached: float) -> Iterator[None]:
+        """Send the items before the event time `reached`. Yield in between, so that other nodes get a turn."""
         waiting = self._waiting
         while waiting and waiting[0][0] < reached:
             out: list[T] = []
             times: list[float] = []
-            while waiting and waiting[0][0] < reached and len(out) < _PIECE:
+            while waiting and waiting[0][0] < reached and len(out) < _ITEMS_PER_TURN:
                 time, _, item = heappop(waiting)
                 out.append(item)
                 times.append(time)
@@ -95,7 +104,8 @@ class Merge(Step[T, T], HoldingNode):
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
-        self._reached, self._number = state["reached"], state["number"]
+        self._reached = state["reached"]
+        self._number = state["number"]
         self._waiting = state["waiting"][:]
         self.holds = len(self._waiting)
 
@@ -126,7 +136,7 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
     left: In[L]
     right: In[R]
     out: Out[P]
-    choosy = True
+    choosy = True  # the engine asks `accepts` before each batch, and calls `ended`
     state_version = 2
     left_only: Out[L]
     right_only: Out[R]
@@ -139,9 +149,11 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
     def __init__(self, name: str, *, hold: int = DEFAULT_CAPACITY, flat: bool = False) -> None:
         super().__init__(name)
         check_at_least_one(self, "hold", hold)
-        self._hold, self._flat = hold, flat
+        self._hold = hold
+        self._flat = flat
 
     def _tail(self) -> Out[P]:
+        """Return the port from which `node >> b` connects."""
         return self.out
 
     def opened(self) -> None:
@@ -155,16 +167,21 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
         """Pair the items with waiting ones of the other side. The rest of them wait."""
         if self._flat_rows:
             batch = self._flat_rows.with_fields(port, batch)
-        other = "right" if port == "left" else "left"
-        mine, theirs = self._waiting[port], self._waiting[other]
-        n = min(len(batch), len(theirs))
-        if n:
-            partners, (first, batch) = theirs.take(n), batch.split(n)
-            self._send_pairs(*((first, partners) if port == "left" else (partners, first)))
-        mine.add(batch)
-        if other in self._ended:
+        other_port = "right" if port == "left" else "left"
+        own_queue = self._waiting[port]
+        other_queue = self._waiting[other_port]
+        pair_count = min(len(batch), len(other_queue))
+        if pair_count:
+            partners = other_queue.take(pair_count)
+            paired, batch = batch.split(pair_count)
+            if port == "left":
+                self._send_pairs(paired, partners)
+            else:
+                self._send_pairs(partners, paired)
+        own_queue.add(batch)
+        if other_port in self._ended:
             self._send_unpaired(port)
-        self.holds = len(mine) + len(theirs)
+        self.holds = len(own_queue) + len(other_queue)
 
     def accepts(self, port: str) -> bool:
         """Return whether fewer than `hold` items of this input wait for a partner."""
@@ -177,8 +194,9 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
         self.holds = sum(map(len, self._waiting.values()))
 
     def _send_pairs(self, left: Batch, right: Batch) -> None:
-        pairs, flat = zip(left.items, right.items, strict=True), self._flat_rows
-        self.send("out", flat.rows(pairs) if flat else list(pairs), _later(left.times, right.times))
+        pairs = zip(left.items, right.items, strict=True)
+        items = self._flat_rows.rows(pairs) if self._flat_rows else list(pairs)
+        self.send("out", items, _later_times(left.times, right.times))
 
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier, or the earliest event time of a waiting item if that is before it."""
@@ -191,10 +209,12 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
         self.holds = 0
 
     def _send_unpaired(self, port: str) -> None:
+        """Send all waiting items of one side by `left_only` or `right_only`."""
         waiting = self._waiting[port]
         batch = waiting.take(len(waiting))
         items = self._flat_rows.alone(port, batch.items) if self._flat_rows else batch.items
-        self.send(f"{port}_only", items, None if None in (batch.times or ()) else batch.times)
+        has_all_times = batch.times is not None and None not in batch.times
+        self.send(f"{port}_only", items, batch.times if has_all_times else None)
 
     def snapshot(self) -> Any:
         """Return the items that wait for a partner."""
@@ -212,105 +232,11 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
         return {port: state[port] for port in ("left", "right")}
 
 
-def _later(times: list[float] | None, others: list[float] | None) -> list[float] | None:
-    """Return the later of each two event times; None if one of them is missing."""
+def _later_times(times: list[float] | None, others: list[float] | None) -> list[float] | None:
+    """Return the later event time of each pair; None for the whole batch if any time is missing."""
     if times is None or others is None:
         return None
     try:
         return [other if other > time else time for time, other in zip(times, others, strict=True)]
-    except TypeError:
+    except TypeError:  # a time is None
         return None
-
-
-class TimedQueue:
-    """A first-in, first-out queue of items with event times (seconds, or None), which knows the earliest of them."""
-
-    def __init__(self, rows: Iterable[tuple[Any, float | None]] = ()) -> None:
-        self._parts: deque[_Part] = deque()
-        # The parts that no later part undercuts. So the first of them has the earliest time of all whole parts.
-        self._lowest: deque[_Part] = deque()
-        self._length = 0
-        items, times = [item for item, _ in rows], [time for _, time in rows]
-        self.add(Batch(items, times))  # type: ignore[arg-type] # None may be among the times
-
-    def __len__(self) -> int:
-        return self._length
-
-    def add(self, batch: Batch) -> None:
-        """Append a batch."""
-        if not batch.items:
-            return
-        part, lowest = _Part(batch), self._lowest
-        self._parts.append(part)
-        self._length += len(batch)
-        while lowest and lowest[-1].low > part.low:
-            lowest.pop()
-        lowest.append(part)
-
-    def take(self, n: int) -> Batch:
-        """Remove and return the first `n` items. They have no times if one of their batches has none."""
-        self._length -= n
-        items: list[Any] = []
-        times: list[float] | None = []
-        while n:
-            part = self._parts[0]
-            batch, start = part.batch, part.taken
-            end = part.taken = min(start + n, len(batch))
-            n -= end - start
-            items += batch.items[start:end]
-            if batch.times is None or times is None:
-                times = None
-            else:
-                times += batch.times[start:end]
-            if end == len(batch):
-                self._parts.popleft()
-                if self._lowest[0] is part:
-                    self._lowest.popleft()
-        return Batch(items, times)
-
-    def rows(self) -> list[tuple[Any, float | None]]:
-        """Return all items with their times."""
-        rows: list[tuple[Any, float | None]] = []
-        for part in self._parts:
-            batch = part.batch
-            times = [None] * len(batch) if batch.times is None else batch.times
-            rows += list(zip(batch.items, times, strict=True))[part.taken :]
-        return rows
-
-    @property
-    def earliest(self) -> float:
-        """The earliest time in the queue; infinity if there is none."""
-        if not self._lowest:
-            return math.inf
-        first = self._lowest[0].earliest()
-        return min(first, self._lowest[1].low) if len(self._lowest) > 1 else first
-
-
-class _Part:
-    """A batch in a TimedQueue, of which the first items may have been taken."""
-
-    __slots__ = ("batch", "low", "lows", "taken")
-
-    def __init__(self, batch: Batch) -> None:
-        self.batch, self.taken = batch, 0
-        self.low = _low(batch.times)
-        """The earliest time of the whole batch."""
-        self.lows: list[float] | None = None
-        """The earliest time of the last item, the last two items, and so on; made when it is first needed."""
-
-    def earliest(self) -> float:
-        """Return the earliest time of the items that are left."""
-        if not self.taken or self.batch.times is None:
-            return self.low
-        if self.lows is None:
-            known = [math.inf if time is None else time for time in self.batch.times]
-            self.lows = list(accumulate(reversed(known), min))
-        return self.lows[len(self.lows) - self.taken - 1]
-
-
-def _low(times: Any) -> float:
-    try:
-        low: float | None = min(times or (math.inf,))
-    except TypeError:
-        low = min(time for time in (*times, math.inf) if time is not None)
-    return math.inf if low is None else low

@@ -1,4 +1,12 @@
-"""What a node can hold for a key, and how much of that the graph's `redact` lets people see."""
+"""The types in which a node describes its state to a user, and the redaction of that state.
+
+When a user looks up a key, the node answers with `Held` values and `Due` timers. A graph may have a function
+`redact(port, item)` that hides private data, and `Shown` applies it. So a node wraps each value to say how it must be
+treated: an `Item` or `Items` is redacted like an item of that port, a `Fact` is always shown, `Parts` are treated one
+by one, and any unwrapped value is hidden unless `redact` reveals it. For example:
+
+    Held(Parts(time=Fact("12:00"), item=Item("left", order)))
+"""
 
 from __future__ import annotations
 
@@ -11,11 +19,11 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.redaction import Redact, redact_item, show_item
 
 MOST_ITEMS = 21
-"""How many items of a list are read. A text has 20 of them, and then says that there are more."""
+"""How many items of a list are read. 20 are displayed, and one more tells that the list goes on."""
 
 
 class Remark(str):
-    """Stands in the place of a value, and is written without quotes."""
+    """A note such as `<not shown>` that stands in the place of a value. Its `repr` has no quotes."""
 
     __slots__ = ()
 
@@ -27,19 +35,22 @@ NOT_SHOWN = Remark("<not shown>")
 
 
 class Held(NamedTuple):
-    """A value of a key; with `bounds`, its value so far in an open window."""
+    """A value that a node holds for a key."""
 
     value: Any
     bounds: tuple[float, float] | None = None
+    """The start and end of the open window to which the value belongs, if it belongs to one."""
     items: int | None = None
     """How many items are in the value, if that is known."""
     basis: str = ""
-    """How the value comes about, such as "15 / 3"."""
+    """The calculation behind the value, such as "15 / 3" for a mean."""
 
     @property
     def window(self) -> tuple[float, float] | None:
         """Its `bounds`, if these are times. A window that counts items without event times has none."""
-        return self.bounds if self.bounds and all(map(isfinite, self.bounds)) else None
+        if self.bounds and all(map(isfinite, self.bounds)):
+            return self.bounds
+        return None
 
 
 class Due(NamedTuple):
@@ -96,40 +107,49 @@ class Withheld:
 
 
 class Shown:
-    """Gives the keys and values of one node as far as `redact` allows."""
+    """Applies the graph's `redact` to the keys and values of one node.
+
+    Lists are cut after `most_items`, unless None.
+    """
 
     def __init__(self, node: str, redact: Redact, most_items: int | None = MOST_ITEMS) -> None:
-        self._node, self.redact, self._most_items = node, redact, most_items
+        self._node_name = node
+        self.redact = redact
+        self._most_items = most_items
         self.is_open = redact is show_item
-        """Whether the graph has no `redact` of its own."""
+        """Whether everything is shown, because the graph has no `redact` of its own."""
 
     def key(self, key: Any) -> Any:
-        """Return what may be shown of a key."""
-        return self._withheld("key", key)
+        """Return a key as it may be shown."""
+        return self._unless_withheld("key", key)
 
     def reveals(self, key: Any) -> bool:
         """Return whether a key is shown as it is. Only then may a look-up tell whether the node has it."""
         return self.key(key) is key
 
     def value(self, value: Any) -> Any:
-        """Return what may be shown of the value of a `Held`."""
+        """Return the value of a `Held` as it may be shown, without its wrappers."""
         kind = type(value)
         if kind is Item:
-            return self._item(*value)
+            return self._redacted_item(*value)
         if kind is Items:
-            return [self._item(value.port, item) for item in [*islice(value.items, self._most_items)]]
+            first_items = [*islice(value.items, self._most_items)]  # in one step, because the node may change them
+            return [self._redacted_item(value.port, item) for item in first_items]
         if kind is Parts:
             return {name: self.value(part) for name, part in value.items()}
-        return value.value if kind is Fact else self._withheld("value", value)
+        if kind is Fact:
+            return value.value
+        return self._unless_withheld("value", value)
 
-    def _item(self, port: str, item: Any) -> Any:
-        return item if self.is_open else redact_item(self.redact, f"{self._node}.{port}", item)
+    def _redacted_item(self, port: str, item: Any) -> Any:
+        return item if self.is_open else redact_item(self.redact, f"{self._node_name}.{port}", item)
 
-    def _withheld(self, what: str, value: Any) -> Any:
+    def _unless_withheld(self, role: str, value: Any) -> Any:
+        """Offer a key or value to `redact` as a Withheld, and return its answer. `role` is "key" or "value"."""
         if self.is_open:
             return value
         try:
-            shown = self.redact(f"{self._node}.{what}", Withheld(value))
+            shown = self.redact(f"{self._node_name}.{role}", Withheld(value))
         except user_failure():  # most functions expect an item
             return NOT_SHOWN
         return NOT_SHOWN if isinstance(shown, Withheld) else shown

@@ -1,4 +1,10 @@
-"""The views of joins, which keep their items in the order of arrival."""
+"""The state views of IntervalJoin and WindowJoin, through which users see the items that these joins keep.
+
+A `StateView` reads a node's state for tables, look-ups of a key and estimates of size, a few entries at a time. The
+base class assumes a dict by key. Joins keep their items in the order of arrival instead, so these subclasses pick the
+key out of each entry. They describe entries as `Held` values, in which `Item` and `Items` mark what the graph may
+redact, and `Fact` what is always shown.
+"""
 
 from __future__ import annotations
 
@@ -12,74 +18,87 @@ from streamweave_lab.operators.keyed.join_buffer import JoinBuffer
 from streamweave_lab.showing import instant
 
 _COMPARED_AT_ONCE = 1024
+"""How many keys a look-up compares between two pauses."""
 
 
 class SideView(StateView):
-    """The items that an IntervalJoin keeps of one side. Its table has a row for each."""
+    """The items that an IntervalJoin keeps of one side. Each is a row `(event time, key, item)`, stored by number."""
 
     def __init__(self, side: str, buffer: JoinBuffer) -> None:
-        super().__init__(buffer.rows, self._row)
-        self._side, self._buffer = side, buffer
+        super().__init__(buffer.rows, self._describe_entry)
+        self._side = side
+        self._buffer = buffer
 
-    def _row(self, row: tuple[float, Any, Any]) -> Held:
-        return Held(Parts(side=Fact(self._side), time=Fact(instant(row[0])), item=Item(self._side, row[2])))
+    def _describe_entry(self, row: tuple[float, Any, Any]) -> Held:
+        time, _, item = row
+        return Held(Parts(side=Fact(self._side), time=Fact(instant(time)), item=Item(self._side, item)))
 
     def slices(self, *, backwards: bool = False) -> Iterator[Pairs]:
-        """See `StateView`."""
-        return ([(row[1], row) for _, row in pairs] for pairs in slices_of(self.by_key, backwards=backwards))
+        """Yield `(key, row)` for every item, a few at a time."""
+        return map(_with_keys, slices_of(self.by_key, backwards=backwards))
 
     def sample(self) -> Iterator[Pairs]:
-        """See `StateView`."""
-        return ([(row[1], row) for _, row in pairs] for pairs in sample_of(self.by_key))
+        """Yield the same pairs, until the join adds or removes an item."""
+        return map(_with_keys, sample_of(self.by_key))
 
     def least_keys(self) -> int:
-        """See `StateView`."""
+        """Return how many keys have items."""
         return self._buffer.key_count()
 
     def look_up(self, key: Any) -> Iterator[Held]:
-        """See `StateView`."""
-        count, first = self._buffer.first_of(key, MOST_ITEMS)
+        """Yield the earliest items of a key, and their count, if it has any."""
+        count, earliest = self._buffer.first_of(key, MOST_ITEMS)
         if count:
-            yield Held(Parts({self._side: Items(self._side, first)}), None, count)
+            yield Held(Parts({self._side: Items(self._side, earliest)}), items=count)
+
+
+def _with_keys(numbered_rows: Pairs) -> Pairs:
+    """Turn pairs of `(number, row)` into pairs of `(key, row)`."""
+    return [(row[1], row) for _, row in numbered_rows]
 
 
 class BothSidesView(StateView):
-    """The items in one window of a WindowJoin: whether each is of the left side, its key, and the item."""
+    """The items in one window of a WindowJoin: a list of entries `(is_left, key, item)`."""
 
     def __init__(self, items: list[tuple[bool, Any, Any]], bounds: tuple[float, float]) -> None:
-        super().__init__({}, self._row)
-        self._items, self._bounds = items, bounds
+        super().__init__({}, self._describe_entry)  # it has no dict, and overrides the methods that read one
+        self._items = items
+        self._bounds = bounds
 
-    def _row(self, entry: tuple[bool, Any, Any]) -> Held:
-        side = "left" if entry[0] else "right"
-        return Held(Parts(side=Fact(side), item=Item(side, entry[2])), self._bounds)
+    def _describe_entry(self, entry: tuple[bool, Any, Any]) -> Held:
+        is_left, _, item = entry
+        side = "left" if is_left else "right"
+        return Held(Parts(side=Fact(side), item=Item(side, item)), self._bounds)
 
     def is_empty(self) -> bool:
-        """See `StateView`."""
+        """Return whether the window has no items."""
         return not self._items
 
     def count(self) -> int:
-        """See `StateView`."""
+        """Return the number of items."""
         return len(self._items)
 
     def slices(self, *, backwards: bool = False) -> Iterator[Pairs]:
-        """See `StateView`."""
-        way = -1 if backwards else 1
-        for start in range(0, len(self._items), SLICE)[::way]:
-            yield [(entry[1], entry) for entry in self._items[start : start + SLICE][::way]]
+        """Yield `(key, entry)` for every item, a few at a time."""
+        direction = -1 if backwards else 1
+        for start in range(0, len(self._items), SLICE)[::direction]:
+            yield [(entry[1], entry) for entry in self._items[start : start + SLICE][::direction]]
 
     def sample(self) -> Iterator[Pairs]:
-        """See `StateView`."""
+        """Yield all pairs. A list can be read in short steps while it grows."""
         return self.slices()
 
     def look_up(self, key: Any) -> Iterator[Held | None]:
-        """See `StateView`."""
-        count, left, right = 0, list[Any](), list[Any]()
+        """Yield None for each pause in the search, and at the end the first items of the key, if it has any."""
+        count = 0
+        left: list[Any] = []
+        right: list[Any] = []
         for start in range(0, len(self._items), _COMPARED_AT_ONCE):
-            for is_left, other, item in self._items[start : start + _COMPARED_AT_ONCE]:
-                if other == key:
+            for is_left, item_key, item in self._items[start : start + _COMPARED_AT_ONCE]:
+                if item_key == key:
                     count += 1
-                    if len(side := left if is_left else right) < MOST_ITEMS:
+                    side = left if is_left else right
+                    if len(side) < MOST_ITEMS:
                         side.append(item)
             yield None
         if count:

@@ -1,4 +1,9 @@
-"""Count, measure and find the keys on a node's views. The generators here yield after each short piece of work."""
+"""Answer a user's questions about a node's state: how many keys it has, which are largest, and what one key holds.
+
+`engine/questions/state.py` calls this with the node's state views, which are read-only views of its dictionaries. The
+node is running meanwhile. So the long jobs are generators that yield after each short piece of work; the caller lets
+the run go on in between, and may stop early.
+"""
 
 from __future__ import annotations
 
@@ -16,92 +21,103 @@ MOST_SHOWN = 20
 """How many windows, and how many timers, of a key are read."""
 
 _MOST_COUNTED = 25_000
-"""With more keys than this, only the sizes of the largest are remembered."""
-_KEPT = 200
+"""Once more keys than this are measured, only the sizes of the `_LARGEST_KEPT` largest are remembered."""
+_LARGEST_KEPT = 200
 
 
 @dataclass
 class Census:
-    """How many keys some views have, and how large these are. It can be read before `take` has ended."""
+    """Counts the keys of some views and estimates their sizes. The results can be read before `take` has ended.
+
+    An entry is a key with its value in one view. A key may have entries in several views, such as open windows.
+    """
 
     views: Sequence[StateView]
-    _sizes: dict[Any, int] = field(default_factory=dict)
-    _entries: int = 0
-    _measured: int = 0
-    _bytes: int = 0
+    _bytes_by_key: dict[Any, int] = field(default_factory=dict)
+    _entry_count: int = 0
+    _measured_count: int = 0
+    _measured_bytes: int = 0
     _least_keys: int = 0
-    _has_forgotten: bool = False
+    _has_dropped_keys: bool = False
     _is_one_dictionary: bool = False
+    """Whether each entry is another key, so that the number of keys is known without reading them."""
 
     def __post_init__(self) -> None:
         self.views = [part for view in self.views for part in view.parts()]
-        self._entries = sum(view.count() for view in self.views)
+        self._entry_count = sum(view.count() for view in self.views)
         self._least_keys = max((view.least_keys() for view in self.views), default=0)
-        self._is_one_dictionary = len(self.views) == 1 and self._least_keys == self._entries
+        self._is_one_dictionary = len(self.views) == 1 and self._least_keys == self._entry_count
 
     def take(self) -> Iterator[None]:
-        """Measure the entries."""
+        """Measure the entries, and yield after each few."""
         for view in self.views:
             for pairs in view.sample():
-                sizes, keys = self._sizes, [key for key, _ in pairs]
-                for key, own, size in zip(keys, sizes_of(keys), sizes_of([each for _, each in pairs]), strict=True):
-                    sizes[key] = sizes.get(key, 0) + own + size
-                    self._bytes += own + size
-                self._measured += len(pairs)
-                self._least_keys = max(self._least_keys, len(sizes))
-                if len(sizes) > _MOST_COUNTED:
+                bytes_by_key = self._bytes_by_key
+                keys = [key for key, _ in pairs]
+                values = [value for _, value in pairs]
+                for key, key_bytes, value_bytes in zip(keys, sizes_of(keys), sizes_of(values), strict=True):
+                    bytes_by_key[key] = bytes_by_key.get(key, 0) + key_bytes + value_bytes
+                    self._measured_bytes += key_bytes + value_bytes
+                self._measured_count += len(pairs)
+                self._least_keys = max(self._least_keys, len(bytes_by_key))
+                if len(bytes_by_key) > _MOST_COUNTED:
                     yield
-                    self._sizes, self._has_forgotten = dict(self.largest(_KEPT)), True
+                    self._bytes_by_key = dict(self.largest(_LARGEST_KEPT))
+                    self._has_dropped_keys = True
                 yield
 
     @property
     def keys(self) -> int:
-        """How many keys there are; at least, unless `has_counted_all`."""
+        """How many keys there are. This is a lower bound, unless `has_counted_all`."""
         return self._least_keys
 
     @property
     def has_counted_all(self) -> bool:
         """Whether `keys` is exact."""
-        return self._is_one_dictionary or (self.share == 1 and not self._has_forgotten)
+        return self._is_one_dictionary or (self.share == 1 and not self._has_dropped_keys)
 
     @property
     def share(self) -> float:
         """The share of the entries that was measured."""
-        return min(1.0, self._measured / self._entries) if self._entries else 1.0
+        return min(1.0, self._measured_count / self._entry_count) if self._entry_count else 1.0
 
     @property
     def bytes(self) -> int:
         """About how much memory all keys and values take."""
-        return round(self._bytes / self.share) if self.share else 0
+        return round(self._measured_bytes / self.share) if self.share else 0
 
     def largest(self, n: int) -> list[tuple[Any, int]]:
         """Return the largest of the measured keys, with their bytes."""
-        return [(key, self._sizes[key]) for key in nlargest(n, self._sizes, key=self._sizes.__getitem__)]
+        return [
+            (key, self._bytes_by_key[key])
+            for key in nlargest(n, self._bytes_by_key, key=self._bytes_by_key.__getitem__)
+        ]
 
 
 @dataclass
 class Found:
-    """What a node holds for one key."""
+    """The result of a look-up: the values and timers that a node holds for one key."""
 
     key: Any
     values: list[Held] = field(default_factory=list)
     timers: list[Due] = field(default_factory=list)
     has_more: bool = False
+    """Whether values or timers beyond `MOST_SHOWN` were left out."""
 
 
 def look_up(
     key: Any, views: Sequence[StateView], timers_of: Callable[[Any], Iterable[Due]]
 ) -> Generator[None, None, Found]:
-    """Return the first values and timers of a key."""
+    """Return the first values and timers of a key. `timers_of` gives the node's timers that are in no view."""
     found = Found(key)
     for view in views:
-        for each in view.look_up(key):
-            if each is not None:
-                known: list[Any] = found.timers if isinstance(each, Due) else found.values
-                if len(known) == MOST_SHOWN:
+        for entry in view.look_up(key):
+            if entry is not None:  # None only offers a pause
+                entries: list[Any] = found.timers if isinstance(entry, Due) else found.values
+                if len(entries) == MOST_SHOWN:
                     found.has_more = True
                     break
-                known.append(each)
+                entries.append(entry)
             yield
         yield
     if found.values:
@@ -110,24 +126,28 @@ def look_up(
 
 
 def search(text: str, views: Sequence[StateView], found: list[Any]) -> Generator[None, None, bool]:
-    """Add the key to `found` that is written as `text`, where keys are objects that nobody can type.
+    """Search for the key that is displayed as `text`, among keys that cannot be typed, such as enums or dataclasses.
 
-    Return whether the search was complete.
+    Append the first match to `found`, which the caller can read even if it stops early. Return whether the answer is
+    certain; it is not if the node changed its keys before all were compared.
     """
-    is_complete, text = True, text.strip()
+    is_complete = True
+    text = text.strip()
     for view in (part for each in views for part in each.parts()):
-        left = view.count()
+        unread = view.count()
         for pairs in view.sample():
-            left -= len(pairs)
-            others = [key for key, _ in pairs if not can_be_typed(key)]
-            found += [key for key in others if key_text(key) == text][:1]
+            unread -= len(pairs)
+            untypable = [key for key, _ in pairs if not can_be_typed(key)]
+            matches = [key for key in untypable if key_text(key) == text]
+            found += matches[:1]
             yield
             if found:
                 return True
-            if not others:  # keys are of one kind, so the look-up by value would have found it
-                left = 0
+            if not untypable:  # a node's keys are of one kind, and `look_up` finds those that can be typed
+                unread = 0
                 break
-        is_complete &= left <= 0
+        if unread > 0:
+            is_complete = False
     return is_complete
 
 

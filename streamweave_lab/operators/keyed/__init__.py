@@ -1,1 +1,4 @@
-"""State by key that the engine sees: tables, the expiry of idle keys, and how state is dealt out among shards."""
+"""State that nodes keep by key: its tables, the expiry of idle keys, and its redistribution among shards.
+
+Read `table.py` first. `keyed_step.py` has the base class for users' own keyed steps.
+"""

@@ -1,4 +1,12 @@
-"""Forget the state of keys that have had no item for a while: the option `expire_after` of keyed nodes."""
+"""ExpiringNode, the base class of nodes with state by key, and their option `expire_after`, which forgets idle keys.
+
+A subclass such as Reduce or Latest registers its dict with `_keep_by_key`, and reads keys through `_touching_keys`. To
+"touch" a key is to note that it was used just now. With `expire_after`, an `IdleKeys` records these times (the "ages")
+and sets an alarm, at which the keys that were idle for too long are deleted.
+
+A snapshot is the dict itself, or with `expire_after` the pair `(dict, (expired count, [(key, last use), …]))`. Both
+forms can be restored, so the option can be added or removed between runs.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +27,8 @@ from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.standstill import Standstill, WaitsForItems
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
 
-_TELL_EVERY = 60.0
+_REPORT_EVERY = 60.0
+"""The least seconds between two `node.keys_expired` events of a node."""
 
 
 V = TypeVar("V")
@@ -32,7 +41,9 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
     """How many idle keys were forgotten because of `expire_after`."""
 
     _idle_key_seconds: float | None = None
+    """The option `expire_after`, in seconds."""
     _key_expiry: IdleKeys | None = None
+    """None without `expire_after`, and before the node is opened."""
 
     def opened(self) -> None:
         """Start without keys."""
@@ -46,13 +57,14 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
             do_in_turns(self, self._key_expiry.expiring(now))
 
     def gathered(self, parts: Sequence[Any]) -> Any:
-        """Return a node with the count of several shards."""
-        whole = super().gathered(parts)
+        """Merge this node's copies on several shards into one to look at, with the sum of their `expired_keys`."""
+        merged = super().gathered(parts)
         if self._idle_key_seconds is not None:
-            whole.expired_keys = sum(part.expired_keys for part in parts)
-        return whole
+            merged.expired_keys = sum(part.expired_keys for part in parts)
+        return merged
 
     def _put_off(self, standstill: Standstill) -> None:
+        """Postpone the expiry of keys, because the run was down or paused."""
         if self._key_expiry:
             self._key_expiry.put_off(standstill)
 
@@ -62,7 +74,7 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
         self._idle_key_seconds = expire_after
 
     def _keep_by_key(self, values: dict[Any, V], save: Callable[[V], Any] | None = None) -> dict[Any, V]:
-        """Make `values` the node's table, and return them."""
+        """Make `values` the node's table, and return them. `save` turns a value into plain data for a snapshot."""
         self._key_table = KeyedTable(values, save=save)
         return values
 
@@ -73,7 +85,7 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
         return (StateView(self._key_table.values, self._describe_stored),)
 
     def _describe_stored(self, stored: Any) -> Held:
-        """Say what a value of the node's table means."""
+        """Describe a value of the node's table, for users who inspect the state."""
         return Held(stored)
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
@@ -92,18 +104,22 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
         return (self._key_table, self._key_expiry.snapshot()) if self._key_expiry else self._key_table
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        """Deal out snapshots as `_table_with_ages` returns them."""
-        dealt = deal.dicts(state[0] if isinstance(state, tuple) else state for state in states)
+        """Redistribute the snapshots of the old shards among the new ones.
+
+        Ages survive only if all snapshots have them.
+        """
+        tables = deal.dicts(state[0] if isinstance(state, tuple) else state for state in states)
         if not all(isinstance(state, tuple) for state in states):
-            return dealt
+            return tables
         ages = dealt_ages([state[1] for state in states], deal)
-        return {shard: (dealt[shard], ages[shard]) for shard in deal.shards}
+        return {shard: (tables[shard], ages[shard]) for shard in deal.shards}
 
     def _load_key_ages(self, state: Any) -> dict[Any, Any]:
         """Restore the ages from either kind of snapshot, and return its dictionary."""
-        by_key: dict[Any, Any] = state[0] if isinstance(state, tuple) else state
+        has_ages = isinstance(state, tuple)
+        by_key: dict[Any, Any] = state[0] if has_ages else state
         if self._key_expiry:
-            self._key_expiry.restore(None if by_key is state else state[1], by_key)
+            self._key_expiry.restore(state[1] if has_ages else None, by_key)
         return by_key
 
 
@@ -111,20 +127,24 @@ class IdleKeys:
     """The time of day at which each key of a node was last used, the oldest first."""
 
     def __init__(self, node: ExpiringNode, seconds: float) -> None:
-        self._node, self._seconds = node, seconds
+        self._node = node
+        self._seconds = seconds
         self.alarm = Alarm(node)
-        self._used: OrderedDict[Any, float] = OrderedDict()
-        self.ages = KeyedTable(self._used, "items")
-        self._tell_at = -math.inf
-        self._told = node.expired_keys = 0
+        self._last_used: OrderedDict[Any, float] = OrderedDict()
+        self.ages = KeyedTable(self._last_used, "items")
+        """Wraps `_last_used`, so that a checkpoint can write only what has changed."""
+        self._next_report_at = -math.inf
+        self._reported_count = 0
+        """The number of expired keys in the last event."""
+        node.expired_keys = 0
 
     def touch(self, key: Any, now: float | None = None) -> None:
         """Note that a key is in use."""
         now = self.alarm.now() if now is None else now
-        if not self._used:
+        if not self._last_used:
             self.alarm.set(now + self._seconds)
-        self._used[key] = now
-        self._used.move_to_end(key)
+        self._last_used[key] = now
+        self._last_used.move_to_end(key)
         if self.ages.touched is not None:
             self.ages.touched.add(key)
 
@@ -140,36 +160,46 @@ class IdleKeys:
         return touched_key
 
     def timers_of(self, key: Any) -> list[Due]:
-        """Return when a key will expire, unless it is used again."""
-        return [Due("expires", self._used[key] + self._seconds)] if key in self._used else []
+        """Return when a key will expire unless it is used again, for users who inspect the state."""
+        return [Due("expires", self._last_used[key] + self._seconds)] if key in self._last_used else []
 
     def expiring(self, now: float) -> Iterator[None]:
-        """Forget the idle keys one by one, and report their number."""
-        node, until = self._node, self.alarm.woken(now)
-        for _ in range(len(self._used)):
-            key, used = next(iter(self._used.items()))
-            if used + self._seconds > until:
+        """Forget the idle keys, and report their number. Yield after each key, so that other nodes get a turn."""
+        node = self._node
+        time_of_day = self.alarm.woken(now)
+        for _ in range(len(self._last_used)):  # bounded, because the node may keep a key by touching it again
+            key, used_at = next(iter(self._last_used.items()))
+            if used_at + self._seconds > time_of_day:
                 break
             self.ages.remove(key)
-            node.expired_keys += node._drop_idle_key(key)
+            if node._drop_idle_key(key):
+                node.expired_keys += 1
             yield
         self._set_alarm()
-        if node.expired_keys > self._told:
-            if until < self._tell_at:
-                self.alarm.set(self._tell_at)
-                return
-            self._told, self._tell_at = node.expired_keys, until + _TELL_EVERY
-            said = f"{node.name} forgot keys that were idle for {self._seconds:g} s: {self._told:,} so far"
-            node.tell("node.keys_expired", said)
+        if node.expired_keys > self._reported_count:
+            self._report(time_of_day)
+
+    def _report(self, time_of_day: float) -> None:
+        """Log how many keys have expired, or set the alarm to do so later if the last event is too recent."""
+        if time_of_day < self._next_report_at:
+            self.alarm.set(self._next_report_at)
+            return
+        node = self._node
+        self._reported_count = node.expired_keys
+        self._next_report_at = time_of_day + _REPORT_EVERY
+        message = f"{node.name} forgot keys that were idle for {self._seconds:g} s: {self._reported_count:,} so far"
+        node.tell("node.keys_expired", message)
 
     def put_off(self, standstill: Standstill) -> None:
-        """Keep the keys whose items may be among those that the run could not take."""
-        seconds, last = self._seconds, standstill.horizon - self._seconds
-        early = [*takewhile(lambda entry: entry[1] < last, self._used.items())]
+        """Postpone the keys that would expire before the items from a downtime or pause have had time to arrive."""
+        seconds = self._seconds
+        safe_from = standstill.horizon - seconds  # a key that was used since then expires late enough
+        at_risk = [*takewhile(lambda entry: entry[1] < safe_from, self._last_used.items())]
         now = self.alarm.now()
-        for key, used in early:
-            self._used[key] = min(standstill.put_off(used + seconds) - seconds, now)
-        self.ages.touch(key for key, _ in early)
+        for key, used_at in at_risk:
+            expires_at = standstill.put_off(used_at + seconds)
+            self._last_used[key] = min(expires_at - seconds, now)
+        self.ages.touch(key for key, _ in at_risk)
 
     def snapshot(self) -> Any:
         """Return how many keys have expired, and when the others were last used."""
@@ -178,20 +208,20 @@ class IdleKeys:
     def restore(self, state: Any, keys: Iterable[Any]) -> None:
         """Continue from a snapshot. Those of `keys` that it lacks, as after a migration, count as used now."""
         now = self.alarm.now()
-        self._told, used = state or (0, ())
-        self._node.expired_keys = self._told
-        self._used = OrderedDict((key, min(at, now)) for key, at in used)  # the clock may have been set back
-        self._used.update([(key, now) for key in keys if key not in self._used])
-        self.ages = KeyedTable(self._used, "items")
+        self._reported_count, ages = state or (0, ())
+        self._node.expired_keys = self._reported_count
+        self._last_used = OrderedDict((key, min(at, now)) for key, at in ages)  # the clock may have been set back
+        self._last_used.update([(key, now) for key in keys if key not in self._last_used])
+        self.ages = KeyedTable(self._last_used, "items")
         self._set_alarm()
 
     def _set_alarm(self) -> None:
-        if self._used:
-            self.alarm.set(next(iter(self._used.values())) + self._seconds)
+        if self._last_used:
+            self.alarm.set(next(iter(self._last_used.values())) + self._seconds)
 
 
 def dealt_ages(snapshots: Sequence[Any], deal: Deal) -> dict[int, Any]:
-    """Deal out the snapshots of several IdleKeys."""
-    expired = deal.to_first(sum(count for count, _ in snapshots), 0)
-    used = deal.lists((used for _, used in snapshots), itemgetter(0))
-    return {shard: (expired[shard], sorted(used[shard], key=itemgetter(1))) for shard in deal.shards}
+    """Redistribute the snapshots of several IdleKeys by key. The first shard gets the whole count of expired keys."""
+    expired_counts = deal.to_first(sum(count for count, _ in snapshots), 0)
+    ages = deal.lists((ages for _, ages in snapshots), itemgetter(0))
+    return {shard: (expired_counts[shard], sorted(ages[shard], key=itemgetter(1))) for shard in deal.shards}

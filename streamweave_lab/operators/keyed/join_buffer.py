@@ -1,4 +1,10 @@
-"""The items that one side of an IntervalJoin keeps, found by key and event time."""
+"""JoinBuffer: the items that one side of an IntervalJoin keeps while a partner from the other side can still come.
+
+The join gives each item a serial number. The buffer stores the item under that number, and keeps two indexes of `(event
+time, number)`: a sorted list for each key, to find partners, and one heap, to forget the oldest items.
+
+Checkpoints write only what has changed, so each number that is added or removed must be "touched" in its `KeyedTable`.
+"""
 
 from __future__ import annotations
 
@@ -25,29 +31,33 @@ class JoinBuffer:
         """The numbers of the items that had a match."""
         self._matched_table = KeyedTable(self._matched, "keys")
         self.tables = self.row_table, self._matched_table
-        """All that a snapshot has. The rest is made from it."""
+        """The parts that a snapshot has. The indexes are rebuilt from them."""
         self._by_key: dict[Any, list[tuple[float, int]]] = {}
         """The time and number of each key's items, the earliest first."""
-        self._forgotten: dict[Any, int] = {}
-        """How many entries at the start of a key's list are forgotten. Deleting them one by one would move the rest."""
-        self._oldest: list[tuple[float, int]] = []
+        self._skipped_by_key: dict[Any, int] = {}
+        """How many entries at the start of a key's list are forgotten. They are deleted in bulk, which is faster."""
+        self._by_time: list[tuple[float, int]] = []
+        """A heap of the time and number of all items."""
 
     def __len__(self) -> int:
         return len(self.rows)
 
     def add(self, number: int, row: _Row) -> None:
-        """Keep an item, whose number the caller touches. Raises: TypeError if its key cannot be hashed."""
+        """Keep an item. The caller touches its number in `row_table`, for a whole batch at once.
+
+        Raises: TypeError if its key cannot be hashed.
+        """
         time, key, _ = row
         entry = (time, number)
-        known = self._by_key.get(key)
-        if known is None:
+        entries = self._by_key.get(key)
+        if entries is None:
             self._by_key[key] = [entry]
-        elif known[-1] < entry:
-            known.append(entry)
+        elif entries[-1] < entry:
+            entries.append(entry)
         else:
-            known.insert(bisect_left(known, entry, self._forgotten.get(key, 0)), entry)
+            entries.insert(bisect_left(entries, entry, self._skipped_by_key.get(key, 0)), entry)
         self.rows[number] = row
-        heappush(self._oldest, entry)
+        heappush(self._by_time, entry)
 
     def note_matches(self, numbers: Collection[int]) -> None:
         """Note that these items had a match."""
@@ -56,34 +66,45 @@ class JoinBuffer:
         self._matched_table.touch(numbers)
 
     def between(self, key: Any, time: float, before: TimeBound, after: TimeBound) -> list[tuple[float, int]]:
-        """Return the time and number of the items of `key` that are near enough to `time`, the earliest first."""
-        known = self._by_key.get(key)
-        if known is None:
+        """Return `(event time, number)` of the items of `key` that are near `time`, the earliest first.
+
+        `before` limits how much earlier an item may be, and `after` how much later.
+        """
+        entries = self._by_key.get(key)
+        if entries is None:
             return []
-        start = bisect_left(known, (before.earliest(time), -1), self._forgotten.get(key, 0))
-        end = bisect_right(known, (after.latest(time), math.inf), start)
-        while start < end and not before.allows(known[start][0], time):
+        # First find a range that is a little too wide, with floats. Then trim its ends by the exact comparison.
+        start = bisect_left(entries, (before.earliest(time), -1), self._skipped_by_key.get(key, 0))
+        end = bisect_right(entries, (after.latest(time), math.inf), start)
+        while start < end and not before.allows(entries[start][0], time):
             start += 1
-        while start < end and not after.allows(time, known[end - 1][0]):
+        while start < end and not after.allows(time, entries[end - 1][0]):
             end -= 1
-        return known[start:end]
+        return entries[start:end]
 
     def key_count(self) -> int:
         """Return how many keys have items."""
         return len(self._by_key)
 
-    def first_of(self, key: Any, most: int) -> tuple[int, list[Any]]:
-        """Return how many items a key has, and the earliest of them."""
-        known, start = self._by_key.get(key, []), self._forgotten.get(key, 0)
-        return len(known) - start, [self.rows[number][2] for _, number in known[start : start + most]]
+    def first_of(self, key: Any, max_items: int) -> tuple[int, list[Any]]:
+        """Return how many items a key has, and the earliest `max_items` of them."""
+        entries = self._by_key.get(key, [])
+        start = self._skipped_by_key.get(key, 0)
+        items = [self.rows[number][2] for _, number in entries[start : start + max_items]]
+        return len(entries) - start, items
 
     def forget(self, after: TimeBound, reached: float) -> Iterator[tuple[_Row, bool]]:
-        """Forget the items too old to match one at `reached`, the earliest first; yield each and whether it matched."""
-        touch_row, touch_matched = self.row_table.toucher(), self._matched_table.toucher()
-        while self._oldest and not after.allows(self._oldest[0][0], reached):
-            _, number = heappop(self._oldest)
+        """Remove the items that are too old to match an item at the event time `reached` or later.
+
+        Yield the row of each, the earliest first, and whether it had a match.
+        """
+        touch_row = self.row_table.toucher()
+        touch_matched = self._matched_table.toucher()
+        while self._by_time and not after.allows(self._by_time[0][0], reached):
+            _, number = heappop(self._by_time)
             row = self.rows.pop(number)
-            self._forget_first(row[1])
+            _, key, _ = row
+            self._forget_first(key)
             matched = self._matched.pop(number, False)
             if touch_row:
                 touch_row(number)
@@ -92,18 +113,19 @@ class JoinBuffer:
             yield row, matched
 
     def _forget_first(self, key: Any) -> None:
-        """Forget the first entry of a key. It is the earliest of all, so it is the earliest of its key."""
-        known, forgotten = self._by_key[key], self._forgotten.pop(key, 0) + 1
-        if forgotten == len(known):
+        """Skip the earliest entry in the list of a key, and shorten the list once half of it is skipped."""
+        entries = self._by_key[key]
+        skipped = self._skipped_by_key.pop(key, 0) + 1
+        if skipped == len(entries):
             del self._by_key[key]
-        elif 2 * forgotten >= len(known):
-            del known[:forgotten]
+        elif 2 * skipped >= len(entries):
+            del entries[:skipped]
         else:
-            self._forgotten[key] = forgotten
+            self._skipped_by_key[key] = skipped
 
     @classmethod
     def restored(cls, state: Any, convert_key: Callable[[Any], Any]) -> JoinBuffer:
-        """Return a buffer with what a snapshot has of `tables`."""
+        """Return a buffer made from the snapshot of `tables`. `convert_key` gives each saved key its current form."""
         rows, matched = state
         buffer = cls()
         for number, (time, key, item) in rows.items():

@@ -1,16 +1,23 @@
-"""KeyedStep: the base class for steps of your own that keep state for each key."""
+"""KeyedStep: the base class for steps of your own that keep state for each key.
+
+Before the class calls a hook of the user's subclass, it sets `_key` and `_item_time`, so that `self.key`, `self.time`
+and the `PerKey` attributes refer to that key. There are two kinds of deadlines: timers go by event time and fire when
+the frontier (the event time before which no more items are expected) reaches them; timeouts go by the clock.
+
+The base class `KeyedStepState` holds and saves the state: `_values`, `_timers`, `_timeouts`, the heap `_waiting` of
+(event time, arrival number, item), and `_reached`, the event time up to which everything was processed. To "touch" a
+key is to note that it was used, for `expire_after` or for the next checkpoint. Methods that end in -ing are generators:
+they yield after each item or timer, so that other nodes get a turn.
+"""
 
 from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import partial
 from heapq import heappop, heappush
 from itertools import chain
-from operator import itemgetter
-from types import MappingProxyType
 from typing import Any, Generic
 
 from typing_extensions import TypeVar
@@ -23,21 +30,13 @@ from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.items.copying import CONTAINER_TYPES, IMMUTABLE_TYPES, copy_containers
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, Out
-from streamweave_lab.operators.clocked.timers import TICK, Timers, WallTime
+from streamweave_lab.operators.clocked.timers import TICK
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns
-from streamweave_lab.operators.contents.state_views import NamedView, StateView
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
-from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.keyed.expiry import ExpiringNode, dealt_ages
-from streamweave_lab.operators.keyed.per_key import per_key_names
-from streamweave_lab.operators.keyed.rekeying import is_keyed_state, migrated_with_timers
-from streamweave_lab.operators.keyed.standstill import Standstill
-from streamweave_lab.operators.keyed.table import KeyedTable, Table
+from streamweave_lab.operators.keyed.step_state import KeyedStepState
 from streamweave_lab.operators.values.copies import (
     TooLargeError,
-    copy_state,
     copy_to_send,
-    returns_copy,
     warn_of_shared_value,
 )
 
@@ -47,6 +46,7 @@ T = TypeVar("T")
 
 _NO_KEY: Any = object()
 _KEYS_TOUCHED_AT_ONCE = 1000
+"""How many used keys are collected in `_keys_used` before the tables are told of them."""
 
 
 @dataclass(frozen=True)
@@ -57,7 +57,7 @@ class Timer:
     time: float
 
 
-class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_contra, O_co]):
+class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]):
     """The base class for steps of your own that keep values and set timers for each key.
 
         class Totals(sw.KeyedStep):
@@ -113,6 +113,10 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         key = picker(self, "key", key, needed=True)
         self._key_of = key
         self._handed_out: dict[str, Any] = {}
+        """The mutable values that the subclass has read or set last, by the name of their PerKey.
+
+        `emit` copies them.
+        """
         self._set_key_expiry(expire_after)
         if self.in_order:
             self._advance_every(self.every, self.hold)
@@ -155,11 +159,14 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     @property
     def kept(self) -> dict[K, dict[str, Any]]:
         """The current values of all keys, such as `{"ann": {"clicks": 3}}`, to look at. This is slow for many keys."""
-        values = self._values or {}
+        values_by_name = self._values or {}
         for table in self._per_key_tables.values():  # the caller may change any value in place
             table.forget_changes()
-        keys = dict.fromkeys(key for of_name in values.values() for key in of_name)
-        return {key: {name: of[key] for name, of in values.items() if key in of} for key in keys}
+        values_by_key: dict[K, dict[str, Any]] = {}
+        for name, values in values_by_name.items():
+            for key, value in values.items():
+                values_by_key.setdefault(key, {})[name] = value
+        return values_by_key
 
     def emit(self, port: Out[T], item: T, time: float | None = None) -> None:
         """Send one item as `Node.emit` does. `PerKey` values in it are copied, so you may change them afterwards."""
@@ -211,13 +218,9 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     # Hooks that the engine calls
 
     _key: Any = _NO_KEY
+    """The key whose item or timer is being processed."""
     _last_subject: Any = None
-    _values: dict[str, dict[Any, Any]] | None = None
-    """The values of each key, by the name of their PerKey; None before `opened`."""
-    _per_key_tables: Mapping[str, KeyedTable] = MappingProxyType({})
-    _keys_used: list[Any] | None = None
-    """The keys that the logic has had and that the tables do not know of yet; None until the first snapshot."""
-    _hooks_that_touch = ("restore",)  # other hooks reach the values only by PerKey and `kept`
+    """The item or Timer for which a hook was called last."""
     _internal_attributes = HoldingNode._internal_attributes | {
         "_handed_out",
         "_keys_used",
@@ -228,22 +231,19 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
     }
 
     def opened(self) -> None:
-        """Start without keys and timers."""
+        """Start without keys and timers, and warn of options that were set too late."""
         super().opened()
         self._handed_out = {}
-        """The values that may change and that the logic has got last, by the name of their PerKey."""
         self._has_warned_of_sharing = False
-        if self.in_order and (as_seconds(self, "every", self.every), self.hold) != (self._every.seconds, self._hold):
-            said = f"{self.name}: every and hold have no effect if set after super().__init__(); set them before it"
-            self.tell("node.option_ignored", said, "warning")
-        self._keep_values({name: {} for name in per_key_names(type(self))})
-        self._timers, self._timeouts = Timers(), Timers()
-        self._waiting: list[tuple[float, int, Any]] = []
-        self._arrived = 0
+        if self.in_order:
+            options = (as_seconds(self, "every", self.every), self.hold)
+            if options != (self._every.seconds, self._hold):
+                message = (
+                    f"{self.name}: every and hold have no effect if set after super().__init__(); set them before it"
+                )
+                self.tell("node.option_ignored", message, "warning")
         self._timer_time = -math.inf
         """The instant of the timer that is being processed; minus infinity if there is none."""
-        self._wakeup_at = math.inf
-        self._clock = WallTime(self)
         self._key_of_item = self._touched_key if self._key_expiry else self._key_of
         self._ending = False
         """All inputs have ended, so timers that are set now would never go off."""
@@ -264,14 +264,15 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
             for item, item_time in zip(batch.items, times, strict=True):
                 self._dispatch_item(item, item_time)
                 if self._is_due(self._reached):
-                    deque(self._dispatching(self._reached), maxlen=0)
+                    deque(self._dispatching(self._reached), maxlen=0)  # runs the generator to its end
         self._key = _NO_KEY
 
     def advanced(self, frontier: float) -> None:
         """Process the items and timers that the frontier has reached."""
         self._check_opened()
+        reached = self.frontier_out(frontier)
         # At an infinite frontier, a timer that always sets the next one would never end. `finished` ends it.
-        if (reached := self.frontier_out(frontier)) > self._reached and frontier < math.inf:
+        if reached > self._reached and frontier < math.inf:
             if self._is_due(reached):
                 self._in_turns("advanced", self._advancing(reached))
             else:
@@ -285,7 +286,9 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         """Process the timeouts that have passed."""
         self._wakeup_at = math.inf
         work = self._timing_out(self._clock.at(now) + TICK, now)
-        self._in_turns("woken", chain(self._key_expiry.expiring(now), work) if self._key_expiry else work)
+        if self._key_expiry:
+            work = chain(self._key_expiry.expiring(now), work)
+        self._in_turns("woken", work)
 
     def finished(self) -> None:
         """Process the items that still wait, and every timer that is still set."""
@@ -299,119 +302,24 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         """Return the function that gives the key of an item."""
         return self._key_of
 
-    def gathered(self, parts: Sequence[Any]) -> Any:
-        """Return a node whose `kept` has the keys of several shards."""
-        whole = super().gathered(parts)
-        whole._keep_values(
-            {
-                name: {key: value for part in parts for key, value in part._values[name].items()}
-                for name in self._per_key_tables
-            }
-        )
-        return whole
-
-    @returns_copy
-    def snapshot(self) -> Any:
-        """Return values, timers and waiting items."""
-        return {
-            "values": dict(self._per_key_tables),
-            "timers": self._timers.table,
-            "timeouts": self._timeouts.table,
-            "clock": (self._clock.now(), self.clock.wall()),
-            "frontier": self._reached,
-            "waiting": self._waiting,
-            **({"ages": self._key_expiry.snapshot()} if self._key_expiry else {}),
-        }
-
-    def restore(self, state: Any) -> None:
-        """Continue from a snapshot. Raises: StateError if it has values for which the class declares no PerKey."""
-        names = per_key_names(type(self))
-        if unknown := [name for name in state["values"] if name not in names]:
-            raise StateError(
-                f"{self.name}: its saved state has values for {', '.join(unknown)}, and {self.kind} declares no such "
-                f"PerKey; increase its state_version and define migrate(state, version)"
-            )
-        self._keep_values(values := copy_state({name: state["values"].get(name, {}) for name in names}))
-        if self._key_expiry:
-            self._key_expiry.restore(state.get("ages"), chain(*values.values()))
-        self._timers = Timers(state["timers"])
-        # Another process may have another clock. What counts is the time that has passed, unless that is negative.
-        now, wall = state["clock"]
-        shift = self._clock.now() - now - max(0.0, self.clock.wall() - wall)
-        self._timeouts = Timers((due + shift, key) for due, key in state["timeouts"])
-        self._set_wakeup()
-        self._reached = state["frontier"]
-        self._waiting = [(time, number, item) for time, number, item in state["waiting"]]
-        self._arrived = max((number for _, number, _ in self._waiting), default=0)
-        self.holds = len(self._waiting)
-
-    def brought_up(self, state: Any, version: int) -> Any:
-        """Return a saved state in today's shape. If `migrate` changes the keys of the values, their timers follow."""
-        bring_up = partial(super().brought_up, version=version)
-        if version < self.state_version and is_keyed_state(state):
-            return migrated_with_timers(state, bring_up)
-        return bring_up(state)
-
-    # Inside
-
-    def _put_off(self, standstill: Standstill) -> None:
-        super()._put_off(standstill)
-        self._timeouts.put_off(standstill)
-
-    def _keep_values(self, values: dict[str, dict[Any, Any]]) -> None:
-        self._values, self._per_key_tables = values, {name: KeyedTable(of_name) for name, of_name in values.items()}
-        self._keys_used = None
-
-    def _state_tables(self) -> Sequence[Table]:
-        self._touch_keys_used()
-        ages = (self._key_expiry.ages,) if self._key_expiry else ()
-        return (*self._per_key_tables.values(), self._timers.table, self._timeouts.table, *ages)
-
-    def _state_views(self) -> Iterable[StateView]:
-        timers = self._timers.view("on_timer", "event time"), self._timeouts.view("on_timeout", "clock")
-        return NamedView(self._values or {}), *timers
-
     def _waits_without_key(self) -> int:
         return self.holds if self.in_order else 0
 
-    def _touch_keys_used(self) -> None:
-        used, self._keys_used = self._keys_used or (), []
-        for table in self._per_key_tables.values():
-            table.touch(used)
-
-    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        names = dict.fromkeys(name for state in states for name in state["values"])
-        values = {name: deal.dicts(state["values"].get(name, {}) for state in states) for name in names}
-        clock = max((state["clock"] for state in states), key=itemgetter(1))
-        timeouts = [  # each shard had a clock of its own
-            [(due + (clock[0] - clock[1] - (now - wall)), key) for due, key in state["timeouts"]]
-            for state in states
-            for now, wall in [state["clock"]]
-        ]
-        parts = {
-            "timers": deal.lists((state["timers"] for state in states), itemgetter(1)),
-            "timeouts": deal.lists(timeouts, itemgetter(1)),
-            "waiting": deal.heaps((state["waiting"] for state in states), lambda entry: self._key_of(entry[2])),
-        }
-        if all("ages" in state for state in states):
-            parts["ages"] = dealt_ages([state["ages"] for state in states], deal)
-        same = {"clock": clock, "frontier": min(state["frontier"] for state in states)}
-        return {
-            shard: {"values": {name: values[name][shard] for name in names}, **same}
-            | {name: dealt[shard] for name, dealt in parts.items()}
-            for shard in deal.shards
-        }
-
+    # Internal
     def _touched_key(self, item: Any) -> Any:
+        """Return the key of an item, and note that this key is not idle."""
         return self._touching_keys(self._key_of)(item)
 
     def _drop_idle_key(self, key: Any) -> bool:
+        """Expire a key unless it has a timer or timeout. Return whether values were deleted."""
         if self._key_expiry and (key in self._timers or key in self._timeouts):
             self._key_expiry.touch(key)
             return False
-        if not any(key in values for values in (self._values or {}).values()):
+        has_values = any(key in values for values in (self._values or {}).values())
+        if not has_values:
             return False
-        self._key, self._item_time = key, self._reached if self._reached > -math.inf else None
+        self._key = key
+        self._item_time = self._reached if self._reached > -math.inf else None
         self._call_hook(type(self).on_key_expired, self, Timer(key, self._clock.now()))
         self.forget()
         return True
@@ -437,21 +345,25 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         self._key = _NO_KEY
 
     def _finishing(self) -> Iterator[None]:
+        """Process all waiting items, and then each remaining timer and timeout once."""
         while self._waiting:
-            yield from self._dispatching(math.nextafter(self._waiting[0][0], math.inf))
+            earliest_time = self._waiting[0][0]
+            yield from self._dispatching(math.nextafter(earliest_time, math.inf))
         self._ending = True
         yield from self._dispatching(math.inf)
         yield from self._timing_out(math.inf, self.clock.now())
 
     def _is_due(self, until: float) -> bool:
-        """Return whether `_dispatching` would do anything."""
+        """Return whether a timer is due by the event time `until`, or an item waits before it."""
         if self._waiting and self._waiting[0][0] < until:
             return True
         return len(self._timers) > 0 and self._timers.next() <= until
 
     def _dispatching(self, until: float) -> Iterator[None]:
         """Process, in the order of event time, the timers up to `until` and the items that wait before it."""
-        timers, waiting, now = self._timers, self._waiting, self._reached
+        timers = self._timers
+        waiting = self._waiting
+        now = self._reached
         while len(timers) or waiting:
             item_at = waiting[0][0] if waiting else math.inf
             # A timer comes before the items of its instant, as the end of a window does.
@@ -494,35 +406,31 @@ class KeyedStep(Step[I_contra, O_co], ExpiringNode, HoldingNode, Generic[K, I_co
         self._key = _NO_KEY
         self._set_wakeup()
 
-    def _call_hook(self, logic: Callable[[Any], object], argument: Any, subject: Any) -> None:
-        """Call a method of the subclass. If it raises, `subject` leaves by `error`."""
+    def _call_hook(self, hook: Callable[[Any], object], argument: Any, subject: Any) -> None:
+        """Call `hook(argument)`.
+
+        If it raises or returns something, `subject` (an item or a Timer) leaves by `error`.
+        """
         self._last_subject = subject
-        if (used := self._keys_used) is not None:
-            used.append(self._key)
-            if len(used) >= _KEYS_TOUCHED_AT_ONCE:
+        if (keys_used := self._keys_used) is not None:
+            keys_used.append(self._key)
+            if len(keys_used) >= _KEYS_TOUCHED_AT_ONCE:
                 self._touch_keys_used()
         try:
-            if (answer := logic(argument)) is not None:
-                raise ignored_result_error(self.kind, logic, answer)
+            if (result := hook(argument)) is not None:
+                raise ignored_result_error(self.kind, hook, result)
         except user_failure() as error:
             self._reject(subject, error, self._item_time)
 
-    def _set_wakeup(self) -> None:
-        due = self._timeouts.next()
-        if due < self._wakeup_at:
-            self._wakeup_at = due
-            if self._key_expiry:  # one alarm for both, or each wakeup for idle keys would add one for timeouts
-                self._key_expiry.alarm.set(due)
-            else:
-                self._clock.wake_at(due)
-
     def _copy_to_send(self, item: Any) -> Any:
         """Return a copy of `item`. The item that is being processed is passed on itself, unless a PerKey keeps it."""
-        kept, passing = self._handed_out.values(), self._last_subject
+        own_values = self._handed_out.values()
+        current_item = self._last_subject
+        is_kept = id(current_item) in map(id, own_values)
         try:
-            return copy_to_send(item, None if id(passing) in map(id, kept) else passing)
-        except TooLargeError:
-            if not self._has_warned_of_sharing and not CONTAINER_TYPES.issuperset(map(type, kept)):
+            return copy_to_send(item, None if is_kept else current_item)
+        except TooLargeError:  # only the outermost containers of the PerKey values are copied
+            if not self._has_warned_of_sharing and not CONTAINER_TYPES.issuperset(map(type, own_values)):
                 self._has_warned_of_sharing = True
                 warn_of_shared_value(self)
-            return copy_containers(item, kept)
+            return copy_containers(item, own_values)

@@ -1,4 +1,9 @@
-"""PerKey: an attribute of a KeyedStep that has a value for each key."""
+"""PerKey: an attribute of a KeyedStep that has a value for each key.
+
+It is a descriptor, and holds no values itself. They are in the node, as `node._values[attribute name][key]`, and
+`node.key` is the key that is being processed. Each mutable value that is read or set is also noted in
+`node._handed_out`, so that the node's `emit` knows that it must copy what it sends.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +32,15 @@ class PerKey(Generic[V]):
     key gets its own copy of it, so a list or a dataclass may be changed in place. `emit` sends a copy too: after
     `self.emit(self.out, self.clicks)` you may call `self.clicks.clear()`. Above about 1,000 entries, that copy
     has only the outermost list, dict, set, deque or array.
+
+    Change a key's value only while that key is being processed, and let no two keys share a value that changes.
+    Otherwise a checkpoint may miss the change.
     """
 
     def __init__(self, initial: V) -> None:
         self._initial = initial
         # deepcopy returns the same object if nothing in it can change. Then all keys may share it.
-        self._shared = deepcopy(initial) is initial
+        self._is_initial_shared = deepcopy(initial) is initial
 
     def __set_name__(self, owner: type, name: str) -> None:
         self._name = name
@@ -44,10 +52,11 @@ class PerKey(Generic[V]):
     def __get__(self, node: _Keyed | None, owner: type) -> Any:
         if node is None:
             return self
-        values, key = self._of(node), node.key
+        values = self._values_in(node)
+        key = node.key
         if key in values:
             value = values[key]
-        elif self._shared:
+        elif self._is_initial_shared:
             return self._initial
         else:
             value = values.setdefault(key, deepcopy(self._initial))
@@ -56,15 +65,16 @@ class PerKey(Generic[V]):
         return value
 
     def __set__(self, node: _Keyed, value: V) -> None:
-        self._of(node)[node.key] = value
+        self._values_in(node)[node.key] = value
         if type(value) not in SCALARS:
             node._handed_out[self._name] = value
 
     def __delete__(self, node: _Keyed) -> None:
-        self._of(node).pop(node.key, None)
+        self._values_in(node).pop(node.key, None)
 
-    def _of(self, node: _Keyed) -> dict[Any, V]:
-        if node._outbox is None:
+    def _values_in(self, node: _Keyed) -> dict[Any, V]:
+        """Return this attribute's values in `node`, by key."""
+        if node._outbox is None:  # no run has opened this node
             raise NotRunningError(node.name, self._name)
         try:
             values: dict[Any, V] = (node._values or {})[self._name]
@@ -90,7 +100,7 @@ class _Keyed(Protocol):
 
 def per_key_names(cls: type) -> list[str]:
     """Return the names of the PerKey values of a class, those of its bases first."""
-    named = [
-        name for base in reversed(cls.__mro__) for name, value in as_defined(base).items() if isinstance(value, PerKey)
-    ]
-    return list(dict.fromkeys(named))
+    names: list[str] = []
+    for base in reversed(cls.__mro__):
+        names += [name for name, value in as_defined(base).items() if isinstance(value, PerKey)]
+    return list(dict.fromkeys(names))

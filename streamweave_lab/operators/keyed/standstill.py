@@ -1,18 +1,26 @@
-"""Put off what a node does when no item has come for a while, because the run stood still and could take none."""
+"""Postpone a node's deadlines after the run was down or paused.
+
+Some nodes act when no item has come for a while: Debounce sends, `expire_after` forgets a key, a timeout fires. While
+the run stands still, no item can come, although the sources may have many. So before the run continues, the engine
+calls `_put_off` of each `WaitsForItems` node, which moves its deadlines until the backlog has had time to arrive.
+
+For example, a run stands still from 100 to 160. A deadline at 110 moves to 172: the end of the standstill, plus the 10
+seconds that it had left, plus `FIRST_ITEMS_SECONDS`.
+"""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
 FIRST_ITEMS_SECONDS = 2.0
-"""How long the first items may take to reach a node, when the run goes on."""
+"""How long the first items may take to reach a node after the run continues."""
 
 
 class Standstill(NamedTuple):
-    """The times of day between which a run was down or paused. After going back it begins at the savepoint.
+    """The times of day between which a run was down or paused. If it resumes from a savepoint, `since` is that time.
 
-    The items of that time are read afterwards, at least as quickly as they had come. So a deadline waits until those
-    from before it have had their turn. A later one, which they have passed by then, keeps its time of day.
+    The backlog is assumed to be read at least as quickly as it had come. So a deadline need not move further than the
+    length of the standstill, and one that is far enough in the future stays as it is.
     """
 
     since: float
@@ -20,19 +28,21 @@ class Standstill(NamedTuple):
 
     @property
     def horizon(self) -> float:
-        """The first deadline that stays as it is."""
+        """The time of day from which deadlines need not be postponed."""
         return self.put_off(self.until)
 
     def put_off(self, due: float) -> float:
-        """Return the time of day at which a deadline is due now. Deadlines keep their order."""
-        seconds = self.until - self.since
-        left = min(max(0.0, due - self.since), seconds)
-        return max(due, self.until + left + min(seconds, FIRST_ITEMS_SECONDS))
+        """Return the new time of day for the deadline `due`. Deadlines keep their order."""
+        length = self.until - self.since
+        seconds_left = max(0.0, due - self.since)  # when the standstill began
+        backlog_seconds = min(seconds_left, length)
+        startup_seconds = min(length, FIRST_ITEMS_SECONDS)
+        return max(due, self.until + backlog_seconds + startup_seconds)
 
 
 class WaitsForItems:
     """A node with deadlines that an item would cancel or move."""
 
     def _put_off(self, standstill: Standstill) -> None:
-        """Put the deadlines off. This is called between two turns."""
+        """Postpone the deadlines. The engine calls this while the node is not processing anything."""
         raise NotImplementedError  # each subclass defines it

@@ -1,4 +1,14 @@
-"""Tables in a node's state that know what has changed in them, so that a checkpoint can write only that."""
+"""Wrappers for the large dicts and lists in a node's state. They track changes, so that a checkpoint writes only those.
+
+The node works on the plain dict or list in `values`. For a dict (`KeyedTable`), it also "touches" each key that it has
+used; a list (`GrowingList`) notices new items by its length. The engine uses a table in one of two ways:
+
+- While the state is small, each checkpoint saves it whole, with `as_snapshot`. No changes are tracked.
+- For a large state, the first checkpoint saves `everything()`, which starts the tracking, and later ones append
+  `changes()` to a log in the store. Applying all of these in order rebuilds the table, with its order of keys.
+
+Work is handed out in small groups of keys, so that the engine can let other nodes run in between.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +25,11 @@ Change = tuple[Literal["append", "update", "remove"], Sequence[Any]]
 _Keys = set[Any]
 
 _KEYS_AT_ONCE = 2048
+"""The most keys in one Change."""
 SAVED_AT_ONCE = 16
+"""How many values go through a table's `save` function, which may be slow, between two pauses."""
 _FEW_KEYS = 1000
+"""So many touched keys are always tracked, however small the table is."""
 
 
 class Table(ABC):
@@ -26,9 +39,10 @@ class Table(ABC):
 
     def __init__(self, form: Form, save: Callable[[Any], Any] | None) -> None:
         self.form: Form = form
+        """How the table appears in a snapshot: as a dict, a list of pairs, a set of keys, and so on."""
         self.save = save
         self.stored_as: tuple[str, int] | None = None
-        """For the engine: the log that has this table, and its number there."""
+        """Set by the engine: the name of the change log that has this table, and the table's number in it."""
 
     @abstractmethod
     def __len__(self) -> int: ...
@@ -36,15 +50,15 @@ class Table(ABC):
     @property
     @abstractmethod
     def notes_changes(self) -> bool:
-        """Whether it has noted its changes since the last checkpoint."""
+        """Whether the changes since the last checkpoint are being tracked."""
 
     @abstractmethod
     def parts(self) -> Sequence[Collection[Any]]:
-        """Return all keys and values as they are, to judge their size."""
+        """Return the keys and the values without copying them, so that the engine can estimate their size."""
 
     @abstractmethod
     def everything(self) -> Iterator[Change]:
-        """Yield the changes that make this table of an empty one, and note changes from now on."""
+        """Yield the changes that build this table from an empty one, and track changes from now on."""
 
     @abstractmethod
     def changes(self) -> Iterator[Change] | None:
@@ -52,15 +66,18 @@ class Table(ABC):
 
     @abstractmethod
     def forget_changes(self) -> None:
-        """Note no changes until `everything` is called."""
+        """Stop tracking changes until `everything` is called."""
 
     @abstractmethod
     def values_of(self, keys: Sequence[Any]) -> list[Any]:
-        """Return the values of some keys of a Change, as they are."""
+        """Return the values for the keys of a Change, without copying them."""
 
     @abstractmethod
     def as_snapshot(self) -> Generator[None, None, Any]:
-        """Return the table as a snapshot has it, and yield after each piece of the work. The caller copies it."""
+        """Return the table as plain data in its `form`, and yield for pauses meanwhile.
+
+        The caller copies the result.
+        """
 
 
 class KeyedTable(Table):
@@ -83,7 +100,7 @@ class KeyedTable(Table):
 
     @property
     def notes_changes(self) -> bool:
-        """See `Table`."""
+        """Whether touched keys are being collected."""
         return self._still_touched() is not None
 
     def touch(self, keys: Iterable[Any]) -> None:
@@ -110,12 +127,13 @@ class KeyedTable(Table):
         return True
 
     def keep_only(self, kept: dict[Any, Any]) -> dict[Any, Any]:
-        """Replace `values` by some of its entries, in their order, and return these."""
+        """Replace `values` by `kept`, which has some of its entries in the same order, and return `kept`."""
         if self.touched is not None:
-            if 2 * len(kept) < len(self.values):
+            if 2 * len(kept) < len(self.values):  # most keys are gone, so saving the rest whole is less work
                 self.touched = None
             elif len(kept) < len(self.values):
-                self.touch(filterfalse(kept.__contains__, self.values))
+                removed_keys = filterfalse(kept.__contains__, self.values)
+                self.touch(removed_keys)
         self.values = kept
         return kept
 
@@ -125,111 +143,126 @@ class KeyedTable(Table):
         return None if touched is None else touched.add
 
     def _still_touched(self) -> _Keys | None:
+        """Return `touched`, after giving up the tracking if more than about half of the keys have changed."""
         # Once most keys have changed, noting more saves nothing. It would cost time, and memory for keys that are gone.
         if self.touched is not None and len(self.touched) > len(self.values) // 2 + _FEW_KEYS:
             self.touched = None
         return self.touched
 
     def parts(self) -> Sequence[Collection[Any]]:
-        """See `Table`."""
+        """Return the keys and the values."""
         return self.values.keys(), self.values.values()
 
     def everything(self) -> Iterator[Change]:
-        """See `Table`."""
-        self.touched, rest = set(), iter(self.values)
-        while keys := [*islice(rest, _KEYS_AT_ONCE)]:
+        """Yield all keys as appended, and start to collect touched keys."""
+        self.touched = set()
+        remaining = iter(self.values)
+        while keys := [*islice(remaining, _KEYS_AT_ONCE)]:
             yield "append", keys
 
     def changes(self) -> Iterator[Change] | None:
-        """See `Table`."""
-        touched, self.touched = self.touched, set()
+        """Return the changes of the touched keys, and start a new collection; None if they were not collected."""
+        touched = self.touched
+        self.touched = set()
         return None if touched is None else self._changes(touched)
 
     def _changes(self, touched: _Keys) -> Iterator[Change]:
-        # Every key after the first new one is new too. So the touched keys at the end include all that have moved.
-        values, at_end = self.values, []
+        """Sort the touched keys into appended, updated and removed ones. This empties `touched`."""
+        values = self.values
+        # A dict puts new and moved keys last. So they are all in the unbroken run of touched keys at its end. That run
+        # is read backwards, and reported in the dict's order.
+        groups_from_end = []
         backwards = takewhile(touched.__contains__, reversed(values))
         while keys := [*islice(backwards, _KEYS_AT_ONCE)]:
             touched.difference_update(keys)
-            at_end.append(keys[::-1])
-            yield "append", ()
-        while at_end:
-            yield "append", at_end.pop()
+            groups_from_end.append(keys[::-1])
+            yield "append", ()  # an empty change, only to allow a pause
+        while groups_from_end:
+            yield "append", groups_from_end.pop()
         while keys := [touched.pop() for _ in range(min(len(touched), _KEYS_AT_ONCE))]:
             yield "update", [key for key in keys if key in values]
             yield "remove", [key for key in keys if key not in values]
 
     def forget_changes(self) -> None:
-        """See `Table`."""
+        """Stop collecting touched keys."""
         self.touched = None
 
     def values_of(self, keys: Sequence[Any]) -> list[Any]:
-        """See `Table`."""
+        """Return the values of these keys."""
         return [*map(self.values.__getitem__, keys)]
 
     def as_snapshot(self) -> Generator[None, None, Any]:
-        """See `Table`."""
+        """Return the entries in the table's `form`, with each value passed through `save` if there is one."""
         values = self.values
         if (save := self.save) is None:
-            return in_form(self.form, values if type(values) is dict or self.form != "dict" else dict(values))
+            if self.form == "dict" and type(values) is not dict:  # a subclass, such as OrderedDict
+                values = dict(values)
+            return in_form(self.form, values)
         saved: dict[Any, Any] = {}
-        rest = iter(values.items())
-        while few := [*islice(rest, SAVED_AT_ONCE)]:
-            saved.update([(key, save(value)) for key, value in few])
+        remaining = iter(values.items())
+        while entries := [*islice(remaining, SAVED_AT_ONCE)]:
+            saved.update([(key, save(value)) for key, value in entries])
             yield
         return in_form(self.form, saved)
 
 
 class GrowingList(Table):
-    """A list in a node's state to which items are only added. A snapshot has it as a list."""
+    """A list in a node's state to which items are only added. The "keys" of its changes are indexes."""
 
-    __slots__ = ("_known", "_last", "values")
+    __slots__ = ("_last_saved", "_saved_length", "values")
 
     def __init__(self, values: list[Any]) -> None:
         super().__init__("values", None)
         self.values = values
-        self._known: int | None = None
-        self._last: list[Any] = []
+        self._saved_length: int | None = None
+        """The length at the last checkpoint; None if changes are not tracked."""
+        self._last_saved: list[Any] = []
+        """The last item at that time, in a list of one; empty if there was none."""
 
     def __len__(self) -> int:
         return len(self.values)
 
     @property
     def notes_changes(self) -> bool:
-        """See `Table`."""
-        return self._known is not None
+        """Whether the length at the last checkpoint is known."""
+        return self._saved_length is not None
 
     def parts(self) -> Sequence[Collection[Any]]:
-        """See `Table`."""
+        """Return the list."""
         return (self.values,)
 
     def everything(self) -> Iterator[Change]:
-        """See `Table`."""
-        return self._from(0)
+        """Return all indexes as appended, and remember the length."""
+        return self._appended_from(0)
 
     def changes(self) -> Iterator[Change] | None:
-        """See `Table`. They are not known if somebody has cleared or shortened the list."""
-        known = self._known
-        if known is None or [*map(id, self.values[known - 1 : known])] != [*map(id, self._last)]:
+        """Return the new indexes; None if changes are not tracked, or somebody has cleared or shortened the list."""
+        length = self._saved_length
+        if length is None:
             return None
-        return self._from(known)
+        in_its_place = self.values[length - 1 : length]
+        if [*map(id, in_its_place)] != [*map(id, self._last_saved)]:  # the last saved item has moved or is gone
+            return None
+        return self._appended_from(length)
 
-    def _from(self, first: int) -> Iterator[Change]:
-        self._known, self._last = len(self.values), self.values[-1:]
-        places = range(first, self._known)
-        return (("append", places[start : start + _KEYS_AT_ONCE]) for start in range(0, len(places), _KEYS_AT_ONCE))
+    def _appended_from(self, first: int) -> Iterator[Change]:
+        self._saved_length = len(self.values)
+        self._last_saved = self.values[-1:]
+        indexes = range(first, self._saved_length)
+        return (("append", indexes[start : start + _KEYS_AT_ONCE]) for start in range(0, len(indexes), _KEYS_AT_ONCE))
 
     def forget_changes(self) -> None:
-        """See `Table`."""
-        self._known, self._last = None, []
+        """Forget the length."""
+        self._saved_length = None
+        self._last_saved = []
 
     def values_of(self, keys: Sequence[Any]) -> list[Any]:
-        """See `Table`."""
+        """Return the items at these indexes."""
         return [*map(self.values.__getitem__, keys)]
 
     def as_snapshot(self) -> Generator[None, None, Any]:
-        """See `Table`."""
-        yield from ()
+        """Return the list itself."""
+        yield from ()  # a generator that needs no pause
         return self.values
 
 
@@ -253,7 +286,10 @@ class HasTables:
         "ended",
         "finished",
     )
-    """A user's subclass with one of these could change a table unnoticed, so its checkpoints are whole."""
+    """If a user's subclass overrides one of these, it may change a table without touching keys.
+
+    So it is saved whole.
+    """
 
     def _state_tables(self) -> Sequence[Table]:
         """Return every Table that a snapshot would have now."""

@@ -1,4 +1,9 @@
-"""Decide when the items of a replay are due."""
+"""Decide when the items of a paced replay are due.
+
+A replay may send recorded items at the speed at which they happened, or at a multiple of it. `Pace` converts between
+the run's clock and event time, the time written in the items. `NextItem` uses it for `Replay(speed=…)` and
+`Replay(every=…)`: the source calls `put` with the item that it has read, sleeps for `wait`, and then calls `take`.
+"""
 
 from __future__ import annotations
 
@@ -9,10 +14,10 @@ from typing import Any
 
 from streamweave_lab.errors import user_failure
 
-_EARLY = 1e-3
-"""By how many seconds of event time an item may come early, because a wait is rounded and must still reach its item."""
-_ROUNDING = 1e-7
-"""Seconds of the clock. A shorter wait is what rounding has left of a longer one."""
+_EARLY_TOLERANCE = 1e-3
+"""Seconds of event time by which an item may be sent early, so that a rounded wait is never just too short."""
+_SHORTEST_WAIT = 1e-7
+"""Seconds of the clock. A shorter wait is only a rounding error, and counts as none."""
 
 
 class Pace:
@@ -24,35 +29,42 @@ class Pace:
 
     def __init__(self, speed: float | None) -> None:
         self.speed = speed
-        self._event = -math.inf
-        self._clock = 0.0
+        self._anchor_event_time = -math.inf
+        """The event time at the clock's time `_anchor_clock_time`; minus infinity until `begin`."""
+        self._anchor_clock_time = 0.0
 
     @property
     def begun(self) -> bool:
         """Whether `begin` was called."""
-        return self._event != -math.inf
+        return self._anchor_event_time != -math.inf
 
     def begin(self, event: float, now: float) -> None:
         """Set the event time to `event` at the clock's time `now`."""
-        self._event, self._clock = event, now
+        self._anchor_event_time = event
+        self._anchor_clock_time = now
 
     def change(self, speed: float | None, now: float) -> None:
         """Continue at another speed from the event time that is reached `now`."""
         if self.begun:
-            self.begin(self._event + (now - self._clock) * (self.speed or 0.0), now)
+            elapsed = now - self._anchor_clock_time
+            self.begin(self._anchor_event_time + elapsed * (self.speed or 0.0), now)
         self.speed = speed
 
     def due(self, now: float) -> float:
         """Return the event time up to which items are due."""
-        if not self.begun or self.speed is None:
-            return math.inf if self.begun else -math.inf
-        return self._event + (now - self._clock) * self.speed + _EARLY
+        if not self.begun:
+            return -math.inf
+        if self.speed is None:
+            return math.inf
+        return self._anchor_event_time + (now - self._anchor_clock_time) * self.speed + _EARLY_TOLERANCE
 
     def wait(self, event: float, now: float) -> float:
         """Return in how many seconds of the clock `event` is due; 0 if it is."""
         if self.speed is None:
             return 0.0
-        return max(0.0, (event - self._event) / self.speed - (now - self._clock))
+        due_after = (event - self._anchor_event_time) / self.speed
+        elapsed = now - self._anchor_clock_time
+        return max(0.0, due_after - elapsed)
 
     def sent(self, event: float, now: float) -> None:
         """Note that the item with the time `event` was sent. Without a speed, this sets the event time."""
@@ -67,29 +79,36 @@ class NextItem:
     """
 
     def __init__(self, speed: float, time: Callable[[Any], float | None] | None) -> None:
-        self._pace, self._time = Pace(speed), time
+        self._pace = Pace(speed)
+        self._time = time
         self._count = 0
+        """How many items were put. Without `time`, this number serves as their event time."""
         self._item: Any = None
-        self._at: float | None = None
-        self.is_there = False
+        self._event_time: float | None = None
+        """That of the held item; None if it has no usable one."""
+        self.has_item = False
 
     def put(self, item: Any) -> None:
         """Hold `item`."""
         self._count += 1
-        self._item, self._at, self.is_there = item, self._time_of(item), True
+        self._item = item
+        self._event_time = self._time_of(item)
+        self.has_item = True
 
     def wait(self, now: float) -> float:
         """Return in how many seconds the item is due; 0 if it is, or if it has no usable event time."""
-        if self._at is None:
+        if self._event_time is None:
             return 0.0
         if not self._pace.begun:
-            self._pace.begin(self._at, now)
-        seconds = self._pace.wait(self._at, now)
-        return seconds if seconds > _ROUNDING else 0.0
+            self._pace.begin(self._event_time, now)
+        seconds = self._pace.wait(self._event_time, now)
+        return seconds if seconds > _SHORTEST_WAIT else 0.0
 
     def take(self) -> Any:
         """Return the item, and hold it no longer."""
-        item, self._item, self.is_there = self._item, None, False
+        item = self._item
+        self._item = None
+        self.has_item = False
         return item
 
     def _time_of(self, item: Any) -> float | None:
@@ -97,6 +116,7 @@ class NextItem:
             return self._count
         try:
             time: Any = self._time(item)
-            return float(time) if isinstance(time, Real) and math.isfinite(time) else None
+            is_usable = isinstance(time, Real) and math.isfinite(time)
+            return float(time) if is_usable else None
         except user_failure():
             return None  # the engine asks for the time too, and refuses the item with this error

@@ -1,4 +1,12 @@
-"""Replay: the source for any iterable or async iterable."""
+"""Replay: the source for any iterable, async iterable or table.
+
+The engine calls `poll(limit)` for the next items, and saves `position`, the number of items sent, in checkpoints. To
+resume it calls `seek`, or for a table `restore`. `poll` reads in one of four ways: one item at a time through
+`_next_item` if the replay is paced; by slicing a list or range; in blocks of columns if a table's consumers want those
+(`_columns_wanted`); or else from an iterator.
+
+For an async iterable, `Replay(…)` makes one of the two subclasses at the end of this file instead.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +71,9 @@ class Replay(Source[O_co], GivesColumns):
 
     makes_lists = True
     _next_item: NextItem | None = None
+    """Holds the item that was read ahead until it is due; None if the replay is not paced."""
     _use: Use | None = None
+    """Counts the items taken from an iterator, to warn a later Replay of it; None for other iterables."""
 
     if not TYPE_CHECKING:
 
@@ -94,22 +104,28 @@ class Replay(Source[O_co], GivesColumns):
         if table is None and not hasattr(items, "__iter__") and not hasattr(items, "__aiter__"):
             raise GraphError(f"{self!r} needs an iterable or an async iterable, not {show(items)}")
         self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
-        self.time, self.ahead = time_function(self, time, zone), seconds_if_duration(self, "ahead", ahead)
+        self.time = time_function(self, time, zone)
+        self.ahead = seconds_if_duration(self, "ahead", ahead)
         self._items: Any = items if table is None else table
-        self._used: list[bool] = []  # one list for the copies of all runs
+        # Not empty once a run has read an iterator. Each run has a shallow copy of this node, so all share the list.
+        self._used: list[bool] = []
         if time is None and type(self) is Replay:  # a subclass may set `time` later
             warn_of_no_effect(self, "add time=", lag=self.lag != 0, ahead=ahead is not None)
         self.total = _length(items)
         self._paced_by = self._checked_pace(speed, seconds_if_duration(self, "every", every))
+        """The speed and the function for event times (None to pace by item); None if the replay is not paced."""
         if self._paced_by is not None:
-            self.pauses = True
+            self.pauses = True  # its clock stands still while the run is paused
 
     def _seconds_between_turns(self) -> float:
-        items_a_second, by_time = self._paced_by or (inf, None)
-        return 0.0 if by_time else 1 / items_a_second
+        """Return the usual seconds between two items with `every=`, and otherwise 0. So much silence is no fault."""
+        if self._paced_by is None:
+            return 0.0
+        items_a_second, event_time_of = self._paced_by
+        return 0.0 if event_time_of else 1 / items_a_second
 
     def _checked_pace(self, speed: Any, every: Any) -> tuple[float, Any] | None:
-        """Return the arguments for a NextItem; None if the replay is not paced."""
+        """Check `speed=` and `every=`, and return the value for `_paced_by`."""
         if speed is not None and every is not None:
             raise GraphError(f"{self!r}: give speed= to pace by event time, or every= to pace by item, not both")
         if every is not None:
@@ -141,27 +157,30 @@ class Replay(Source[O_co], GivesColumns):
 
     def _warn_if_read_before(self) -> None:
         if gone := items_gone(self._items):
-            said = (
+            message = (
                 f"{self.name} lacks the first {how_many(gone, 'item')} of its {type(self._items).__name__}, which an "
                 f"earlier run has read; make the {type(self._items).__name__} again, or replay a list"
             )
-            self.tell("source.used_before", said, "warning")
+            self.tell("source.used_before", message, "warning")
 
     def _start_at(self, position: int) -> None:
+        """Prepare to read from `position`. Raises: StateError if there are fewer items."""
         self.position = position
         self._begin_pace()
         self._error: BaseException | None = None
-        known = self._items
-        if isinstance(known, ReplayedTable):
-            known = known.rows_from(position) if self._columns_wanted is None else known.blocks_from(position)
-        self._iterator: Iterator[Any] = iter(known)
+        """An error of the iterator, which is raised after the items before it have been sent."""
+        iterable = self._items
+        if isinstance(iterable, ReplayedTable):
+            wants_rows = self._columns_wanted is None
+            iterable = iterable.rows_from(position) if wants_rows else iterable.blocks_from(position)
+        self._iterator: Iterator[Any] = iter(iterable)
         self._columns: Sequence[Any] = ()
         """The rows of a table's current block that were not sent."""
-        if not isinstance(self._items, list | range | ReplayedTable):
-            skipped = sum(1 for _ in islice(self._iterator, position))
-            self._check_skipped(skipped)
+        if isinstance(self._items, list | range | ReplayedTable):  # these are read by index
+            skipped = position if self.total is None else min(self.total, position)
         else:
-            self._check_skipped(position if self.total is None else min(self.total, position))
+            skipped = sum(1 for _ in islice(self._iterator, position))
+        self._check_skipped(skipped)
 
     def _begin_pace(self) -> None:
         self._next_item = None if self._paced_by is None else self._pacer(*self._paced_by)
@@ -177,15 +196,16 @@ class Replay(Source[O_co], GivesColumns):
         """Return the next items, at most `limit`."""
         if self._next_item is not None:
             return self._items_due(self._next_item, limit)
-        known, here = self._items, self.position
+        iterable, start = self._items, self.position
         items: Any
-        if isinstance(known, list):
-            items = known[here : here + limit]
-        elif isinstance(known, range):
-            items = list(known[here : here + limit])
+        if isinstance(iterable, list):
+            items = iterable[start : start + limit]
+        elif isinstance(iterable, range):
+            items = list(iterable[start : start + limit])
         elif self._columns_wanted is not None:
             block = self._columns or next(self._iterator, ())
-            items, self._columns = block[:limit], block[limit:]
+            items = block[:limit]
+            self._columns = block[limit:]
         else:
             items = self._next_items(limit)
         self.position += len(items)
@@ -195,43 +215,48 @@ class Replay(Source[O_co], GivesColumns):
         return isinstance(self._items, ReplayedTable)
 
     def _why_rows(self, wanted: Wanted) -> str | None:
+        """Return why this source cannot send whole columns; None if it can."""
         if not self._is_table():
             return "it replays single items, not a table"
         return None if self._paced_by is None else "speed= and every= send one item at a time"
 
     def _pacer(self, speed: float, time: Callable[[Any], Any] | None) -> NextItem:
+        """Return the NextItem for a paced replay."""
         if time is None:
             return NextItem(speed, None)
-        ahead = ahead_of(self)
+        max_seconds_ahead = ahead_of(self)
 
         def due_at(item: Any) -> float | None:
             seconds = to_seconds(time(item))
             # The engine refuses an item from the future, so the replay must not wait for it.
-            return seconds if ahead is None or seconds <= SYSTEM_CLOCK.wall() + ahead else None
+            return seconds if max_seconds_ahead is None or seconds <= SYSTEM_CLOCK.wall() + max_seconds_ahead else None
 
         return NextItem(speed, due_at)
 
-    def _items_due(self, ahead: NextItem, limit: int) -> Poll[O_co]:
+    def _items_due(self, next_item: NextItem, limit: int) -> Poll[O_co]:
+        """Return the items that are due now; if there are none, how long to wait for the next one, or the end."""
         now = self.clock.now()
         items: list[O_co] = []
-        while len(items) < limit and (ahead.is_there or self._read_into(ahead)):
-            if seconds := ahead.wait(now):
+        while len(items) < limit and (next_item.has_item or self._read_into(next_item)):
+            if seconds := next_item.wait(now):
                 return items or Wait(seconds)
-            items.append(ahead.take())
+            items.append(next_item.take())
             self.position += 1
         if not items and self._error is not None:
             raise self._error
         return items or END
 
-    def _read_into(self, ahead: NextItem) -> bool:
+    def _read_into(self, next_item: NextItem) -> bool:
         """Read one item, and return whether there was one. An error is kept until the items before it are sent."""
-        known, here = self._items, self.position
+        iterable, start = self._items, self.position
         try:
-            for item in known[here : here + 1] if isinstance(known, list | range) else self._next_items(1):
-                ahead.put(item)
+            is_indexed = isinstance(iterable, list | range)
+            one_or_none = iterable[start : start + 1] if is_indexed else self._next_items(1)
+            for item in one_or_none:
+                next_item.put(item)
         except user_failure() as error:
             self._error = error
-        return ahead.is_there
+        return next_item.has_item
 
     def _next_items(self, limit: int) -> list[Any]:
         """Return the iterator's next items. If it raises after some of them, the next call raises its error."""
@@ -273,10 +298,12 @@ class Replay(Source[O_co], GivesColumns):
     def restore(self, state: Any) -> None:
         """Continue in a table. Raises: StateError if the rows that were sent have changed; columns may come and go."""
         self.seek(state["position"])
-        was, now = state["sent"], self._items.fingerprint(state["position"]) if self._is_table() else {}
-        both = [name for name in was if name in now]
-        changed = [name for name in both if was[name] != now[name]]
-        if changed or (was and now and not both):
+        saved = state["sent"]  # a checksum for each column
+        current = self._items.fingerprint(state["position"]) if self._is_table() else {}
+        common = [name for name in saved if name in current]
+        changed = [name for name in common if saved[name] != current[name]]
+        has_other_columns = saved and current and not common
+        if changed or has_other_columns:
             what = f"the column {show(changed[0], 80)} has other values" if changed else "it has other columns"
             raise StateError(
                 f"{self.name}: the table was changed or replaced since the checkpoint, when {self.position:,} of its "
@@ -285,15 +312,19 @@ class Replay(Source[O_co], GivesColumns):
             )
 
     def _goes_back(self) -> bool:
+        """Return whether the items can be read again from an earlier position."""
         return not _is_iterator(self._items)
 
     def _why_no_hand_over(self) -> str:
+        """Return why a run that replaces this one could not continue this source; "" if it could."""
         if self._goes_back():
             return ""
         return f"it replays a {type(self._items).__name__}, which can be read only once; give it a list or a Queue"
 
 
 class _AsyncReplay(Replay[O_co], AsyncSource[O_co]):
+    """A Replay of an async iterable. The engine iterates over `stream`, and does not poll."""
+
     @property
     def kind(self) -> str:
         return "Replay"
@@ -302,7 +333,7 @@ class _AsyncReplay(Replay[O_co], AsyncSource[O_co]):
         self.position = position
 
     def _iterating(self) -> AbstractAsyncContextManager[AsyncIterable[Any]]:
-        """Give the items. A generator is closed afterwards, so that its clean-up is part of the run."""
+        """Return a context manager for the items. It closes a generator, so that its clean-up is part of the run."""
         if isasyncgen(self._items):
             return aclosing(self._items)
         return nullcontext(self._items)
@@ -327,13 +358,14 @@ class PacedAsyncReplay(_AsyncReplay[O_co]):
     _next_item: NextItem
 
     def _start_at(self, position: int) -> None:
-        self.position, self._error = position, None
+        self.position = position
+        self._error = None
         self._begin_pace()
 
     @property
     def has_item(self) -> bool:
         """Whether an item was read and is not sent yet. Only then may `poll` be called."""
-        return self._next_item is not None and self._next_item.is_there
+        return self._next_item is not None and self._next_item.has_item
 
     async def read_ahead(self) -> AsyncGenerator[None]:
         """Read one item at each step. `position` counts it only when it is sent, so a checkpoint does not skip it."""
@@ -348,7 +380,8 @@ class PacedAsyncReplay(_AsyncReplay[O_co]):
                 yield
         self._check_skipped(self.position - to_skip)
 
-    def _read_into(self, ahead: NextItem) -> bool:
+    def _read_into(self, next_item: NextItem) -> bool:
+        """Read nothing, because only `read_ahead` can await the next item."""
         return False
 
 

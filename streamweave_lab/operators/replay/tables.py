@@ -1,4 +1,12 @@
-"""The tables that Replay reads: those of pandas, Polars and Arrow. Only a program that has one imports its library."""
+"""The tables that Replay and Lookup read: those of pandas, Polars and Arrow.
+
+`table_in` recognises a table and wraps it in a `ReplayedTable`, with one subclass for each library. That gives the rows
+as dicts, or as blocks of Arrow columns for nodes that calculate on prepared columns. A column that Arrow cannot hold
+without changing its values raises NeedsRows, and the engine then uses dicts instead.
+
+None of these libraries is required. A table is recognised through `sys.modules`, so they are imported only by a program
+that has one.
+"""
 
 from __future__ import annotations
 
@@ -22,16 +30,17 @@ from streamweave_lab.showing import show
 if TYPE_CHECKING:
     from streamweave_lab.columns.batch import Columns
 
-_AT_ONCE = 256
+_ROWS_AT_ONCE = 256
 """How many rows become dicts at a time."""
 
-_STEPS = 4
+_FINGERPRINT_STEPS = 4
 """A fingerprint goes from the first row to the last in so many steps. Checkpoints hold it, so this must not change."""
 
 _FILE_NAME = re.compile(r"\w\.(csv|tsv|parquet|jsonl?|xlsx)(\.gz)?$", re.IGNORECASE)
 _FOR_FILES = "for a file, use sw.connectors.CSV or sw.connectors.Parquet"
 
 _Rows = slice | Sequence[int]
+"""Some rows of a table: a slice, or ascending indexes."""
 
 
 class ReplayedTable(ABC):
@@ -48,111 +57,130 @@ class ReplayedTable(ABC):
 
     def rows_from(self, start: int) -> Iterator[dict[Any, Any]]:
         """Yield the rows after the first `start`."""
-        whole = self._opened()
-        for first in range(start, len(self), _AT_ONCE):
-            yield from self._rows(whole, slice(first, min(first + _AT_ONCE, len(self))))
+        prepared = self._prepared()
+        for first in range(start, len(self), _ROWS_AT_ONCE):
+            yield from self._rows(prepared, slice(first, min(first + _ROWS_AT_ONCE, len(self))))
 
     def blocks_from(self, start: int) -> Iterator[Columns]:
         """Yield the rows after the first `start` as columns."""
         from streamweave_lab.columns.batch import BLOCK_ROWS, Block, Columns
 
-        whole = self._opened()
-        names = tuple(self._names(whole))
+        prepared = self._prepared()
+        names = tuple(self._names(prepared))
         for first in range(start, len(self), BLOCK_ROWS):
             part = slice(first, min(first + BLOCK_ROWS, len(self)))
-            column = partial(self._column, whole, part)
-            yield Columns(Block(part.stop - first, column, partial(self._rows_after, whole, first), names))
+            # Columns and rows are converted only when a node asks for them.
+            read_column = partial(self._column, prepared, part)
+            read_rows = partial(self._rows_after, prepared, first)
+            yield Columns(Block(part.stop - first, read_column, read_rows, names))
 
     def cells(self) -> dict[Any, list[Any]]:
-        """Return the values that the rows have, by column."""
-        whole = self._opened()
-        return {name: self._all_cells(whole, name) for name in self._names(whole)}
+        """Return all values, by column, as they would appear in the rows."""
+        prepared = self._prepared()
+        return {name: self._all_cells(prepared, name) for name in self._names(prepared)}
 
     def fingerprint(self, length: int) -> dict[str, int]:
-        """Return a checksum for each column, of a few of the first `length` rows. The last of them is one."""
-        sums: dict[str, int] = {}
+        """Return a checksum for each column, to notice on resuming that the first `length` rows have changed.
+
+        It covers a few evenly spaced rows, including the first and the last. It is empty if they cannot be read.
+        """
+        checksums: dict[str, int] = {}
         try:
-            whole = self._opened()
-            for place in sorted({(length - 1) * step // _STEPS for step in range(_STEPS + 1)}):
-                for name, cell in self._rows(whole, slice(place, place + 1))[0].items():
-                    sums[str(name)] = crc32(ascii(lasting(cell)).encode(), sums.get(str(name), 0))
-        except user_failure():  # a run on columns may never need the cell that Python cannot hold
+            prepared = self._prepared()
+            for index in sorted({(length - 1) * step // _FINGERPRINT_STEPS for step in range(_FINGERPRINT_STEPS + 1)}):
+                for name, cell in self._rows(prepared, slice(index, index + 1))[0].items():
+                    encoded = ascii(lasting(cell)).encode()
+                    checksums[str(name)] = crc32(encoded, checksums.get(str(name), 0))
+        except user_failure():  # a cell that Python cannot hold must not fail a run that uses only columns
             return {}
-        return sums
+        return checksums
 
-    def _rows_after(self, whole: Any, first: int, indexes: Sequence[int]) -> list[Any]:
+    def _rows_after(self, prepared: Any, first: int, indexes: Sequence[int]) -> list[Any]:
+        """Return the rows at `indexes`, which count from the row `first`."""
         if isinstance(indexes, range):
-            return self._rows(whole, slice(first + indexes.start, first + indexes.stop))
-        return self._rows(whole, [first + index for index in indexes])
+            return self._rows(prepared, slice(first + indexes.start, first + indexes.stop))
+        return self._rows(prepared, [first + index for index in indexes])
 
-    def _opened(self) -> Any:
+    def _prepared(self) -> Any:
         """Return the table in the form that the methods below take."""
         return self._table
 
     @abstractmethod
-    def _names(self, whole: Any) -> list[Any]: ...
+    def _names(self, prepared: Any) -> list[Any]:
+        """Return the names of the columns."""
 
     @abstractmethod
-    def _all_cells(self, whole: Any, name: Any) -> list[Any]: ...
+    def _all_cells(self, prepared: Any, name: Any) -> list[Any]:
+        """Return one whole column as Python values."""
 
     @abstractmethod
-    def _rows(self, whole: Any, rows: _Rows) -> list[Any]: ...
+    def _rows(self, prepared: Any, rows: _Rows) -> list[Any]:
+        """Return some rows as dicts."""
 
     @abstractmethod
-    def _column(self, whole: Any, rows: slice, name: str) -> Any: ...
+    def _column(self, prepared: Any, rows: slice, name: str) -> Any:
+        """Return a part of a column as an Arrow array; None if there is no such column. Raises: NeedsRows."""
 
 
 def lasting(cell: Any) -> object:
-    """Return what stays the same of a cell in another process, and when new rows turn whole numbers into floats."""
+    """Return a stable form of a cell, for checksums; None for NaN and for types that have no such form.
+
+    It is the same in every process, and also after new rows have turned a column of whole numbers into floats.
+    """
     if isinstance(cell, int | float):
         return float(cell) if cell == cell else None
     if isinstance(cell, timedelta):
         return cell.total_seconds()
     if isinstance(cell, Decimal):
         return str(cell.normalize())
-    return str(cell) if isinstance(cell, str | date | time) else cell if isinstance(cell, bytes) else None
+    if isinstance(cell, str | date | time):
+        return str(cell)
+    return cell if isinstance(cell, bytes) else None
 
 
 class _PandasTable(ReplayedTable):
     """Works on the arrays of the columns, because each operation on a DataFrame costs as much as a hundred rows."""
 
-    def _opened(self) -> dict[Any, Any]:
+    def _prepared(self) -> dict[Any, Any]:
+        """Return the array of each column. Named levels of the index count as columns."""
         frame, index = self._table, self._table.index
         levels = [name for name in index.names if name is not None and name not in frame.columns]
         columns = {name: index.get_level_values(name) for name in levels} | dict(frame.items())
         return {name: each.to_numpy() if _has_plain_numbers(each) else each.array for name, each in columns.items()}
 
-    def _names(self, whole: dict[Any, Any]) -> list[Any]:
-        return list(whole)
+    def _names(self, prepared: dict[Any, Any]) -> list[Any]:
+        return list(prepared)
 
-    def _all_cells(self, whole: dict[Any, Any], name: Any) -> list[Any]:
-        return _cells(whole[name])
+    def _all_cells(self, prepared: dict[Any, Any], name: Any) -> list[Any]:
+        return _cells(prepared[name])
 
-    def _rows(self, whole: dict[Any, Any], rows: _Rows) -> list[Any]:
-        return dict_builder(whole)([_cells(array[rows]) for array in whole.values()])
+    def _rows(self, prepared: dict[Any, Any], rows: _Rows) -> list[Any]:
+        return dict_builder(prepared)([_cells(array[rows]) for array in prepared.values()])
 
-    def _column(self, whole: dict[Any, Any], rows: slice, name: str) -> Any:
+    def _column(self, prepared: dict[Any, Any], rows: slice, name: str) -> Any:
         import pyarrow as pa
 
-        if name not in whole:
+        if name not in prepared:
             return None
-        array = whole[name][rows]
-        is_object = (array.dtype.categories if _is_coded(array) else array).dtype.type is sys.modules["numpy"].object_
+        array = prepared[name][rows]
+        values = array.dtype.categories if _is_categorical(array) else array
+        is_object = values.dtype.type is sys.modules["numpy"].object_
         try:
             column = pa.array(array, from_pandas=not _has_plain_numbers(array))
         except (pa.ArrowException, ArithmeticError, TypeError, ValueError):
             raise NeedsRows(f"Arrow has no type for the values of {name!r}") from None
-        kind = column.type.value_type if _is_coded(array) else column.type
+        kind = column.type.value_type if _is_categorical(array) else column.type
         if is_object and not (pa.types.is_string(kind) or pa.types.is_null(kind)):
             raise NeedsRows(f"{name!r} has the dtype object, and Arrow may change the types of its values")
         return column
 
 
 def _has_plain_numbers(column: Any) -> bool:
+    """Return whether a column has a NumPy type of booleans, integers or floats."""
     return isinstance(column.dtype, sys.modules["numpy"].dtype) and column.dtype.kind in "biuf"
 
 
-def _is_coded(array: Any) -> bool:
+def _is_categorical(array: Any) -> bool:
     return hasattr(array.dtype, "categories")
 
 
@@ -162,10 +190,17 @@ def _cells(array: Any) -> list[Any]:
     import pandas as pd
 
     if isinstance(array.dtype, pd.ArrowDtype) and array.dtype.type is dict:
-        return list(array.__arrow_array__().to_pylist())  # NumPy would make floats of whole numbers beside a gap
-    cells: list[Any] = (array if isinstance(array, np.ndarray) else np.asarray(array.astype(object))).tolist()
-    if not isinstance(array, np.ndarray) and any(issubclass(kind, np.generic) for kind in set(map(type, cells))):
-        cells = pd.DataFrame({0: pd.Series(cells, dtype=object)}).to_dict("list")[0]
+        return list(
+            array.__arrow_array__().to_pylist()
+        )  # NumPy would make floats of whole numbers beside a missing one
+    cells: list[Any]
+    if isinstance(array, np.ndarray):
+        cells = array.tolist()
+    else:
+        cells = np.asarray(array.astype(object)).tolist()
+        if any(issubclass(kind, np.generic) for kind in set(map(type, cells))):
+            # `to_dict` turns NumPy's scalars into Python's.
+            cells = pd.DataFrame({0: pd.Series(cells, dtype=object)}).to_dict("list")[0]
     # pandas also writes NaN for a missing text, which no sink could tell from a number.
     for index in np.flatnonzero(pd.isna(array)).tolist():
         cells[index] = None
@@ -173,21 +208,21 @@ def _cells(array: Any) -> list[Any]:
 
 
 class _PolarsTable(ReplayedTable):
-    def _names(self, whole: Any) -> list[Any]:
-        return list(whole.columns)
+    def _names(self, prepared: Any) -> list[Any]:
+        return list(prepared.columns)
 
-    def _all_cells(self, whole: Any, name: Any) -> list[Any]:
-        cells: list[Any] = whole[name].to_list()
+    def _all_cells(self, prepared: Any, name: Any) -> list[Any]:
+        cells: list[Any] = prepared[name].to_list()
         return cells
 
-    def _rows(self, whole: Any, rows: _Rows) -> list[Any]:
-        dicts: list[Any] = whole[rows].to_dicts()
+    def _rows(self, prepared: Any, rows: _Rows) -> list[Any]:
+        dicts: list[Any] = prepared[rows].to_dicts()
         return dicts
 
-    def _column(self, whole: Any, rows: slice, name: str) -> Any:
-        if name not in whole.columns:
+    def _column(self, prepared: Any, rows: slice, name: str) -> Any:
+        if name not in prepared.columns:
             return None
-        series = whole[name][rows]
+        series = prepared[name][rows]
         if str(series.dtype) in ("Object", "Int128", "UInt128"):
             raise NeedsRows(f"{name!r} has the type {series.dtype}")
         has_nanoseconds = getattr(series.dtype, "time_unit", None) == "ns"  # its rows have microseconds
@@ -195,23 +230,23 @@ class _PolarsTable(ReplayedTable):
 
 
 class _ArrowTable(ReplayedTable):
-    def _names(self, whole: Any) -> list[Any]:
-        return list(whole.schema.names)
+    def _names(self, prepared: Any) -> list[Any]:
+        return list(prepared.schema.names)
 
-    def _all_cells(self, whole: Any, name: Any) -> list[Any]:
-        cells: list[Any] = whole[name].to_pylist()
+    def _all_cells(self, prepared: Any, name: Any) -> list[Any]:
+        cells: list[Any] = prepared[name].to_pylist()
         return cells
 
-    def _rows(self, whole: Any, rows: _Rows) -> list[Any]:
+    def _rows(self, prepared: Any, rows: _Rows) -> list[Any]:
         if isinstance(rows, slice):
-            part = whole[rows]
+            part = prepared[rows]
         else:  # `take` on the whole table would join all its chunks first
-            part = whole[rows[0] : rows[-1] + 1].take([index - rows[0] for index in rows])
+            part = prepared[rows[0] : rows[-1] + 1].take([index - rows[0] for index in rows])
         dicts: list[Any] = part.to_pylist()
         return dicts
 
-    def _column(self, whole: Any, rows: slice, name: str) -> Any:
-        return whole[name][rows] if name in whole.schema.names else None
+    def _column(self, prepared: Any, rows: slice, name: str) -> Any:
+        return prepared[name][rows] if name in prepared.schema.names else None
 
 
 def table_in(owner: object, items: Any, time: object) -> ReplayedTable | None:
@@ -219,23 +254,22 @@ def table_in(owner: object, items: Any, time: object) -> ReplayedTable | None:
 
     Raises: GraphError if two of its columns have one name, or if it is only the plan or the path of a table.
     """
-    if _is_a(items, "polars", "LazyFrame"):
+    if _is_instance(items, "polars", "LazyFrame"):
         raise GraphError(f"{owner} needs a DataFrame, not a LazyFrame; add .collect()")
     if isinstance(items, str | PathLike) and isinstance(time, str):
         raise GraphError(f"{owner} replays items, and reads no file; {_FOR_FILES}")
     if isinstance(items, str) and _FILE_NAME.search(items):  # an error would stop programs that mean the characters
         warnings.warn(f"{owner} replays the characters of {show(items, 80)}; {_FOR_FILES}", stacklevel=3)
-    if _is_a(items, "pandas", "Series") and isinstance(time, str) and time in ("index", *items.index.names):
-        items = items.to_frame("value" if items.name is None else items.name)
-    if _is_a(items, "pandas", "DataFrame") and isinstance(time, str) and time == "index" and time not in items.columns:
-        items = items.rename_axis(time) if items.index.names == [None] else items
-    if _is_a(items, "polars", "DataFrame"):
+    if isinstance(time, str):
+        items = _with_index_as_time(items, time)
+    if _is_instance(items, "polars", "DataFrame"):
         return _PolarsTable(items)
-    is_arrow = _is_a(items, "pyarrow", "Table") or _is_a(items, "pyarrow", "RecordBatch")
-    if not is_arrow and not _is_a(items, "pandas", "DataFrame"):
+    is_arrow = _is_instance(items, "pyarrow", "Table") or _is_instance(items, "pyarrow", "RecordBatch")
+    if not is_arrow and not _is_instance(items, "pandas", "DataFrame"):
         return None
     seen: set[Any] = set()
-    for name in items.schema.names if is_arrow else items.columns:
+    names = items.schema.names if is_arrow else items.columns
+    for name in names:
         if name in seen:
             kind = type(items).__name__
             raise GraphError(f"{owner}: the {kind} has several columns named {show(name)}; rename them")
@@ -243,5 +277,17 @@ def table_in(owner: object, items: Any, time: object) -> ReplayedTable | None:
     return _ArrowTable(items) if is_arrow else _PandasTable(items)
 
 
-def _is_a(items: Any, module: str, name: str) -> bool:
+def _with_index_as_time(items: Any, time: str) -> Any:
+    """Return `items`, changed so that `time` names a column, if it means the index of a pandas Series or DataFrame."""
+    if _is_instance(items, "pandas", "Series") and time in ("index", *items.index.names):
+        items = items.to_frame("value" if items.name is None else items.name)
+    if not _is_instance(items, "pandas", "DataFrame") or time != "index":
+        return items
+    if "index" not in items.columns and items.index.names == [None]:
+        return items.rename_axis("index")
+    return items
+
+
+def _is_instance(items: Any, module: str, name: str) -> bool:
+    """Return whether `items` is an instance of `module.name`, without importing that module."""
     return isinstance(items, getattr(sys.modules.get(module), name, ()))

@@ -1,1 +1,4 @@
-"""Assign, Select and Lookup: nodes that give each row other columns."""
+"""Assign, Select and Lookup: nodes that give each row other columns.
+
+Read `base.py` first.
+"""

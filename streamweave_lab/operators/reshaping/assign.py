@@ -1,4 +1,9 @@
-"""Assign: adds columns to each row, or replaces them."""
+"""Assign: adds columns to each row, or replaces them.
+
+The base class `RowStep` calls `_new_row` for each item, or `_new_columns` for a batch that arrives as whole columns.
+The second way is faster, but needs `sw.col` expressions, because a user's function takes one row. The engine asks
+`_fields_needed` and `_fields_before` to decide between the two, and to read only the columns that are used.
+"""
 
 from __future__ import annotations
 
@@ -33,36 +38,41 @@ class Assign(RowStep):
             raise GraphError(f'{self!r} needs at least one column, such as total=sw.col("qty") * sw.col("price")')
         self._columns = columns
         self._expressions = {column: self._expression(column, value) for column, value in columns.items()}
-        """By column, in their order. A constant is an expression too, and a function of the user's is None."""
-        self._steps = [
-            (column, _guarded(self, column, columns[column]) if expression is None else expression.function)
-            for column, expression in self._expressions.items()
-        ]
+        """The expression of each column, in their order. A constant is one too; None stands for a user's function."""
+        self._steps: list[tuple[str, Callable[[Any], Any]]] = []
+        """Each column, with the function that calculates its value from the row so far."""
+        for column, expression in self._expressions.items():
+            calculate = _guarded(self, column, columns[column]) if expression is None else expression.function
+            self._steps.append((column, calculate))
 
     def _expression(self, column: str, value: Any) -> Expression | None:
+        """Return the expression for a column's value; None for a user's function. Raises: GraphError."""
         if (expression := expression_of(value)) is not None:
             return expression
         if callable(value):
             check_function(self, column, value)
             return None
         library = type(value).__module__.partition(".")[0]
-        is_column = library in ("numpy", "pandas", "polars", "pyarrow") and hasattr(value, "__len__")
-        if (is_column and not isinstance(value, str | bytes)) or library == "polars":
+        is_sized = hasattr(value, "__len__") and not isinstance(value, str | bytes)
+        is_column = library in ("numpy", "pandas", "pyarrow") and is_sized
+        if is_column or library == "polars":  # an expression of Polars has no length
             raise GraphError(
                 f"{self!r}: {column}= needs the value for one row, not a {type(value).__name__} of {library}; "
                 f'write an expression such as sw.col("qty") * 2, or use sw.Lookup for the columns of another table'
             )
-        is_of_numpy = library == "numpy" and value.dtype.kind in "biufU"
-        return Expression("value", value.item() if is_of_numpy else value)
+        if library == "numpy" and value.dtype.kind in "biufU":  # a boolean, number or text
+            value = value.item()
+        return Expression("value", value)
 
     def _new_row(self, item: Any) -> Row:
         row = row_of(item)
-        seen = row if type(item) is dict or has_keys(item) else _WithColumns(item, row)
+        row_so_far = row if type(item) is dict or has_keys(item) else _WithColumns(item, row)
         for column, calculate in self._steps:
-            row[column] = calculate(seen)
+            row[column] = calculate(row_so_far)
         return row
 
     def _fields_needed(self) -> frozenset[str] | str:
+        """Return the input fields that the expressions read, or the reason why this node cannot work on columns."""
         needed: set[str] = set()
         assigned: set[str] = set()
         for column, expression in self._expressions.items():
@@ -73,6 +83,7 @@ class Assign(RowStep):
         return frozenset(needed)
 
     def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
+        """Return the input fields that pass through unchanged to become the fields `later` of the output."""
         return later.difference(self._expressions)
 
     def _new_columns(self, columns: Any) -> Any:
@@ -83,10 +94,10 @@ class Assign(RowStep):
 
 
 def _guarded(node: Assign, column: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
-    """Return a function of the user's so that it can neither change nor keep the row that is being made."""
+    """Wrap a user's function, so that it gets a copy of the row so far and cannot return a coroutine or generator."""
 
-    def call(seen: Any) -> Any:
-        value = f(seen.copy() if type(seen) is dict else seen)
+    def call(row_so_far: Any) -> Any:
+        value = f(row_so_far.copy() if type(row_so_far) is dict else row_so_far)
         if type(value) in NOT_VALUES:
             check_value(node, column, value)
         return value
@@ -95,15 +106,16 @@ def _guarded(node: Assign, column: str, f: Callable[[Any], Any]) -> Callable[[An
 
 
 class _WithColumns:
-    """An object with the columns that were assigned so far. Its properties and methods stay within reach."""
+    """An item that is an object, seen with the columns assigned so far. Its properties and methods still work."""
 
     __slots__ = ("_item", "_row")
 
     def __init__(self, item: Any, row: Row) -> None:
-        self._item, self._row = item, row
+        self._item = item
+        self._row = row
 
     def __getattr__(self, name: str) -> Any:
-        if name in self.__slots__:  # a copy is being made
+        if name in self.__slots__:  # `copy` asks before they are set, and that would recurse
             raise AttributeError(name)
         return self._row[name] if name in self._row else getattr(self._item, name)
 

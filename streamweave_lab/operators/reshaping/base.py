@@ -1,4 +1,9 @@
-"""What Assign, Select and Lookup share: each makes one new dict of each item, on rows and on columns."""
+"""RowStep, the base class of Assign, Select and Lookup, which each make one new dict (a "row") of each item.
+
+A batch reaches such a node in one of two forms: as a list of items, or, from a source that reads a table, as whole
+columns, which is faster. So a subclass defines its work twice, in `_new_row` and `_new_columns`, with the same result.
+If a batch cannot be done on columns, `_new_columns` raises NeedsRows, and the engine passes it again as items.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,7 @@ class RowStep(Step[Any, dict[str, Any]], TakesColumns):
     spread = "anywhere"
 
     def _new_row(self, item: Any) -> Row:
-        """Return the row for an item, which stays as it is."""
+        """Return the new row for an item. The item itself must not be changed."""
         raise NotImplementedError
 
     def _new_columns(self, columns: Any) -> Any:
@@ -35,7 +40,7 @@ class RowStep(Step[Any, dict[str, Any]], TakesColumns):
         self.send("out", self._new_columns(columns), times)
 
     def on_batch(self, port: str, batch: Batch) -> None:
-        """Send the row of each item. An item that has none leaves by `error`."""
+        """Send the new row of each item. An item for which `_new_row` raises leaves by `error`."""
         new_row, times = self._new_row, batch.times
         rows: list[Row] = []
         failed: set[int] = set()
@@ -51,7 +56,10 @@ class RowStep(Step[Any, dict[str, Any]], TakesColumns):
 
 
 def row_of(item: Any) -> Row:
-    """Return the fields of an item as a new dict. A Message has those of its value too. Raises: TypeError."""
+    """Return the fields of an item as a new dict. Raises: TypeError if it has none.
+
+    A Message, the envelope in which a broker's item may come, has the fields of its payload as well as its own.
+    """
     if type(item) is dict:
         return item.copy()
     row = _fields(item)
@@ -60,23 +68,29 @@ def row_of(item: Any) -> Row:
             f"the {type(item).__name__} has no named fields; draw a Map before this node that returns a dict, "
             f"such as {{'value': item}}"
         )
-    if isinstance(item, tuple) and hasattr(item, "_inner"):
-        doubt_hidden_fields(item)
-        return (_fields(item._inner()) or {}) | row
+    is_message = isinstance(item, tuple) and hasattr(item, "_inner")
+    if is_message:
+        doubt_hidden_fields(item)  # warns if the payload has a field with the name of one of the Message's own
+        payload_fields = _fields(item._inner()) or {}
+        return payload_fields | row
     return row
 
 
 def _fields(item: Any) -> Row | None:
+    """Return the fields of a record, the entries of a mapping, or else the public attributes; None without any."""
     if (row := fields_or_none(item)) is not None:
         return row
     if has_keys(item):
         return dict(item)
     slots = [name for kind in type(item).__mro__ for name in vars(kind).get("__slots__", ())]
     names = [name for name in (*slots, *getattr(item, "__dict__", ())) if not name.startswith("_")]
-    return {name: getattr(item, name) for name in names if hasattr(item, name)} or None
+    attributes = {name: getattr(item, name) for name in names if hasattr(item, name)}
+    return attributes or None
 
 
 def has_keys(item: Any) -> bool:
     """Return whether the fields of an item are its keys, as for a mapping, a pandas Series or a row of sqlite3."""
+    if isinstance(item, Mapping):
+        return True
     kind = type(item)
-    return isinstance(item, Mapping) or (callable(getattr(kind, "keys", None)) and hasattr(kind, "__getitem__"))
+    return callable(getattr(kind, "keys", None)) and hasattr(kind, "__getitem__")

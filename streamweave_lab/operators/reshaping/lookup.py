@@ -1,4 +1,12 @@
-"""Lookup: adds to each row the columns that a table without times has for its key."""
+"""Lookup: adds to each row the columns that a fixed table has for its key.
+
+The table is indexed once, in a `LookupTable`. The base class `RowStep` calls `_new_row` for each item, or
+`_new_columns` for a batch that arrives as whole columns; `_fields_needed` and `_fields_before` tell the engine which
+columns to read.
+
+The only state is the count of unmatched items. If the run has several shards (copies of the graph), `gathered` adds
+their counts up for the user, and `_dealt` moves them when the number of shards changes.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +46,9 @@ class Lookup(RowStep, Divisible):
     """
 
     _unmatched: int | None = None
+    """None until a run opens the node."""
     _on_columns: ColumnLookup | None = None
+    """Does the look-up on whole columns. It is made on first use, because it imports NumPy."""
 
     def __init__(self, name: str, table: Any, *, on: Names, table_on: Names | None = None) -> None:
         super().__init__(name)
@@ -49,14 +59,17 @@ class Lookup(RowStep, Divisible):
         self._key = picker(self, "on", self._on if len(self._on) > 1 else self._on[0])
         self._table = LookupTable(self, table, self._table_on)
         if clashing := [each for each in self._on if each in self._table.added]:
-            raise GraphError(f"{self!r}: {_clash(clashing)}")
-        self._arguments = (name, self._table), {"on": on, "table_on": table_on}  # so workers get the table only once
+            raise GraphError(f"{self!r}: {_clash_message(clashing)}")
+        # A node keeps its constructor's arguments, and is pickled for workers. With the indexed table in the place of
+        # the original one, they get the data only once.
+        self._arguments = (name, self._table), {"on": on, "table_on": table_on}
 
-    def _key_names(self, argument: str, given: Any) -> tuple[str, ...]:
-        names = names_of(picker(self, argument, given)) if is_named(given) else None
+    def _key_names(self, argument: str, value: Any) -> tuple[str, ...]:
+        """Return the column names that `on=` or `table_on=` gives. Raises: GraphError for anything else."""
+        names = names_of(picker(self, argument, value)) if is_named(value) else None
         if names is None:
             raise GraphError(
-                f"{self!r}: {argument}= needs the name of a column or a list of names, not {show(given, 80)}; "
+                f"{self!r}: {argument}= needs the name of a column or a list of names, not {show(value, 80)}; "
                 f"to calculate a key, draw sw.Assign before this node"
             )
         return names
@@ -70,19 +83,22 @@ class Lookup(RowStep, Divisible):
 
     def opened(self) -> None:
         """Start counting at 0."""
-        self._unmatched, self._has_warned = 0, False
+        self._unmatched = 0
+        self._has_warned = False
 
     def _new_row(self, item: Any) -> Row:
-        table, row = self._table, row_of(item)
+        table = self._table
+        row = row_of(item)
         if not table.added.keys().isdisjoint(row):
-            raise ValueError(_clash([name for name in table.added if name in row]))
+            raise ValueError(_clash_message([name for name in table.added if name in row]))
         key = self._key(item)
-        place = table.places.get(join_key(key), table.length)
-        if place == table.length:
+        # Each added column has one more cell, None, at the index `table.length`.
+        row_index = table.places.get(join_key(key), table.length)
+        if row_index == table.length:
             self._unmatched = self.unmatched + 1
             self._check_kind(key)
         for name, cells in table.added.items():
-            row[name] = cells[place]
+            row[name] = cells[row_index]
         return row
 
     def _check_kind(self, key: Any) -> None:
@@ -92,12 +108,12 @@ class Lookup(RowStep, Divisible):
         reasons = [never_equal(key, example) for example in self._table.key_examples]
         if reasons and all(reasons):
             self._has_warned = True
-            said = (
+            message = (
                 f"{self.name}: {_listed(self._on)} of an item cannot match {_listed(self._table_on)} of the table: "
                 f"{reasons[0]}; give both one type, with sw.Assign and sw.col(…).cast(…) before this node, with types= "
                 f"of a file, or in the table"
             )
-            self.tell("data.keys_never_match", said, "warning")
+            self.tell("data.keys_never_match", message, "warning")
 
     def _fields_needed(self) -> frozenset[str] | str:
         return frozenset(self._on)
@@ -111,17 +127,17 @@ class Lookup(RowStep, Divisible):
 
             key: Any = expression_of(self._key)
             self._on_columns = ColumnLookup(key, self._table.places, self._table.added, self._table.length)
-        found = self._on_columns.look_up(columns)
-        self._unmatched = self.unmatched + found.unmatched
-        for key in found.unmatched_keys:
+        result = self._on_columns.look_up(columns)
+        self._unmatched = self.unmatched + result.unmatched
+        for key in result.unmatched_keys:
             self._check_kind(key)
-        return found.columns
+        return result.columns
 
     def gathered(self, parts: Sequence[Lookup]) -> Lookup:
         """Return a node with the count of several shards."""
-        whole = copy(self)
-        whole._unmatched = sum(part.unmatched for part in parts)
-        return whole
+        merged = copy(self)
+        merged._unmatched = sum(part.unmatched for part in parts)
+        return merged
 
     def snapshot(self) -> dict[str, int]:
         """Return the count, and a checksum of the table."""
@@ -132,23 +148,24 @@ class Lookup(RowStep, Divisible):
         self._unmatched = state["unmatched"]
         is_running = self._outbox is not None  # `run["name"]` of a cluster restores a node only to look at it
         if is_running and state["table"] != self._table.checksum:
-            said = (
+            message = (
                 f"{self.name}: its table has changed since the checkpoint; earlier items keep the values of the old "
                 f"table, also in open windows; to look all items up in the new one, start without resume="
             )
-            self.tell("data.table_changed", said, "warning")
+            self.tell("data.table_changed", message, "warning")
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        whole = states[0] | {"unmatched": sum(state["unmatched"] for state in states)}
-        return deal.to_first(whole, None)
+        merged = states[0] | {"unmatched": sum(state["unmatched"] for state in states)}
+        return deal.to_first(merged, None)
 
 
 def _listed(names: Sequence[str]) -> str:
     return ", ".join(show(name, 80) for name in names)
 
 
-def _clash(names: Sequence[str]) -> str:
+def _clash_message(names: Sequence[str]) -> str:
+    pronoun = "them" if len(names) > 1 else "it"
     return (
-        f"both the items and the table have {_listed(names)}; rename or drop {'them' if names[1:] else 'it'} in the "
+        f"both the items and the table have {_listed(names)}; rename or drop {pronoun} in the "
         f"table, or in the items with sw.Select before this node"
     )

@@ -1,4 +1,8 @@
-"""Select: keeps some columns of each row, and renames them."""
+"""Select: keeps some columns of each row, and renames them.
+
+The base class `RowStep` calls `_new_row` for each item, or `_new_columns` for a batch that arrives as whole columns,
+which is faster. The engine asks `_fields_needed` and `_fields_before` which columns a source has to read.
+"""
 
 from __future__ import annotations
 
@@ -25,35 +29,41 @@ class Select(RowStep):
 
     def __init__(self, name: str, /, *names: str, **renamed: str) -> None:
         super().__init__(name)
-        self._names, self._renamed = names or None, renamed or None
+        # These two are only for the display of the node's settings, which leaves out None.
+        self._names = names or None
+        self._renamed = renamed or None
         self._sources: dict[str, str] = {}
         """For each column that is sent, the field that it comes from."""
-        pairs = [(self._field(each), each) for each in names]
-        for column, field in (*pairs, *renamed.items()):
+        unrenamed = [(self._field(each), each) for each in names]
+        for column, field in (*unrenamed, *renamed.items()):
             if column in self._sources:
                 raise GraphError(f"{self!r} has the column {show(column, 80)} twice; give each name once")
             self._sources[column] = self._field(field)
         if not self._sources:
             raise GraphError(f'{self!r} needs the columns to keep after its own name: Select("brief", "at", "sku")')
         self._readers = [(column, field_reader(field, settle=False)) for column, field in self._sources.items()]
-        self._arguments = (name, *map(col, self._sources.values())), {}  # an edit is seen in expressions, not in texts
+        # An edited graph is recognised by its nodes' arguments, in which expressions are compared and texts are not.
+        self._arguments = (name, *map(col, self._sources.values())), {}
 
-    def _field(self, given: Any) -> str:
-        if isinstance(given, str):
-            return given
-        if (names := names_of(given)) is not None and len(names) == 1:
+    def _field(self, value: Any) -> str:
+        """Return the field name that a text or a plain `sw.col` gives. Raises: GraphError for anything else."""
+        if isinstance(value, str):
+            return value
+        if (names := names_of(value)) is not None and len(names) == 1:
             return names[0]
-        is_list = isinstance(given, list | tuple)
+        is_list = isinstance(value, list | tuple)
         remedy = "put * before a list of names" if is_list else "to calculate a column, use sw.Assign"
-        raise GraphError(f"{self!r} needs names of columns, not {show(given, 80)}; {remedy}")
+        raise GraphError(f"{self!r} needs names of columns, not {show(value, 80)}; {remedy}")
 
     def _new_row(self, item: Any) -> Row:
         return {column: read(item) for column, read in self._readers}
 
     def _fields_needed(self) -> frozenset[str] | str:
+        """Return no fields: this node only passes columns on, and calculates with none."""
         return frozenset()
 
     def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
+        """Return the input fields that become the fields `later` of the output."""
         return frozenset(field for column, field in self._sources.items() if column in later)
 
     def _new_columns(self, columns: Any) -> Any:

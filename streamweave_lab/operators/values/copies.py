@@ -1,7 +1,13 @@
-"""Copies that share nothing mutable with their original: of snapshots, and of values that a node both sends and keeps.
+"""Deep copies that do not block the event loop: of snapshots, and of values that a node both sends and keeps.
 
 A snapshot is encoded later, in a thread, and kept for restarts, while its node and those after it go on changing their
-values. So the engine copies every snapshot, whatever the node has copied already. What cannot change is shared.
+values. So the engine copies every snapshot, whatever the node has copied already. Immutable values are shared.
+
+Unlike `deepcopy`, the copier works within a budget of `PIECE` entries. It first tries to copy a value at once, and
+raises TooLargeError when the budget runs out. A snapshot is then copied in pieces, by a generator that yields between
+them so that the run can go on. A value that is sent is not, and the node falls back to a shallow copy.
+
+A `Shape` says how to take a type apart and rebuild it. Types without one are "opaque", and go through `deepcopy`.
 """
 
 from __future__ import annotations
@@ -24,19 +30,20 @@ T = TypeVar("T")
 N = TypeVar("N", bound=Node)
 
 PIECE = 1000
-"""How many entries are copied in one go: between two pauses in a snapshot, and at most for an item that is sent."""
-_NESTED = 10
+"""The budget, in entries: of the work between two pauses in a snapshot, and of the whole copy of a sent item."""
+_NESTED_COST = 10
 """A container or object inside another takes as long as this many entries."""
-_CELLS = 100
+_CELLS_PER_ENTRY = 100
 """This many cells of an array take as long as one entry."""
 _CHUNK = 128
+"""How many entries of a large container are taken at a time."""
 
 _only_scalars = SCALARS.issuperset
 _only_tuples_and_scalars = (SCALARS | {tuple}).issuperset
 
 
 class TooLargeError(Exception):
-    """A value does not fit into one piece."""
+    """A value cannot be copied within the budget."""
 
 
 def copying_state(
@@ -44,22 +51,24 @@ def copying_state(
 ) -> Generator[None, None, T]:
     """Return a copy of `state`, and yield after each piece of the work. A small state needs no pause.
 
-    The copy has plain data in the places of `tables`, and `marks` in those of the objects with these ids.
+    `tables` are the Table objects inside `state`, which the copy has as plain data. `marks` gives other replacements,
+    by the id of the object to replace: the engine puts a reference there for a table that it has stored separately.
     """
-    copier, plain = _Copier(of_state=True), {}
+    copier = _Copier(is_snapshot=True)
+    entries_by_id: dict[int, Any] = {}
     copier.copies.update(marks or {})
     for table in tables:
-        plain[id(table)] = yield from table.as_snapshot()
+        entries_by_id[id(table)] = yield from table.as_snapshot()
     try:
-        for place, entries in plain.items():
-            copier.copies[place] = yield from copier.in_pieces(entries)
+        for table_id, entries in entries_by_id.items():
+            copier.copies[table_id] = yield from copier.in_pieces(entries)
             yield
-        made: T = yield from copier.in_pieces(state)
+        copied: T = yield from copier.in_pieces(state)
     except RecursionError:  # it contains itself, which pickled state may
-        copies = {place: _by_its_own_rules(entries, {}) for place, entries in plain.items()}
-        made = _by_its_own_rules(state, copies | (marks or {}))
+        copies = {table_id: _deepcopy_or_pickle(entries, {}) for table_id, entries in entries_by_id.items()}
+        copied = _deepcopy_or_pickle(state, copies | (marks or {}))
     yield from copier.freeing()
-    return made
+    return copied
 
 
 def copy_state(state: T) -> T:
@@ -68,19 +77,19 @@ def copy_state(state: T) -> T:
 
 
 def at_once(work: Generator[None, None, T]) -> T:
-    """Do work without its pauses, and return its result."""
+    """Run a generator to its end, without pausing where it yields, and return its result."""
     while True:
         try:
             next(work)
         except StopIteration as done:
-            made: T = done.value
-            return made
+            result: T = done.value
+            return result
 
 
 def copy_to_send(value: Any, unchanged: Any = None) -> Any:
-    """Return a copy of the data in `value`. It shares `unchanged`, and objects of ordinary classes.
+    """Return a copy of the data in `value`. The object `unchanged`, and objects of ordinary classes, are not copied.
 
-    Raises: TooLargeError if it has more than one piece: copying a growing value for each item takes quadratic time.
+    Raises: TooLargeError if it exceeds the budget, because copying a growing value for each item takes quadratic time.
     """
     kind: Any = type(value)
     if value is unchanged:
@@ -89,17 +98,19 @@ def copy_to_send(value: Any, unchanged: Any = None) -> Any:
         parts = shape.parts(value)
         if len(parts) <= PIECE and _only_scalars(map(type, parts)):
             return shape.shallow(value) if shape.shallow else value
-    copier = _Copier(of_state=False)
+    copier = _Copier(is_snapshot=False)
     copier.copies[id(unchanged)] = unchanged
     return copier.at_once(value)
 
 
 def mutable_parts(value: Any) -> set[int]:
-    """Return the ids of those among the first parts of `value` that can change."""
+    """Return the ids of the mutable ones among the first few parts of `value`, to see whether two values share any."""
     kind: Any = type(value)
     shape = shape_of(kind)
     parts = [*islice(shape.parts(value), 16)] if shape else []
-    return set() if _only_scalars(map(type, parts)) else {id(part) for part in parts if _can_change(type(part))}
+    if _only_scalars(map(type, parts)):
+        return set()
+    return {id(part) for part in parts if _can_change(type(part))}
 
 
 def _can_change(kind: Any) -> bool:
@@ -109,32 +120,35 @@ def _can_change(kind: Any) -> bool:
 
 def warn_of_shared_value(node: Node) -> None:
     """Report that `node` has sent a value of its own without a complete copy."""
-    said = (
+    message = (
         f"{node.name} sends a value that is too large to copy for each item, so later nodes see what is changed in it "
         f"afterwards; make a new value instead of changing it in place, or send only what they need from a KeyedStep"
     )
-    node.tell("node.value_shared", said, "warning")
+    node.tell("node.value_shared", message, "warning")
 
 
-_UNCOPIED: dict[object, Callable[[Any], Any]] = {}
+_UNDECORATED: dict[object, Callable[[Any], Any]] = {}
+"""For each method that `returns_copy` has made: the original, which does not copy."""
 
 
 def returns_copy(snapshot: Callable[[N], Any]) -> Callable[[N], Any]:
-    """Make a `snapshot` method return a copy to all callers except the engine, which makes its own in pieces."""
+    """Decorate a `snapshot` method, so that it returns a copy. The engine calls the original, and copies in pieces."""
 
     @wraps(snapshot)
     def copied(self: N) -> Any:
         return at_once(copying_state(snapshot(self), _tables_of(self)))
 
-    _UNCOPIED[copied] = snapshot
+    _UNDECORATED[copied] = snapshot
     return copied
 
 
 def copying_snapshot(node: Node, marks: dict[int, Any] | None = None) -> Generator[None, None, Any]:
     """Return a copy of the snapshot of `node`, as `copying_state` does. `marks` replace its tables, by their ids."""
-    if (uncopied := _UNCOPIED.get(getattr(node.snapshot, "__func__", None))) is None:
+    if (original := _UNDECORATED.get(getattr(node.snapshot, "__func__", None))) is None:
         return (yield from copying_state(node.snapshot()))
-    return (yield from copying_state(uncopied(node), _tables_of(node) if marks is None else (), marks))
+    state = original(node)
+    tables = _tables_of(node) if marks is None else ()
+    return (yield from copying_state(state, tables, marks))
 
 
 def _tables_of(node: Node) -> Iterable[Table]:
@@ -142,64 +156,73 @@ def _tables_of(node: Node) -> Iterable[Table]:
 
 
 class _Copier:
-    """Makes one copy. A value that occurs twice in the original is one value in the copy too."""
+    """Makes one copy. A value that occurs twice in the original is one value in the copy too.
 
-    __slots__ = ("_left", "_of_state", "_open", "_originals", "copies")
+    For a snapshot it copies everything that can change. Otherwise it leaves out dict keys and objects of ordinary
+    classes.
+    """
 
-    def __init__(self, *, of_state: bool) -> None:
-        self._of_state = of_state
-        self._left = PIECE
+    __slots__ = ("_budget", "_in_progress", "_is_snapshot", "_originals", "copies")
+
+    def __init__(self, *, is_snapshot: bool) -> None:
+        self._is_snapshot = is_snapshot
+        self._budget = PIECE
+        """How many more entries may be copied before the next pause."""
         self.copies: dict[int, Any] = {}
         """By the id of the original, as in the memo of `deepcopy`."""
         self._originals: list[Any] = []
         """Kept so that no other value gets one of their ids."""
-        self._open: set[int] = set()
+        self._in_progress: set[int] = set()
+        """The ids of the values that `in_pieces` has begun, to notice one that contains itself."""
 
     def at_once(self, value: Any) -> Any:
-        """Return a copy. Raises: TooLargeError if it does not fit into the rest of this piece."""
-        if (made := self.copies.get(id(value))) is not None:
-            return made
+        """Return a copy without a pause. Raises: TooLargeError if the remaining budget is too small."""
+        if (copied := self.copies.get(id(value))) is not None:
+            return copied
         kind: Any = type(value)
         shape = shape_of(kind)
         if shape is None:
-            return self._opaque(value)
-        if not (shape.is_data or self._of_state):
+            return self._copy_opaque(value)
+        if not (shape.is_data or self._is_snapshot):
             return value
         parts = shape.parts(value)
-        self._left -= len(parts)
-        if self._left < 0:
+        self._budget -= len(parts)
+        if self._budget < 0:
             raise TooLargeError
-        if _only_scalars(map(type, parts)) or (len(parts) > _NESTED and self._are_constant(parts)):
-            made = shape.shallow(value) if shape.shallow else value
+        # The closer check for nested tuples pays off only if there are many parts.
+        if _only_scalars(map(type, parts)) or (len(parts) > _NESTED_COST and self._are_immutable(parts)):
+            copied = shape.shallow(value) if shape.shallow else value
         else:
-            self._left -= _NESTED * (len(parts) - sum(map(SCALARS.__contains__, map(type, parts))))
-            made = _built(shape, value, parts, [p if type(p) in SCALARS else self.at_once(p) for p in parts])
-        if kind in DICTS and self._of_state and not _only_scalars(map(type, value)):
-            _replace_keys(made, [self.at_once(key) for key in value])
-        return made if made is value else self._remember(value, made)
+            nested_count = len(parts) - sum(map(SCALARS.__contains__, map(type, parts)))
+            self._budget -= _NESTED_COST * nested_count
+            copies = [part if type(part) in SCALARS else self.at_once(part) for part in parts]
+            copied = _rebuilt(shape, value, parts, copies)
+        if kind in DICTS and self._is_snapshot and not _only_scalars(map(type, value)):
+            _replace_keys(copied, [self.at_once(key) for key in value])
+        return copied if copied is value else self._remember(value, copied)
 
     def in_pieces(self, value: Any) -> Generator[None, None, Any]:
         """Return a copy of a value of any size. Raises: RecursionError if it contains itself."""
-        self._left = PIECE
+        self._budget = PIECE
         with suppress(TooLargeError):
             return self.at_once(value)
-        if id(value) in self._open:
+        if id(value) in self._in_progress:
             raise RecursionError
-        self._open.add(id(value))
+        self._in_progress.add(id(value))
         kind: Any = type(value)
         shape = shape_of(kind)
         assert shape is not None  # noqa: S101 - values without one are copied at once
-        # Another branch may have the same item, and change its size during a pause.
-        made = shape.shallow(value) if shape.shallow else value
+        # Work on a shallow copy: another branch of the graph may have the same item, and resize it during a pause.
+        copied = shape.shallow(value) if shape.shallow else value
         if kind in DICTS:
-            yield from self._fill_dict(made)
+            yield from self._fill_dict(copied)
         elif kind is list:
-            yield from self._fill_list(made)
+            yield from self._fill_list(copied)
         else:
-            parts = [*shape.parts(made)]
+            parts = [*shape.parts(copied)]
             if (yield from self._fill_list(parts)):
-                made = shape.build(made, parts)
-        return self._remember(value, made)
+                copied = shape.build(copied, parts)
+        return self._remember(value, copied)
 
     def freeing(self) -> Generator[None, None, None]:
         """Forget the originals piece by piece, because freeing a million ids at once would block the loop."""
@@ -208,33 +231,39 @@ class _Copier:
             del self._originals[-PIECE:]
             yield
 
-    def _fill_list(self, made: list[Any]) -> Generator[None, None, bool]:
+    def _fill_list(self, copied: list[Any]) -> Generator[None, None, bool]:
         """Replace the entries by copies, and return whether any needed one."""
         has_copies = False
-        for start in range(0, len(made), _CHUNK):
-            if copies := (yield from self._chunk(made[start : start + _CHUNK])):
-                made[start : start + _CHUNK], has_copies = copies, True
+        for start in range(0, len(copied), _CHUNK):
+            if copies := (yield from self._copy_chunk(copied[start : start + _CHUNK])):
+                copied[start : start + _CHUNK] = copies
+                has_copies = True
         return has_copies
 
-    def _fill_dict(self, made: dict[Any, Any]) -> Generator[None, None, None]:
-        all_keys, all_values, has_new_keys = iter(made), iter(made.values()), False
+    def _fill_dict(self, copied: dict[Any, Any]) -> Generator[None, None, None]:
+        """Replace the values of a shallow copy by copies, and its keys too if any of them needs one."""
+        all_keys = iter(copied)
+        all_values = iter(copied.values())
+        has_new_keys = False
         while keys := [*islice(all_keys, _CHUNK)]:
-            if copies := (yield from self._chunk([*islice(all_values, _CHUNK)])):
-                dict.update(made, zip(keys, copies, strict=True))
-            has_new_keys |= bool((yield from self._chunk(keys)))
+            if copies := (yield from self._copy_chunk([*islice(all_values, _CHUNK)])):
+                dict.update(copied, zip(keys, copies, strict=True))
+            if (yield from self._copy_chunk(keys)):
+                has_new_keys = True
         if has_new_keys:
-            _replace_keys(made, [self.copies.get(id(key), key) for key in made])
+            _replace_keys(copied, [self.copies.get(id(key), key) for key in copied])
 
-    def _chunk(self, values: list[Any]) -> Generator[None, None, list[Any] | None]:
+    def _copy_chunk(self, values: list[Any]) -> Generator[None, None, list[Any] | None]:
         """Return copies of a few values; None if none of them needs one."""
         yield
-        self._left = 2 * PIECE
-        if self._are_constant(values):
+        self._budget = 2 * PIECE
+        if self._are_immutable(values):
             return None
-        self._left, copies = PIECE, []
+        self._budget = PIECE
+        copies = []
         for value in values:
-            self._left -= _NESTED
-            if self._left > 0:
+            self._budget -= _NESTED_COST
+            if self._budget > 0:
                 try:
                     copies.append(self.at_once(value))
                     continue
@@ -244,53 +273,65 @@ class _Copier:
             copies.append((yield from self.in_pieces(value)))
         return None if all(map(is_, copies, values)) else copies
 
-    def _are_constant(self, values: Collection[Any]) -> bool:
-        """Return whether a quick look shows only scalars, and tuples of these at any depth."""
-        left = self._left
+    def _are_immutable(self, values: Collection[Any]) -> bool:
+        """Return whether these are only scalars, or nested tuples of scalars.
+
+        Return False if the check exceeds the budget.
+        """
+        budget = self._budget
         while not _only_scalars(kinds := set(map(type, values))):
             if not _only_tuples_and_scalars(kinds):
                 return False
             tuples = values if len(kinds) == 1 else [value for value in values if type(value) is tuple]
-            if (left := left - sum(map(len, tuples))) < 0:
+            budget -= sum(map(len, tuples))
+            if budget < 0:
                 return False
             values = [*chain.from_iterable(tuples)]
-        self._left = left
+        self._budget = budget
         return True
 
-    def _opaque(self, value: Any) -> Any:
+    def _copy_opaque(self, value: Any) -> Any:
+        """Copy a value without a shape, in one step. In a sent item, one that is not plain data is shared instead."""
         size = opaque_size(value)
-        self._left -= _NESTED + (size or 0) // (1 if isinstance(value, list | dict | set | deque) else _CELLS)
-        if not self._of_state:
+        cells_per_entry = 1 if isinstance(value, list | dict | set | deque) else _CELLS_PER_ENTRY
+        self._budget -= _NESTED_COST + (size or 0) // cells_per_entry
+        if not self._is_snapshot:
             if size is None:
                 return value
-            if self._left < 0:
+            if self._budget < 0:
                 raise TooLargeError
-        return _by_its_own_rules(value, self.copies)
+        return _deepcopy_or_pickle(value, self.copies)
 
-    def _remember(self, value: Any, made: Any) -> Any:
-        self.copies[id(value)] = made
+    def _remember(self, value: Any, copied: Any) -> Any:
+        self.copies[id(value)] = copied
         self._originals.append(value)
-        return made
+        return copied
 
 
-def _built(shape: Shape, value: Any, parts: Iterable[Any], copies: list[Any]) -> Any:
-    return value if shape.shallow is None and all(map(is_, copies, parts)) else shape.build(value, copies)
+def _rebuilt(shape: Shape, value: Any, parts: Iterable[Any], copies: list[Any]) -> Any:
+    """Return `value` with `copies` as its parts; the value itself if it is immutable and no part needed a copy."""
+    if shape.shallow is None and all(map(is_, copies, parts)):
+        return value
+    return shape.build(value, copies)
 
 
-def _replace_keys(made: dict[Any, Any], keys: list[Any]) -> None:
+def _replace_keys(copied: dict[Any, Any], keys: list[Any]) -> None:
     """Give a dictionary the copies of its keys. Only objects that are hashed but can change have such copies."""
-    if not all(map(is_, keys, made)):
-        entries = dict(zip(keys, made.values(), strict=True))
-        made.clear()
-        made.update(entries)
+    if not all(map(is_, keys, copied)):
+        entries = dict(zip(keys, copied.values(), strict=True))
+        copied.clear()
+        copied.update(entries)
 
 
-def _by_its_own_rules(value: T, copies: dict[int, Any]) -> T:
-    """Return a deep copy, or `value` if there is none. Then it cannot be stored either, and its checkpoint says why."""
-    known = len(copies)
+def _deepcopy_or_pickle(value: T, copies: dict[int, Any]) -> T:
+    """Return a deep copy, with `copies` as the memo.
+
+    If none can be made, return `value` itself. It then cannot be stored either, and its checkpoint says why.
+    """
+    count_before = len(copies)
     with suppress(Exception):
         return deepcopy(value, copies)
-    while len(copies) > known:  # half-made copies
+    while len(copies) > count_before:  # half-made copies
         copies.popitem()
     with suppress(Exception):  # pickle manages deeper nesting
         value = pickle.loads(pickle.dumps(value, protocol=5))  # noqa: S301 - these bytes were made here

@@ -1,4 +1,12 @@
-"""What a sink or a keyed node holds, as a pandas DataFrame or an Arrow table."""
+"""Turn what a sink or a keyed node holds into a pandas DataFrame or an Arrow table.
+
+This is behind `run["name"].to_pandas()` and the node's Arrow stream. It works in two steps. `columns_of` first makes a
+dict of plain lists, one for each column: from the items of a Collect, Latest or TopK, from the keys and values of
+another keyed node, or from a Count. Then each list is converted so that pandas or Arrow does not change its values.
+
+A node's `_table_origin` says which run it came from. It is None for the node in a graph that no run has opened (a
+"drawing"), and has `remote` if the run is in another process.
+"""
 
 from __future__ import annotations
 
@@ -32,11 +40,12 @@ from streamweave_lab.operators.windows.window_state import Pane
 Table = dict[Any, list[Any]]
 """The values of each column."""
 
-_DEEPEST = 20
-_STEP = 10_000
-"""The rows that are read in one call, during which a run in another thread must wait."""
+_MAX_DEPTH = 20
+_ROWS_AT_ONCE = 10_000
+"""How many rows are read in one call of built-in code, during which a run in another thread must wait."""
 _EXACT_IN_FLOATS = 2**53
-_NUMBERS = ({int, float}, {int, Decimal})
+"""A float holds every whole number up to this one."""
+_MIXABLE_TYPES = ({int, float}, {int, Decimal})
 """The only types that may be mixed in an Arrow column. Of others, pyarrow would turn one into the other unasked."""
 
 
@@ -65,35 +74,44 @@ def shows_state_views(node: Any) -> bool:
 # --- Items as columns ---
 
 
-def _table_of(node: Any, asked: str) -> Table:
+def _table_of(node: Any, feature: str) -> Table:
+    """Return the columns of a local or remote node, and warn if its run has failed or lost items."""
     origin = node._table_origin
-    table = columns_of(node, asked) if origin is None or origin.remote is None else origin.remote.columns()
     if origin is None:
-        return table
+        return columns_of(node, feature)
+    table = columns_of(node, feature) if origin.remote is None else origin.remote.columns()
     origin.trouble.warn()
-    return table or {name: [] for name in origin.columns}
+    if not table:  # it has no rows yet, but its columns may be known
+        return {name: [] for name in origin.columns}
+    return table
 
 
 def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None, *, keys: bool = True) -> Table:
-    """Return the columns of the items, or of what `shown` makes of each. Without `keys`, these get no column.
+    """Return the columns of what a node holds. It is copied in one step, because its run may go on in another thread.
 
-    With `shown`, the keys and values of a keyed node go through the graph's `redact` first.
-    What the node holds is copied in one step, because its run may go on in another thread.
+    `asked` names the caller's method, for the NotRunningError. `shown` converts each item first, for display; the keys
+    and values of a keyed node then also go through the graph's `redact`. With `keys=False`, the keys of a Latest or
+    TopK get no column.
     """
 
     def each_shown(items: Any) -> Any:
         return items if shown is None else [shown(item) for item in items]
 
     if isinstance(node, Collect):
-        return _columns(each_shown(node.items.copy()))
+        return _columns_of_items(each_shown(node.items.copy()))
     if isinstance(node, Latest):
         latest = node.items.copy()
-        return _columns(each_shown(list(latest.values())), list(latest) if keys and _needs_key(node._key) else None)
+        key_column = list(latest) if keys and _needs_key(node._key) else None
+        return _columns_of_items(each_shown(list(latest.values())), key_column)
     if isinstance(node, TopK):
         if (best := getattr(node, "_best", None)) is None:
             raise NotRunningError(node.name, asked)
-        has_key, held = keys and _needs_key(node._key), best.copy()
-        return _columns([Ranking(key if has_key else None, each_shown(kept[::-1])) for key, (_, kept) in held.items()])
+        has_key = keys and _needs_key(node._key)
+        rankings = [
+            Ranking(key if has_key else None, each_shown(worst_first[::-1]))
+            for key, (_, worst_first) in best.copy().items()
+        ]
+        return _columns_of_items(rankings)
     if shows_state_views(node):
         if (origin := node._table_origin) is None:
             raise NotRunningError(node.name, asked)
@@ -103,18 +121,24 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
     return {"count": [node.count]}
 
 
-def _keyed_columns(node: Any, redact: Redact, tidied: Callable[[list[Any]], list[Any]]) -> Table:
-    shown, keys, bounds, values = Shown(node.name, redact, most_items=None), [], [], []
+def _keyed_columns(node: Any, redact: Redact, convert_values: Callable[[list[Any]], list[Any]]) -> Table:
+    """Return a keyed node's state as the columns `key`, then `start` and `end` if it has windows, then its values."""
+    redaction = Shown(node.name, redact, most_items=None)
+    keys = []
+    bounds = []
+    values = []
     for view, key, stored in rows_of(node):
         held = view.describe(stored)
-        keys.append(shown.key(key))
+        keys.append(redaction.key(key))
         bounds.append(held.window)
-        values.append(shown.value(held.value))
-    table, moment = _columns(tidied(values)), lru_cache(maxsize=64)(as_datetime)
+        values.append(redaction.value(held.value))
+    table = _columns_of_items(convert_values(values))
+    to_datetime = lru_cache(maxsize=64)(as_datetime)
     if any(bounds):
-        for name, place in (("end", 1), ("start", 0)):
-            table = _with_first(name, [each and moment(each[place]) for each in bounds], table)
-    return _with_first("key", keys, table)
+        for name, index in (("end", 1), ("start", 0)):
+            times = [None if window is None else to_datetime(window[index]) for window in bounds]
+            table = _with_first_column(name, times, table)
+    return _with_first_column("key", keys, table)
 
 
 def _needs_key(key: Callable[[Any], Any] | None) -> bool:
@@ -122,52 +146,62 @@ def _needs_key(key: Callable[[Any], Any] | None) -> bool:
     return key is not None and key is not no_key and names_of(key) is None
 
 
-def _columns(items: list[Any], keys: list[Any] | None = None) -> Table:
+def _columns_of_items(items: list[Any], keys: list[Any] | None = None) -> Table:
     """Return the columns of these items, after one for their keys. A Ranking has a row for each of its items."""
     if items and all(type(item) is Ranking for item in items):
-        owners = [ranking.key for ranking in items for _ in ranking.items]
+        ranking_keys = [ranking.key for ranking in items for _ in ranking.items]
         ranks = [rank for ranking in items for rank in range(1, len(ranking.items) + 1)]
-        table = _with_first("rank", ranks, _columns([item for ranking in items for item in ranking.items]))
-        return _with_keys(owners, table)
-    moment = lru_cache(maxsize=64)(as_datetime)
-    rows = [item if type(item) is dict else _row(item, moment) for item in items]
+        table = _with_first_column(
+            "rank", ranks, _columns_of_items([item for ranking in items for item in ranking.items])
+        )
+        return _with_keys(ranking_keys, table)
+    to_datetime = lru_cache(maxsize=64)(as_datetime)
+    rows = [item if type(item) is dict else _row(item, to_datetime) for item in items]
     table = {}
-    for begin in range(0, len(rows), _STEP):
-        some = rows[begin : begin + _STEP]
-        table |= {name: [None] * begin for name in dict.fromkeys(chain.from_iterable(some)) if name not in table}
+    for begin in range(0, len(rows), _ROWS_AT_ONCE):
+        chunk = rows[begin : begin + _ROWS_AT_ONCE]
+        for name in dict.fromkeys(chain.from_iterable(chunk)):
+            if name not in table:  # a field that the rows before this chunk lack
+                table[name] = [None] * begin
         for name, column in table.items():
             try:
-                column += list(map(itemgetter(name), some))
-            except KeyError:
-                column += [row.get(name) for row in some]
+                column += list(map(itemgetter(name), chunk))
+            except KeyError:  # the slower way, if a row lacks the field
+                column += [row.get(name) for row in chunk]
     return _with_keys(keys or [], table)
 
 
 def _with_keys(keys: list[Any], table: Table) -> Table:
+    """Put a column `key` first, unless all keys are None or the table has the same column already."""
     if all(key is None for key in keys):
         return table
     with suppress(TypeError, ValueError):  # values such as arrays are neither equal nor unequal
         if table.get("key") == keys:
             return table
-    return _with_first("key", keys, table)
+    return _with_first_column("key", keys, table)
 
 
-def _with_first(name: str, values: list[Any], table: Table) -> Table:
+def _with_first_column(name: str, values: list[Any], table: Table) -> Table:
+    """Put a new column first. If its name is taken, it gets underscores at its end."""
     while name in table:
         name += "_"
     return {name: values, **table}
 
 
-def _row(item: Any, moment: Callable[[float], datetime | None]) -> dict[Any, Any]:
+def _row(item: Any, to_datetime: Callable[[float], datetime | None]) -> dict[Any, Any]:
+    """Return the fields of an item, with the times of window results and failures as datetimes."""
     if (row := fields_or_none(item)) is None:
-        return {str(place): each for place, each in enumerate(item)} if type(item) is tuple else {"value": item}
+        if type(item) is tuple:
+            return {str(index): part for index, part in enumerate(item)}
+        return {"value": item}
     if isinstance(item, WindowResult | Pane):
-        row["start"], row["end"] = moment(item.start), moment(item.end)
+        row["start"] = to_datetime(item.start)
+        row["end"] = to_datetime(item.end)
         if item.key is None:
             del row["key"]
     elif isinstance(item, Failure) and item.time is not None:
         with suppress(ValueError):  # an item may have failed because of its time
-            row["time"] = moment(item.time)
+            row["time"] = to_datetime(item.time)
     return row
 
 
@@ -175,10 +209,12 @@ def _row(item: Any, moment: Callable[[float], datetime | None]) -> dict[Any, Any
 
 
 def _for_pandas(pandas: Any, values: list[Any]) -> Any:
+    """Return the values of a column in a form that pandas takes without losing anything."""
     kinds = set(map(type, values)) - {NoneType}
     if not kinds:
         return [nan] * len(values)  # so that a column without values can be calculated with
-    if kinds == {int} and None in values and any(abs(each) > _EXACT_IN_FLOATS for each in values if each):
+    is_int_with_gaps = kinds == {int} and None in values
+    if is_int_with_gaps and any(abs(each) > _EXACT_IN_FLOATS for each in values if each):
         try:
             return pandas.array(values, "Int64")  # pandas would make floats of them
         except (OverflowError, TypeError, ValueError):
@@ -187,19 +223,20 @@ def _for_pandas(pandas: Any, values: list[Any]) -> Any:
 
 
 def _in_one_zone(values: list[Any], kinds: set[type]) -> list[Any]:
-    """Return times of several zones in UTC, because a column has one zone. Return other values as they are.
+    """Return datetimes of several zones in one, because a column has only one. Return other values as they are.
 
-    Keys in an hour that the clocks repeat have a fixed offset, and get the zone of the other times back.
+    That zone is UTC, unless a named zone among them gives every value its own offset. This case arises because a key in
+    the hour that the clocks repeat in autumn is kept with a fixed offset, while the other keys have their named zone.
     """
     if not all(issubclass(kind, datetime) for kind in kinds):
         return values
     zones = [value.tzinfo for value in values if value is not None]
     if None in zones or all(zone is zones[0] or str(zone) == str(zones[0]) for zone in zones):
         return values
-    named = next((zone for zone in zones if type(zone) is not timezone), UTC)
-    in_named = [value and value.astimezone(named) for value in values]
-    if all(old is None or old.utcoffset() == new.utcoffset() for old, new in zip(values, in_named, strict=True)):
-        return in_named
+    named_zone = next((zone for zone in zones if type(zone) is not timezone), UTC)
+    in_named_zone = [value and value.astimezone(named_zone) for value in values]
+    if all(old is None or old.utcoffset() == new.utcoffset() for old, new in zip(values, in_named_zone, strict=True)):
+        return in_named_zone
     return [value and value.astimezone(UTC) for value in values]
 
 
@@ -208,7 +245,7 @@ def _arrow_array(pa: Any, values: list[Any]) -> Any:
     kinds = set(map(type, values)) - {NoneType}
     with suppress(pa.ArrowException, OverflowError, TypeError, ValueError):
         if not kinds <= PLAIN_TYPES | {datetime}:
-            values = [_plain(value, _DEEPEST) for value in values]
+            values = [_for_arrow(value, _MAX_DEPTH) for value in values]
             kinds = set(map(type, values)) - {NoneType}
         if float in kinds and not kinds <= {int, float}:  # pandas has NaN for missing text
             values = [None if type(value) is float and value != value else value for value in values]
@@ -219,24 +256,28 @@ def _arrow_array(pa: Any, values: list[Any]) -> Any:
 
 
 def _have_one_type(values: list[Any], kinds: set[type]) -> bool:
+    """Return whether one Arrow type holds all these values. Times with and without a zone count as two types."""
     if kinds and all(issubclass(kind, datetime) for kind in kinds):
         return len({value.tzinfo is None for value in values if value is not None}) == 1
-    return len(kinds) <= 1 or kinds in _NUMBERS
+    return len(kinds) <= 1 or kinds in _MIXABLE_TYPES
 
 
-def _plain(value: Any, depth: int) -> Any:
+def _for_arrow(value: Any, depth: int) -> Any:
     """Return a value as pyarrow takes it: named fields as a dict, other collections as a list."""
     if type(value) in PLAIN_TYPES:
         return value
     if not depth:
         raise ValueError("the value is nested too deeply")
-    if (named := fields_or_none(value)) is not None:
-        return {str(name): _plain(each, depth - 1) for name, each in named.items()} or None  # a struct needs a field
+    if (fields := fields_or_none(value)) is not None:
+        if not fields:  # an Arrow struct needs a field
+            return None
+        return {str(name): _for_arrow(each, depth - 1) for name, each in fields.items()}
     if isinstance(value, list | tuple | set | frozenset):
-        return [_plain(each, depth - 1) for each in value]
+        return [_for_arrow(each, depth - 1) for each in value]
     return to_cell_value(value)
 
 
 def _text(value: Any) -> str:
+    """Return a value as text that is valid UTF-8."""
     text = repr(value) if isinstance(value, BaseException) else str(value)
     return text.encode(errors="backslashreplace").decode()

@@ -1,4 +1,13 @@
-"""Exact arithmetic with event times, which are floats: 0.2 + 0.1 is 0.3 here, and the third multiple of 0.1 too."""
+"""Exact arithmetic with event times, which are floats: 0.2 + 0.1 is 0.3 here, and the third multiple of 0.1 too.
+
+Rounding errors must not decide which window an item is in, or whether two items are close enough to join. So lengths
+and instants are read as the decimals that the user meant.
+
+A node's "granularity" is the spacing of the event times at which its results can change, such as the length of its
+windows. Sources send a watermark (a promise that no earlier item follows) exactly at each multiple of it, so that
+results do not depend on the size of batches. `granularity` combines those of several nodes, and a `Grid` lists the
+multiples.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +19,12 @@ from typing import Self
 
 DAY = 86_400
 
-_MILLIONTHS = 10**6
-_LARGEST = 2**53 / _MILLIONTHS
+_MICROSECONDS_PER_SECOND = 10**6
+_MAX_EXACT_SECONDS = 2**53 / _MICROSECONDS_PER_SECOND
 """Seconds up to which every microsecond has a float of its own."""
 
 _FINEST_DAILY = 900
-"""A granularity in seconds that is finer gains nothing from DailyMarks."""
+"""DailyMarks are combined with other granularities only if those fall on multiples of this many seconds."""
 
 _DENOMINATORS = [10**digits for digits in range(1, 7)]
 """The largest denominators to try, one after the other, for a length that was calculated."""
@@ -27,13 +36,13 @@ def exact(seconds: float) -> Fraction:
     So 0.1 is 1/10, and so are 0.3 - 0.2 and 1 / 10; 0.1 * 3 is 3/10, and 1 / 3 is a third.
     """
     written = Fraction(str(seconds))
-    if float(f"{seconds:.15g}") == seconds:
+    if float(f"{seconds:.15g}") == seconds:  # it has few digits, so it was typed and not calculated
         return written
-    near = 4 * math.ulp(seconds)
-    for largest in _DENOMINATORS:
-        simple = written.limit_denominator(largest)
-        if simple and abs(simple - written) <= near:
-            return simple
+    tolerance = 4 * math.ulp(seconds)
+    for max_denominator in _DENOMINATORS:
+        fraction = written.limit_denominator(max_denominator)
+        if fraction and abs(fraction - written) <= tolerance:
+            return fraction
     return written
 
 
@@ -42,10 +51,10 @@ def exact_instant(instant: float) -> Fraction:
 
     So 0.1 + 0.2 is 3/10, and the last instant before 15 is 15. The order of instants stays the same.
     """
-    if -_LARGEST < instant < _LARGEST:
-        near = round(instant * _MILLIONTHS)
-        if abs(near / _MILLIONTHS - instant) <= 2 * math.ulp(instant):
-            return Fraction(near, _MILLIONTHS)
+    if -_MAX_EXACT_SECONDS < instant < _MAX_EXACT_SECONDS:
+        microseconds = round(instant * _MICROSECONDS_PER_SECOND)
+        if abs(microseconds / _MICROSECONDS_PER_SECOND - instant) <= 2 * math.ulp(instant):
+            return Fraction(microseconds, _MICROSECONDS_PER_SECOND)
     return Fraction(str(instant))
 
 
@@ -54,11 +63,12 @@ def plus(instant: float, seconds: float) -> float:
 
     So 0.2 plus 0.1 is 0.3, and not the float to which the sum of the two floats is rounded.
     """
-    there = instant + seconds
-    if not -_LARGEST < there < _LARGEST:
-        return there
-    near = round(there * 1e6) / 1e6
-    return near if abs(near - there) <= 2 * math.ulp(abs(instant) + abs(seconds)) else there
+    total = instant + seconds
+    if not -_MAX_EXACT_SECONDS < total < _MAX_EXACT_SECONDS:
+        return total
+    rounded = round(total * 1e6) / 1e6
+    tolerance = 2 * math.ulp(abs(instant) + abs(seconds))
+    return rounded if abs(rounded - total) <= tolerance else total
 
 
 def last_instant(end: float) -> float:
@@ -67,7 +77,7 @@ def last_instant(end: float) -> float:
 
 
 def common(*seconds: float) -> Fraction | None:
-    """Return the greatest length of which all `seconds` are multiples. Zeros do not count; None without others."""
+    """Return the greatest common divisor of these lengths. Zeros are ignored; the result is None if all are zero."""
     lengths = [exact(s) for s in seconds if s]
     if not lengths:
         return None
@@ -76,24 +86,29 @@ def common(*seconds: float) -> Fraction | None:
 
 
 def granularity(*seconds: float) -> float | None:
-    """Return what `common` returns, as a float: 0.05 for 0.1 and 0.25. DailyMarks stay such, if they can."""
+    """Return one granularity that serves all of these: their greatest common divisor, such as 0.05 for 0.1 and 0.25.
+
+    If there are DailyMarks among them and the others are coarse enough, the result is a DailyMarks too.
+    """
     length = common(*seconds)
     if length is None:
         return None
     daily = [each for each in seconds if isinstance(each, DailyMarks)]
-    plain = common(DAY, *(each for each in seconds if not isinstance(each, DailyMarks)))
-    if not daily or plain is None or plain % _FINEST_DAILY:
+    others = [each for each in seconds if not isinstance(each, DailyMarks)]
+    step_in_day = common(DAY, *others)
+    if not daily or step_in_day is None or step_in_day % _FINEST_DAILY != 0:
         return float(length)
     times = {time for each in daily for time in each.times}
-    if any(each and not isinstance(each, DailyMarks) for each in seconds):
-        times.update(range(0, DAY, int(plain)))
+    if any(others):
+        times.update(range(0, DAY, int(step_in_day)))
     return DailyMarks(length, times)
 
 
 class DailyMarks(float):
-    """A granularity of whose multiples only a few are needed: those at some `times` of each day, in seconds of UTC.
+    """A granularity that needs watermarks only at some `times` of each day, given in seconds after midnight UTC.
 
-    Local days end at one or two times, but their granularity is 15 minutes. To cut batches so often would be slow.
+    A local day ends at only one or two such times (winter and summer), but as a plain number its granularity is 15
+    minutes. Cutting batches so often would be slow. It is a float, so code that does not know it uses that number.
     """
 
     times: tuple[int, ...]
@@ -121,7 +136,8 @@ class Grid:
 
     def __init__(self, length: Fraction) -> None:
         self._length = float(length)
-        self._numerator, self._denominator = length.numerator, length.denominator
+        self._numerator = length.numerator
+        self._denominator = length.denominator
 
     def at(self, n: int) -> float:
         """Return multiple number `n`."""
@@ -150,8 +166,8 @@ class _DailyGrid(Grid):
 
     def at(self, n: int) -> float:
         """Return instant number `n`."""
-        day, place = divmod(n, len(self._times))
-        return float(day * DAY + self._times[place])
+        day, index = divmod(n, len(self._times))
+        return float(day * DAY + self._times[index])
 
     def passed(self, instant: float) -> int:
         """Return the number of the last instant that is not after `instant`."""
@@ -168,7 +184,8 @@ class TimeBound:
     __slots__ = ("_exact", "_seconds")
 
     def __init__(self, seconds: float) -> None:
-        self._seconds, self._exact = seconds, exact(seconds)
+        self._seconds = seconds
+        self._exact = exact(seconds)
 
     def allows(self, instant: float, other: float) -> bool:
         """Return whether `other` is at most the bound's seconds after `instant`."""
@@ -178,13 +195,13 @@ class TimeBound:
         return exact_instant(other) - exact_instant(instant) <= self._exact
 
     def earliest(self, other: float) -> float:
-        """Return an instant that is no later than any for which `other` is allowed."""
+        """Return a lower bound for the instants for which `allows(instant, other)` is true, to narrow a search."""
         return other - self._seconds - self._rounding(other)
 
     def latest(self, instant: float) -> float:
-        """Return an instant that is no earlier than any that is allowed for `instant`."""
+        """Return an upper bound for the `other` for which `allows(instant, other)` is true, to narrow a search."""
         return instant + self._seconds + self._rounding(instant)
 
     def _rounding(self, instant: float) -> float:
-        """Return more than the rounding errors of the sums above can be."""
+        """Return a safe upper bound for the rounding error of `instant` plus or minus the bound's seconds."""
         return 16 * math.ulp(abs(instant) + abs(self._seconds))

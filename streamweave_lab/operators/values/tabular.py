@@ -1,4 +1,12 @@
-"""Let a node show what it holds as a table or a chart. These are made in the package `jupyter`."""
+"""Tabular: the mixin that lets a sink or keyed node show what it holds as a table, a chart or a DataFrame.
+
+A user calls `run["name"].table()`, `.plot()` or `.to_pandas()`. The methods here only forward to the code that makes
+these. That code must know the node's run, so `run["name"]` calls `from_run`, which gives
+the node an `Origin`. The node that was put into the graph (the "drawing") has none, and holds nothing.
+
+An "attached" run is one in another process, reached with `sw.attach`; its rows come through `Remote`. A graph's
+`redact` is the user's function that hides private data.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +29,11 @@ N = TypeVar("N")
 ROWS = 20
 """How many rows a table shows at a time, by default."""
 ATTACH_AGAIN = "For those of the next run, call sw.attach again."
-"""What the tables and charts of an attached run say after its end."""
+"""The hint that the tables and charts of an attached run show after its end."""
 
 
 class RunTrouble(Protocol):
-    """The failure and the losses of a run, as `status/diagnosis/trouble.py` tells them."""
+    """Describes the failure of a run and the items that it has lost, so that nobody takes its results as complete."""
 
     def sentences(self) -> dict[str, str]:
         """Return the sentences "failure" and "losses"; each only if there is something to say."""
@@ -35,7 +43,7 @@ class RunTrouble(Protocol):
 
 
 class Remote(Protocol):
-    """The rows of a node in another process, as `http/client/remote_tables.py` asks for them."""
+    """The client that fetches the rows of a node in another process over HTTP."""
 
     is_history: bool
     """Whether the node is a Collect."""
@@ -47,13 +55,13 @@ class Remote(Protocol):
         """
 
     def misfit(self, arguments: Mapping[str, Any]) -> str:
-        """Return why the arguments of a "table" or a "chart" do not fit; "" if they do, or if nothing answers."""
+        """Return why the arguments of a "table" or a "chart" are invalid; "" if they are valid, or nothing answers."""
 
     def columns(self) -> dict[Any, list[Any]]:
         """Return all values. Raises: RemoteError; ValueError if they are too many."""
 
     def noted(self, note: str) -> str:
-        """Return the note of a table or a chart, after a sentence that tells of a restart or of the end."""
+        """Return the note under a table or chart, preceded by a sentence if the run has restarted or ended."""
 
 
 @dataclass(frozen=True)
@@ -61,6 +69,7 @@ class Origin:
     """The run that a node came from, and its rules for showing items. The node may outlive the run."""
 
     run: ref[Any]
+    """A weak reference, so that the node does not keep its run alive."""
     redact: Redact
     secrets: Secrets
     copied: bool
@@ -73,7 +82,7 @@ class Origin:
     remote: Remote | None = None
     """Where the rows of an attached run come from. They arrive redacted."""
     parts: Sequence[Any] = ()
-    """The node on each shard, if it was gathered from several."""
+    """If the run has several shards (copies of the graph) and this node merges theirs: the node on each shard."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Become None in a pickled node, which belongs to no run."""
@@ -160,7 +169,7 @@ class Tabular:
         return arrow_table_of(self).__arrow_c_stream__(requested_schema)
 
     def _repr_mimebundle_(self, **_: Any) -> Any:
-        if self._table_origin is None or hasattr(self, "_repr_html_"):  # a drawing, or a subclass with its own look
+        if self._table_origin is None or hasattr(self, "_repr_html_"):  # a drawing, or a subclass with its own HTML
             return None
         data, metadata = Tabular.table(self)._repr_mimebundle_()
         return data | {"text/plain": repr(self)}, metadata
@@ -175,26 +184,40 @@ def from_run(
     copied: bool = False,
     parts: Sequence[N] = (),
 ) -> N:
-    """Return `node`, which now knows the run that its table must follow."""
-    if isinstance(node, Tabular) and (copied or node._table_origin is None or node._table_origin.run() is not run):
-        columns, resent = _expected_columns(node, run.graph), _follows_resending(node, run.graph)
-        parts = parts if len(parts) > 1 and hasattr(node, "_state_views") else ()
+    """Give a Tabular node the Origin that ties its tables and charts to `run`, and return the node.
+
+    `copied` and `parts` are as in `Origin`. `trouble` is called only if a new Origin is needed.
+    """
+    if not isinstance(node, Tabular):
+        return node
+    origin = node._table_origin
+    is_up_to_date = not copied and origin is not None and origin.run() is run
+    if not is_up_to_date:
+        columns = _expected_columns(node, run.graph)
+        resent = _follows_resending(node, run.graph)
+        is_keyed_on_shards = len(parts) > 1 and hasattr(node, "_state_views")
+        shard_nodes = parts if is_keyed_on_shards else ()
         node._table_origin = Origin(
-            ref(run), run.graph.redact, secrets, copied, trouble(), columns, resent, parts=parts
+            ref(run), run.graph.redact, secrets, copied, trouble(), columns, resent, parts=shard_nodes
         )
     return node
 
 
 def _expected_columns(node: Any, graph: Any) -> list[str]:
+    """Return the columns of the aggregate rows that a Window or Reduce sends straight to `node`."""
     senders = [edge.source for edge in graph.edges if edge.target.node.name == node.name]
     layouts = [getattr(port.node, "_row_layout", None) for port in senders if port.name == "out"]
     return [name for layout in layouts if layout for name in layout.names]
 
 
 def _follows_resending(node: Any, graph: Any) -> bool:
-    before, found = {node.name}, 0
-    while found < len(before):
-        found = len(before)
-        before |= {edge.source.node.name for edge in graph.edges if edge.target.node.name in before}
-    options = (getattr(graph[name], "_options", None) for name in before)  # the module of Window imports this one
+    """Return whether a Window anywhere before `node` may send a result more than once."""
+    upstream = {node.name}
+    while True:
+        senders = {edge.source.node.name for edge in graph.edges if edge.target.node.name in upstream}
+        if senders <= upstream:
+            break
+        upstream |= senders
+    # Windows are recognised by their attribute, because the module of Window imports this one.
+    options = (getattr(graph[name], "_options", None) for name in upstream)
     return any(getattr(each, "resends", False) for each in options)

@@ -1,4 +1,10 @@
-"""How each type of value is taken apart and put together again, in order to copy it."""
+"""How each type of value is taken apart and put together again, in order to copy it or to estimate its size.
+
+`copies.py` copies a node's state in small steps, which `deepcopy` cannot do. For that, `shape_of(type)` returns a
+`Shape`: three functions that list the parts of a value, rebuild it from copied parts, and copy it shallowly.
+Containers, named tuples, dataclasses, msgspec and pydantic models and plain classes have one. Types with their own
+rules for copying, such as NumPy arrays, have none and are called "opaque".
+"""
 
 from __future__ import annotations
 
@@ -26,9 +32,11 @@ SCALARS: frozenset[type] = frozenset(
 DICTS: frozenset[type] = frozenset((dict, defaultdict, OrderedDict, Counter))
 
 # Exceptions are here because a copy would call their `__init__` with other arguments.
-_CONSTANT_BASES = (*SCALARS, Enum, Fraction, PurePath, BaseException, dt.tzinfo, type)
+_IMMUTABLE_BASES = (*SCALARS, Enum, Fraction, PurePath, BaseException, dt.tzinfo, type)
 _COPY_HOOKS = ("__new__", "__deepcopy__", "__reduce__", "__reduce_ex__", "__getstate__", "__setstate__")
+"""A class that overrides one of these may have its own rules for copying."""
 _UNSET = object()
+"""Stands for a slot that has no value."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,20 +58,20 @@ def _itself(value: Any) -> Any:
 
 
 def _dict_with(value: Any, parts: list[Any]) -> Any:
-    made = value.copy()
-    dict.update(made, zip(value, parts, strict=True))  # the update of a Counter would add
-    return made
+    rebuilt = value.copy()
+    dict.update(rebuilt, zip(value, parts, strict=True))  # the update of a Counter would add
+    return rebuilt
 
 
-_CONSTANT = Shape(lambda _: (), lambda value, _: value, None)
+_IMMUTABLE = Shape(lambda _: (), lambda value, _: value, None)
 _SHAPES: dict[type, Shape] = {
     list: Shape(_itself, lambda _, parts: parts, list.copy),
     tuple: Shape(_itself, lambda _, parts: tuple(parts), None),
     set: Shape(_itself, lambda _, parts: set(parts), set.copy),
     frozenset: Shape(_itself, lambda _, parts: frozenset(parts), None),
     deque: Shape(_itself, lambda value, parts: deque(parts, value.maxlen), deque.copy),
-    object: _CONSTANT,
-    **{kind: Shape(kind.values, _dict_with, kind.copy) for kind in DICTS},  # type: ignore[attr-defined]
+    object: _IMMUTABLE,
+    **{kind: Shape(kind.values, _dict_with, kind.copy) for kind in DICTS},  # type: ignore[attr-defined]  # all are dicts
 }
 
 
@@ -72,23 +80,33 @@ def shape_of(kind: Any) -> Shape | None:
     """Return the shape of a type; None if only the type itself knows how to copy its values."""
     if kind in _SHAPES:
         return _SHAPES[kind]
-    if issubclass(kind, _CONSTANT_BASES) or (kind.__module__ == "numpy" and kind.__name__.startswith(("int", "float"))):
-        return _CONSTANT
-    if issubclass(kind, tuple) and hasattr(kind, "_fields"):
+    is_numpy_number = kind.__module__ == "numpy" and kind.__name__.startswith(("int", "float"))
+    if issubclass(kind, _IMMUTABLE_BASES) or is_numpy_number:
+        return _IMMUTABLE
+    if issubclass(kind, tuple) and hasattr(kind, "_fields"):  # a named tuple
         return Shape(_itself, partial(_named_tuple_with, kind), None)
-    if hasattr(kind, "__struct_fields__"):
+    if hasattr(kind, "__struct_fields__"):  # a msgspec Struct
         return _object_shape(kind, copy, is_frozen=kind.__struct_config__.frozen)
-    if hasattr(kind, "__pydantic_fields_set__"):
+    if hasattr(kind, "__pydantic_fields_set__"):  # a pydantic model
         return _object_shape(kind, _empty_like)
-    hooks = {name for name in _COPY_HOOKS if getattr(kind, name, None) is not getattr(object, name, None)}
-    if hooks.isdisjoint(("__new__", "__deepcopy__")) and (params := getattr(kind, "__dataclass_params__", None)):
-        return _object_shape(kind, _empty_like, is_frozen=params.frozen)
-    is_ordinary = not hooks and all("__module__" in vars(base) for base in kind.__mro__[:-1]) and kind.__dictoffset__
-    return _object_shape(kind, _empty_like, is_data=False) if is_ordinary and not hasattr(kind, "__del__") else None
+    own_hooks = {name for name in _COPY_HOOKS if getattr(kind, name, None) is not getattr(object, name, None)}
+    dataclass_params = getattr(kind, "__dataclass_params__", None)
+    if dataclass_params and own_hooks.isdisjoint(("__new__", "__deepcopy__")):
+        return _object_shape(kind, _empty_like, is_frozen=dataclass_params.frozen)
+    if not own_hooks and _is_ordinary_class(kind):
+        return _object_shape(kind, _empty_like, is_data=False)
+    return None
+
+
+def _is_ordinary_class(kind: type) -> bool:
+    """Return whether a class and its bases are written in Python, with a `__dict__` and without a finalizer."""
+    is_pure_python = all("__module__" in vars(base) for base in kind.__mro__[:-1])
+    has_dict = bool(kind.__dictoffset__)
+    return is_pure_python and has_dict and not hasattr(kind, "__del__")
 
 
 def opaque_size(value: Any) -> int | None:
-    """Return the number of entries of data without a shape, such as an array; None if `value` is no such data."""
+    """Return the number of entries in an opaque value such as an array; None if it is not known to be plain data."""
     if isinstance(value, array | bytearray | list | dict | set | deque):
         return len(value)
     if str(type(value).__module__).partition(".")[0] in ("numpy", "pandas"):
@@ -98,10 +116,10 @@ def opaque_size(value: Any) -> int | None:
 
 
 def _named_tuple_with(kind: Any, value: Any, parts: list[Any]) -> Any:
-    made = tuple.__new__(kind, parts)
-    if kind.__dictoffset__:
-        vars(made).update(vars(value))
-    return made
+    rebuilt = tuple.__new__(kind, parts)
+    if kind.__dictoffset__:  # a subclass whose objects have a `__dict__`
+        vars(rebuilt).update(vars(value))
+    return rebuilt
 
 
 def _empty_like(value: Any) -> Any:
@@ -109,58 +127,74 @@ def _empty_like(value: Any) -> Any:
 
 
 def _object_shape(kind: type, new: Callable[[Any], Any], *, is_frozen: bool = False, is_data: bool = True) -> Shape:
-    """Return the shape of objects that consist of their attributes. No `__init__` and no validator is called."""
+    """Return the shape of objects that consist of their attributes: first their slots, then their `__dict__`.
+
+    `new(value)` makes the object that gets the attributes. No `__init__` and no validator is called.
+    """
     members = (member for base in kind.__mro__ for member in vars(base).values())
     slots = [m for m in members if type(m) is MemberDescriptorType and m.__name__ not in ("__dict__", "__weakref__")]
-    names, has_dict = [slot.__name__ for slot in slots], bool(kind.__dictoffset__)
+    slot_names = [slot.__name__ for slot in slots]
+    has_dict = bool(kind.__dictoffset__)
 
     def parts(value: Any) -> Collection[Any]:
-        own: Collection[Any] = value.__dict__.values() if has_dict else ()
-        return [*[getattr(value, name, _UNSET) for name in names], *own] if names else own
+        dict_values: Collection[Any] = value.__dict__.values() if has_dict else ()
+        if not slot_names:
+            return dict_values
+        slot_values = [getattr(value, name, _UNSET) for name in slot_names]
+        return [*slot_values, *dict_values]
 
     def build(value: Any, parts: list[Any]) -> Any:
-        made, rest = new(value), iter(parts)
+        rebuilt = new(value)
+        remaining = iter(parts)
         for slot in slots:
-            if (part := next(rest)) is not _UNSET:
-                slot.__set__(made, part)
+            if (part := next(remaining)) is not _UNSET:
+                slot.__set__(rebuilt, part)
         if has_dict:
-            made.__dict__.update(zip(value.__dict__, rest, strict=False))
-        return made
+            rebuilt.__dict__.update(zip(value.__dict__, remaining, strict=False))
+        return rebuilt
 
     def shallow(value: Any) -> Any:
         if slots or not has_dict:
             return build(value, [*parts(value)])
-        made = new(value)
-        made.__dict__.update(value.__dict__)
-        return made
+        rebuilt = new(value)
+        rebuilt.__dict__.update(value.__dict__)
+        return rebuilt
 
     return Shape(parts, build, None if is_frozen else shallow, is_data)
 
 
-_WEIGHT_OF_NUMBER, _WEIGHT_OF_OBJECT = 8, 48
-_QUICK = frozenset((type(None), bool, int, float, str, bytes))
+_WEIGHT_OF_ENTRY = 8
+"""The weight of each value, however small."""
+_WEIGHT_OF_OBJECT = 48
+"""The additional weight of a value that is not of the `_QUICK_TYPES`."""
+_QUICK_TYPES = frozenset((type(None), bool, int, float, str, bytes))
+"""Types that are quick to encode."""
 
 
 def is_lighter(collections: Iterable[Collection[Any]], limit: int) -> bool:
-    """Return whether values, with all that is in them, weigh less than `limit`. This does no more work than that.
+    """Return whether the values in these collections, with all their parts, weigh less than `limit`.
 
-    A weight is about the number of bytes in a store, and more for what is slow to encode.
+    A weight is about the number of bytes in a store, and more for what is slow to encode. Checkpoints use it to tell
+    small state from large. The values are visited level by level, and only until the limit is used up.
     """
     pending = [*collections]
     while pending:
-        if (limit := limit - _WEIGHT_OF_NUMBER * sum(map(len, pending))) <= 0:
+        limit -= _WEIGHT_OF_ENTRY * sum(map(len, pending))
+        if limit <= 0:
             return False
-        level, pending = [*chain.from_iterable(pending)], []
+        level = [*chain.from_iterable(pending)]
+        pending = []
         kinds: set[Any] = set(map(type, level))
-        for kind in kinds - (_QUICK - {str, bytes}):
+        for kind in kinds - (_QUICK_TYPES - {str, bytes}):  # numbers and None weigh nothing more
             values = level if len(kinds) == 1 else [value for value in level if type(value) is kind]
-            if kind in _QUICK:
+            if kind in _QUICK_TYPES:  # text or bytes
                 limit -= sum(map(len, values))
                 continue
             limit -= _WEIGHT_OF_OBJECT * len(values)
             if (shape := shape_of(kind)) is None:
-                limit -= _WEIGHT_OF_NUMBER * sum(opaque_size(value) or 0 for value in values)
+                limit -= _WEIGHT_OF_ENTRY * sum(opaque_size(value) or 0 for value in values)
             else:
                 pending += values if shape.parts is _itself else map(shape.parts, values)
-                pending += values if kind in DICTS else ()
+                if kind in DICTS:
+                    pending += values  # iterating over the dicts themselves gives their keys
     return limit > 0

@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from streamweave_lab import Batch
-from streamweave_lab.operators.combining.merge import TimedQueue
+from streamweave_lab.operators.combining.timed_queue import TimedQueue
 
 TIMES = st.one_of(st.none(), st.lists(st.one_of(st.integers(0, 9).map(float), st.none()), min_size=1, max_size=6))
 

@@ -1,4 +1,11 @@
-"""FlatRows: the rows that a join with `flat=True` sends instead of tuples."""
+"""FlatRows: makes the dicts that a join with `flat=True` sends instead of tuples.
+
+With the key "id", the pair `({"id": 7, "at": 1}, {"id": 7, "at": 5})` becomes `{"id": 7, "at": 1, "at_right": 5}`.
+
+No schema is declared, so the columns are learned from the items. The join passes each arriving batch through
+`with_fields`, and later calls `row`, `rows` or `alone` for its results. A snapshot of the join has the field names of
+each input under "fields".
+"""
 
 from __future__ import annotations
 
@@ -23,37 +30,50 @@ class FlatRows:
     """
 
     def __init__(self, node: Node, suffixes: Mapping[str, str], keys: Mapping[str, Callable[[Any], Any] | None]):
-        """`suffixes` has the inputs in the order of their columns."""
-        self._node, self._suffixes = node, suffixes
-        names = {port: names_of(keys.get(port)) or () for port in suffixes}
-        first = next(iter(names.values()))
-        self._shared = {port: {a for a, b in zip(first, own, strict=False) if a == b} for port, own in names.items()}
+        """`suffixes` and `keys` are by input: its suffix, and its key function.
+
+        `suffixes` gives the order of columns.
+        """
+        self._node = node
+        self._suffixes = suffixes
+        key_fields = {port: names_of(keys.get(port)) or () for port in suffixes}
+        first_key_fields = next(iter(key_fields.values()))
+        self._shared_key_fields = {
+            port: {name for name, first in zip(names, first_key_fields, strict=False) if name == first}
+            for port, names in key_fields.items()
+        }
+        """For each input: its key fields that share a column with those of the first input."""
         self._columns: dict[str, dict[Any, Any]] = {port: {} for port in suffixes}
-        """For each input: the column of each field."""
-        self._empty: Row = {}
-        self._sent: dict[str, dict[Any, Any]] | None = None
-        """`_columns` as the last row had them."""
+        """For each input: the column of each field. It is replaced by a new dict whenever a field is added."""
+        self._empty_row: Row = {}
+        """Every column, with the value None."""
+        self._columns_last_sent: dict[str, dict[Any, Any]] | None = None
+        """The `_columns` with which the last row was made; None before the first row."""
         self._has_warned = False
 
     def with_fields(self, port: str, batch: Batch) -> Batch:
         """Learn from a batch that has arrived. Reject the items without fields, and return the others."""
-        kept, times = [], batch.times
+        usable = []
+        times = batch.times
         for index, item in enumerate(batch.items):
             try:
                 self.learn(port, item)
-                kept.append(index)
+                usable.append(index)
             except user_failure() as error:
+                # Called on the class, because a user's node may have a port called `reject`.
                 type(self._node).reject(self._node, item, error, times[index] if times else None)
-        if len(kept) == len(batch):
+        if len(usable) == len(batch):
             return batch
-        return Batch([batch.items[index] for index in kept], times and [times[index] for index in kept])
+        if times:
+            times = [times[index] for index in usable]
+        return Batch([batch.items[index] for index in usable], times)
 
     def learn(self, port: str, item: Any) -> bool:
         """Note the fields of an item, and return whether one was new. Raises: TypeError if it has none."""
-        fields = item if type(item) is dict else self._fields(port, item)
+        fields = item if type(item) is dict else self._fields_of(port, item)
         if fields.keys() <= self._columns[port].keys():
             return False
-        self._add({port: fields})
+        self._add_fields({port: fields})
         return True
 
     def rows(self, matches: Iterable[Sequence[Any]]) -> list[Row]:
@@ -62,13 +82,14 @@ class FlatRows:
 
     def row(self, *items: Any) -> Row:
         """Return the row for an item of each input. None stands for an input without an item."""
-        if self._sent is not self._columns:
+        if self._columns_last_sent is not self._columns:
             self._warn_of_renamed()
-        row: dict[Any, Any] = self._empty.copy()
+        row: dict[Any, Any] = self._empty_row.copy()
         # Backwards, so that a shared key has the value of the first input.
         for (port, columns), item in zip(reversed(self._columns.items()), reversed(items), strict=True):
             if item is not None:
-                for name, value in (item if type(item) is dict else self._fields(port, item)).items():
+                fields = item if type(item) is dict else self._fields_of(port, item)
+                for name, value in fields.items():
                     row[columns.get(name, name)] = value
         return row
 
@@ -81,14 +102,17 @@ class FlatRows:
         return {port: list(columns) for port, columns in self._columns.items()}
 
     def restore(self, state: Mapping[str, Any], kept: Iterable[tuple[str, Any]]) -> None:
-        """Continue from the node's snapshot. If that was made without `flat`, learn from the items that it has kept."""
+        """Continue from the node's snapshot.
+
+        If that was made without `flat`, learn from the `(port, item)` in `kept`.
+        """
         if "fields" in state:
-            self._add(state["fields"])
+            self._add_fields(state["fields"])
             return
         for port, item in kept:
             self.learn(port, item)
 
-    def _fields(self, port: str, item: Any) -> Row:
+    def _fields_of(self, port: str, item: Any) -> Row:
         if (fields := fields_or_none(item)) is None:
             raise TypeError(
                 f"flat=True needs items with named fields, and the {type(item).__name__} on {self._node.name}.{port} "
@@ -96,42 +120,47 @@ class FlatRows:
             )
         return fields
 
-    def _add(self, new: Mapping[str, Iterable[Any]]) -> None:
+    def _add_fields(self, new: Mapping[str, Iterable[Any]]) -> None:
+        """Add field names, given by input, and assign the columns of all inputs anew."""
         fields = {port: dict.fromkeys([*known, *new.get(port, ())]) for port, known in self._columns.items()}
-        plain_names = {name for names in fields.values() for name in names}
-        self._columns, self._empty = {}, {}
+        all_field_names = {name for names in fields.values() for name in names}
+        self._columns = {}
+        self._empty_row = {}
         for port, names in fields.items():
             columns = self._columns[port] = {}
             for name in names:
                 column = name
-                if name in self._empty and name not in self._shared[port]:
-                    while column in self._empty or column in plain_names:
+                is_taken = name in self._empty_row  # by an earlier input
+                if is_taken and name not in self._shared_key_fields[port]:
+                    while column in self._empty_row or column in all_field_names:
                         column = f"{column}{self._suffixes[port]}"
                 columns[name] = column
-                self._empty[column] = None
+                self._empty_row[column] = None
 
     def _warn_of_renamed(self) -> None:
         """Warn if a field was sent under a name that has turned out to belong to an earlier input."""
-        sent, self._sent = self._sent or {}, self._columns
-        for port, columns in sent.items():
-            for name, before in columns.items():
-                if (now := self._columns[port][name]) != before and not self._has_warned:
+        old_columns = self._columns_last_sent or {}
+        self._columns_last_sent = self._columns
+        for port, columns in old_columns.items():
+            for name, old_column in columns.items():
+                new_column = self._columns[port][name]
+                if new_column != old_column and not self._has_warned:
                     self._has_warned = True
                     message = (
                         f"{self._node.name} has sent the field {show(name, 80)} of its input {port} in the column "
-                        f"{show(before, 80)}. Now another input has a field of that name, so later rows have it in "
-                        f"{show(now, 80)}; rename one of the two before the join"
+                        f"{show(old_column, 80)}. Now another input has a field of that name, so later rows have it in "
+                        f"{show(new_column, 80)}; rename one of the two before the join"
                     )
                     self._node.tell("data.column_renamed", message, "warning")
 
 
 def saved_fields(flat: FlatRows | None) -> dict[str, Any]:
-    """Return what the snapshot of a join has of its columns; nothing if it sends tuples."""
+    """Return the "fields" entry for the snapshot of a join; an empty dict if the join sends tuples."""
     return {} if flat is None else {"fields": flat.snapshot()}
 
 
 def fields_of_all(states: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """Return the same for the snapshots of several shards together."""
+    """Return one "fields" entry with the fields of all these snapshots, which come from copies of one join."""
     fields: dict[str, list[Any]] = {}
     for state in states:
         for port, names in state.get("fields", {}).items():

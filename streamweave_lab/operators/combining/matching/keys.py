@@ -1,4 +1,12 @@
-"""How the keys of a join match: by their value, as in SQL, and a missing key matches nothing."""
+"""How the keys of a join match: by their value, as in SQL, and a missing key matches nothing.
+
+Joins find partners in dicts, so keys that should match must be equal in Python. `JoinKeys.settled` converts each key to
+a canonical form, in which, for example, a date equals its midnight. It runs for every item, so it remembers which types
+and values need no conversion.
+
+It also keeps one example key of each "shape" (its type, or for a tuple the types of its parts) for each input. By
+comparing these, it warns of inputs that can never match, such as 7 and "7".
+"""
 
 from __future__ import annotations
 
@@ -16,40 +24,47 @@ from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.showing import show
 
-_PLAIN = frozenset((str, int, bool, bytes, date, NoneType))
+_PLAIN_TYPES = frozenset((str, int, bool, bytes, date, NoneType))
 """Keys of these types are compared as they are."""
-_MOST_SHAPES = 32
-"""Tuples have any number of shapes, and each new one is compared with all before it."""
-_MOST_KNOWN = 10_000
+_MAX_SHAPES = 32
+"""How many shapes are remembered for an input. Each new one is compared with all of the other inputs."""
+_MAX_CACHED_KEYS = 10_000
 
 
 def comparable(key: Any) -> Any:
-    """Return the one form of all keys that have this value. A missing key, or a missing part of one, becomes None."""
-    if type(key) in _PLAIN:
+    """Return the canonical form of a key. A missing key, or a missing part of a tuple, becomes None."""
+    if type(key) in _PLAIN_TYPES:
         return key
-    if (found := join_key(key)) is None and isinstance(key, tuple):
+    canonical = join_key(key)  # None if the key or a part of it is missing
+    if canonical is None and isinstance(key, tuple):
         return tuple(map(comparable, key))
-    return found
+    return canonical
 
 
 def rekeyed(state: Any, convert: Callable[[Any], Any], merge: Callable[[Any, Any], Any]) -> Any:
-    """Return the saved table of an ExpiringNode with its keys converted. `merge` makes one value of two."""
-    saved, *ages = state if isinstance(state, tuple) else (state,)
+    """Return a node's saved table with its keys converted. If two keys become one, `merge` combines their values.
+
+    `state` is a dict by key, or with `expire_after` the pair `(dict, (expired count, [(key, last use), …]))`.
+    """
+    has_ages = isinstance(state, tuple)
+    saved = state[0] if has_ages else state
     table: dict[Any, Any] = {}
-    for key, value in zip(map(convert, saved), saved.values(), strict=True):
+    for saved_key, value in saved.items():
+        key = convert(saved_key)
         table[key] = merge(table[key], value) if key in table else value
-    if not ages:
+    if not has_ages:
         return table
-    [(expired, used)] = ages
-    return table, (expired, [(convert(key), at) for key, at in used])
+    expired_count, ages = state[1]
+    return table, (expired_count, [(convert(key), used_at) for key, used_at in ages])
 
 
 class KeyArgument(NamedTuple):
-    """What gives the keys of one input."""
+    """The argument of a join that gives the keys of one input."""
 
     name: str
-    """That of the argument, such as "left_key"."""
+    """The name of the argument, such as "left_key", for messages."""
     read: Callable[[Any], Any]
+    """Returns the key of an item."""
 
 
 class JoinKeys:
@@ -60,48 +75,62 @@ class JoinKeys:
     """
 
     def __init__(self, node: Node, arguments: Mapping[str, KeyArgument], *, warns: bool) -> None:
-        self._node, self._arguments, self._warns = node, arguments, warns
+        self._node = node
+        self._arguments = arguments
+        self._warns = warns
         self.plain: dict[str, set[Any]] = {port: set() for port in arguments}
-        """For each input: the types of keys that need not go through `settled` any more."""
+        """For each input: the types, and tuples of types, whose keys are known to be canonical.
+
+        Callers may skip `settled`.
+        """
         self.mismatch = ""
         """Why some keys can never match, and what to do; "" if no such keys have come."""
         self._examples: dict[str, dict[Any, Any]] = {port: {} for port in arguments}
         """For each input: a key of each shape."""
-        self._known: dict[str, set[Any]] = {port: set() for port in arguments}
-        """For each input: recent keys of other types, such as times, that are kept as they are."""
+        self._canonical_keys: dict[str, set[Any]] = {port: set() for port in arguments}
+        """For each input: recent keys of other types, such as times, that turned out to be canonical."""
         self._stand_ins = {port: (None, f"missing on {port}") for port in arguments}
-        self._by_name = {port for port, argument in arguments.items() if expression_of(argument.read) is not None}
+        """For each input: the key under which it keeps the items whose key is missing."""
+        self._ports_keyed_by_name = {
+            port for port, argument in arguments.items() if expression_of(argument.read) is not None
+        }
+        """The inputs whose key is a field name or an expression, and not a user's function."""
         self._warned: set[str] = set()
 
     def of(self, port: str, item: Any) -> Any:
-        """Return the settled key of an item. Raises: whatever the user's function raises."""
+        """Return the canonical key of an item. Raises: whatever the user's function raises."""
         key = self._arguments[port].read(item)
         return key if type(key) in self.plain[port] else self.settled(port, key)
 
     def settled(self, port: str, key: Any) -> Any:
-        """Return a key as the join keeps it. Raises: TypeError or NotAwaitedError if it cannot be a key."""
+        """Return the canonical form of a key. Raises: TypeError or NotAwaitedError if it cannot be a key."""
         if type(key) is tuple and tuple(map(type, key)) in self.plain[port]:
             return key
-        if type(key) is float and key == key and float in self._examples[port]:
+        if type(key) is float and key == key and float in self._examples[port]:  # NaN does not equal itself
             return key
         if type(key) in NOT_VALUES:
             check_value(self._node, self._arguments[port].name, key)
-        if key in (known := self._known[port]):
+        cached = self._canonical_keys[port]
+        if key in cached:
             return key
-        if (found := join_key(key)) is None:
-            if port in self._by_name or any(part is not None and is_missing(part) for part in _parts(key)):
+        canonical = join_key(key)
+        if canonical is None:  # the key or a part of it is missing
+            if port in self._ports_keyed_by_name:
                 return self._stand_ins[port]
-            found = comparable(key)
-        if len(known) >= _MOST_KNOWN:
-            known.clear()
-        if found is key:
-            known.add(key)
-        if (shape := _shape(key)) not in self._examples[port]:
+            if any(part is not None and is_missing(part) for part in _leaves(key)):  # such as NaN
+                return self._stand_ins[port]
+            canonical = comparable(key)
+        if len(cached) >= _MAX_CACHED_KEYS:
+            cached.clear()
+        if canonical is key:
+            cached.add(key)
+        shape = _shape(key)
+        if shape not in self._examples[port]:
             self._learn(port, shape, key)
-        return found
+        return canonical
 
     def restored(self, port: str, key: Any) -> Any:
-        """Return the same for a saved key. Earlier versions saved keys as they came."""
+        """Return the canonical form of a key from a snapshot. Earlier versions saved keys as they came."""
         is_stand_in = type(key) is tuple and key in self._stand_ins.values()
         return key if is_stand_in else self.settled(port, key)
 
@@ -110,26 +139,30 @@ class JoinKeys:
         return len(self._examples[port])
 
     def _learn(self, port: str, shape: Any, key: Any) -> None:
-        if self.count(port) >= _MOST_SHAPES:
+        """Keep `key` as the example of a new shape, and compare the examples of all inputs."""
+        if self.count(port) >= _MAX_SHAPES:
             return
         self._examples[port][shape] = key
-        if _PLAIN.issuperset(shape if type(key) is tuple else (shape,)):
+        types = shape if type(key) is tuple else (shape,)
+        if _PLAIN_TYPES.issuperset(types):
             self.plain[port].add(shape)
         for first, second in combinations(self._examples, 2):
             self._check_kinds(first, second)
             self._check_none(self._examples[first], self._examples[second])
 
     def _check_kinds(self, first: str, second: str) -> None:
+        """Warn if an example key of the input `first` can never match one of the input `second`."""
         for one, other in product(self._examples[first].values(), self._examples[second].values()):
             if not self.mismatch and (why := _why_never_equal(one, other)):
                 # Their values stay out of the message, because the graph may redact them.
-                self.mismatch = f"{self._described(first)} cannot match {self._described(second)}, because {why}"
+                self.mismatch = f"{self._describe_key(first)} cannot match {self._describe_key(second)}, because {why}"
                 self._warn("data.keys_never_match", f"{self._node.name}: {self.mismatch}")
 
-    def _check_none(self, own: dict[Any, Any], examples: dict[Any, Any]) -> None:
-        """Warn if None matches None, unless the functions return nothing else."""
-        shared = [own[shape] for shape in own.keys() & examples.keys()]
-        if len(own.keys() | examples.keys()) > 1 and any(part is None for key in shared for part in _parts(key)):
+    def _check_none(self, examples: dict[Any, Any], other_examples: dict[Any, Any]) -> None:
+        """Warn if None matches None on two inputs, unless their key functions return nothing else."""
+        shared_keys = [examples[shape] for shape in examples.keys() & other_examples.keys()]
+        has_several_shapes = len(examples.keys() | other_examples.keys()) > 1
+        if has_several_shapes and any(part is None for key in shared_keys for part in _leaves(key)):
             message = (
                 f"{self._node.name}: its key functions return None for some items, and these items match each other; "
                 f"give the name of the field instead of a function, and missing keys match nothing; to keep these "
@@ -137,7 +170,7 @@ class JoinKeys:
             )
             self._warn("data.none_keys_match", message)
 
-    def _described(self, port: str) -> str:
+    def _describe_key(self, port: str) -> str:
         names = names_of(self._arguments[port].read) or ()
         key = f"the key {', '.join(show(name, 40) for name in names)}" if names else "the key"
         return f"{key} of {self._node.name}.{port}"
@@ -150,21 +183,23 @@ class JoinKeys:
 
 def _why_never_equal(one: Any, other: Any) -> str | None:
     """Return why two keys can never match, and the remedy; None if they can."""
-    ones, others = [*map(kind_of_value, _parts(one))], [*map(kind_of_value, _parts(other))]
-    is_other_form = len(ones) != len(others) or isinstance(one, tuple) != isinstance(other, tuple)
-    if is_other_form and None not in (*ones, *others):
+    kinds = [*map(kind_of_value, _leaves(one))]
+    other_kinds = [*map(kind_of_value, _leaves(other))]
+    is_other_form = len(kinds) != len(other_kinds) or isinstance(one, tuple) != isinstance(other, tuple)
+    if is_other_form and None not in (*kinds, *other_kinds):  # None: the kind of a part is unknown
         return "they have different parts; give each side one name, or give both a list with as many names"
     if (why := never_equal(one, other)) is None:
         return None
-    if INSTANT in why:
+    if INSTANT in why:  # the reason mentions a time with a zone
         return f"{why}; give both times a zone, for example in a key function, or compare them with .cast(date)"
     return f'{why}; give both one type, with types= of a file or with a key such as sw.col("id").cast(int)'
 
 
-def _parts(key: Any) -> Iterator[Any]:
+def _leaves(key: Any) -> Iterator[Any]:
+    """Yield the parts of a tuple, also of nested ones; or the key itself if it is no tuple."""
     if isinstance(key, tuple):
         for part in key:
-            yield from _parts(part)
+            yield from _leaves(part)
     else:
         yield key
 

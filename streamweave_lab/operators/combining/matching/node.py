@@ -1,4 +1,12 @@
-"""JoiningNode: the base of the nodes that match the items of several inputs by their keys."""
+"""JoiningNode: the base class of the nodes that match the items of several inputs by their keys.
+
+A join learns two things from the items that it gets: the types of their keys (`JoinKeys`), to warn of keys that can
+never match, and with `flat=True` their fields (`FlatRows`), which become its columns.
+
+A run may have several shards, each a copy of the graph for a part of the keys. A shard may then get items of only one
+input, and would learn too little. So the sending side picks out, with `_example_finder`, the items with new fields or a
+new type of key, and every shard receives these through `_learn_from_example`.
+"""
 
 from __future__ import annotations
 
@@ -13,22 +21,20 @@ from streamweave_lab.operators.combining.matching.keys import JoinKeys, KeyArgum
 
 
 class JoiningNode(Node):
-    """Has the keys of a join and, with `flat=True`, its rows.
-
-    Both depend on what all inputs are like, but a shard may get the items of only one. So the sender of an item with
-    new fields, or with a new kind of key, shows it to every shard as an example.
-    """
+    """Gives a join its `_join_keys` and its `_flat_rows`, which is None without `flat=True`."""
 
     def _set_inputs(self, keys: Mapping[str, KeyArgument], suffixes: Mapping[str, str], *, flat: bool) -> None:
-        """Keep the arguments. Both mappings are by input; see `FlatRows` for the suffixes."""
-        self._key_arguments, self._suffixes, self._flat = keys, suffixes, flat
+        """Keep, by input, the key argument and the suffix for clashing column names. Call this in the constructor."""
+        self._key_arguments = keys
+        self._suffixes = suffixes
+        self._flat = flat
 
     def opened(self) -> None:
         """Start without knowing the inputs."""
         super().opened()
         # Every shard sees the same examples, so one warning is enough.
-        is_first = self._placement is None or self._placement.shard == min(self._placement.shards)
-        self._join_keys = JoinKeys(self, self._key_arguments, warns=is_first)
+        is_first_shard = self._placement is None or self._placement.shard == min(self._placement.shards)
+        self._join_keys = JoinKeys(self, self._key_arguments, warns=is_first_shard)
         self._flat_rows = self._new_flat_rows()
 
     def _new_flat_rows(self) -> FlatRows | None:
@@ -36,34 +42,37 @@ class JoiningNode(Node):
         return FlatRows(self, self._suffixes, keys) if self._flat else None
 
     def _learn_from_example(self, port: str, item: Any) -> None:
-        """Learn from an item that one of the shards gets."""
-        _learn(self._join_keys, self._flat_rows, port, item)
+        """Learn the fields and the type of key of an item, which another shard may be processing."""
+        _learn_from(self._join_keys, self._flat_rows, port, item)
 
     def _example_finder(self, port: str) -> Callable[[list[Any]], list[Any]]:
         """Return a function that picks, from each batch for an input, the items that are unlike all before them."""
-        keys, rows = JoinKeys(self, self._key_arguments, warns=False), self._new_flat_rows()
-        read, plain = self._key_arguments[port].read, keys.plain[port]
+        keys = JoinKeys(self, self._key_arguments, warns=False)
+        rows = self._new_flat_rows()
+        key_of = self._key_arguments[port].read
+        plain_key_types = keys.plain[port]
 
-        def find(items: list[Any]) -> list[Any]:
+        def find_examples(items: list[Any]) -> list[Any]:
             with suppress(Exception):  # the node rejects an item on which the user's function fails
-                if rows is None and plain.issuperset(map(type, map(read, items))):
+                if rows is None and plain_key_types.issuperset(map(type, map(key_of, items))):  # the quick, usual case
                     return []
-            return [item for item in items if _learn(keys, rows, port, item)]
+            return [item for item in items if _learn_from(keys, rows, port, item)]
 
-        return find
+        return find_examples
 
 
-def _learn(keys: JoinKeys, rows: FlatRows | None, port: str, item: Any) -> bool:
-    """Learn from an item, and return whether anything about it was new."""
-    known, has_new_fields = keys.count(port), False
+def _learn_from(keys: JoinKeys, rows: FlatRows | None, port: str, item: Any) -> bool:
+    """Learn from an item, and return whether it had a new field or a new type of key."""
+    shapes_before = keys.count(port)
+    has_new_fields = False
     try:
         has_new_fields = rows is not None and rows.learn(port, item)
         keys.of(port, item)
     except user_failure():  # the shard that gets the item rejects it
         pass
-    return has_new_fields or keys.count(port) > known
+    return has_new_fields or keys.count(port) > shapes_before
 
 
 def shard_key(read: Callable[[Any], Any]) -> Callable[[Any], Any]:
-    """Return the key by which to divide the items of a join among shards, so that all keys that match meet."""
+    """Return the key function by which a join's items are divided among shards. Keys that match get the same shard."""
     return lambda item: comparable(read(item))
