@@ -138,9 +138,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         if isinstance(f, Fold | Mapping) and not callable(f):
             if initial is not _NOT_GIVEN or config is not None:
                 raise GraphError(f"{self!r}: initial= and config= are for a function; leave them out with folds")
-            parts = f
-            if isinstance(f, Fold):
-                parts = f.parts or {"value": f}
+            parts = _named_folds(f)
             self._fold = combined(self, parts)
             self._row_layout = RowLayout(self, dict(parts), self._key, timed=False)
             self._set_logic(self._fold.step)
@@ -207,16 +205,16 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         if self._row_maker:
             self._send_rows(self._row_maker, batch)
             return
-        key = self._touching_keys(self._key or no_key)
+        key_of = self._touching_keys(self._key or no_key)
         if type(self._initial) in (int, float) and self._key_table.toucher() is None:
-            out, failed = self._next_numbers(key, batch.items)
+            out, failed = self._next_numbers(key_of, batch.items)
         else:
-            out, failed = self._next_values(key, batch.items)
+            out, failed = self._next_values(key_of, batch.items)
         if out and type(out[-1]) in NOT_VALUES:  # a function that returns coroutines does so for every item
             check_value(self, "f", out[-1])
         self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
 
-    def _next_numbers(self, key: Callable[[Any], Any], items: list[Any]) -> tuple[list[Any], Failed]:
+    def _next_numbers(self, key_of: Callable[[Any], Any], items: list[Any]) -> tuple[list[Any], Failed]:
         """Do what `_next_values` does, with a shorter loop for counts and sums that need not touch their keys."""
         f, values = self._logic, self._values
         out: list[Any] = []
@@ -227,13 +225,13 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         while True:
             try:
                 for item in remaining:
-                    k = key(item)
+                    key = key_of(item)
                     try:
-                        previous = values[k]
+                        previous = values[key]
                     except KeyError:
-                        previous = self._initial if type(k) in SCALARS else self._first_values[k]
+                        previous = self._initial if type(key) in SCALARS else self._first_values[key]
                     value = f(previous, item)
-                    values[k] = value
+                    values[key] = value
                     if type(value) is not last_scalar_type:
                         if type(value) in SCALARS:
                             last_scalar_type = type(value)
@@ -245,7 +243,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
             else:
                 return out, failed
 
-    def _next_values(self, key: Callable[[Any], Any], items: list[Any]) -> tuple[list[Any], Failed]:
+    def _next_values(self, key_of: Callable[[Any], Any], items: list[Any]) -> tuple[list[Any], Failed]:
         """Update the value of each item's key. Return the values to send, and the indexes and errors of failed items.
 
         A value that could change later is sent as a copy. Scalars, and short tuples of scalars, need none.
@@ -259,17 +257,17 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         initial = self._initial
         # A new key of these types can start from `initial` itself, without a check of the key or a copy of the value.
         plain_key_types = SCALARS if self._first_values.is_shared else ()
-        touch = self._key_table.toucher()
+        touch = self._key_table.toucher()  # None if the next checkpoint saves all keys anyway
         for item in items:
             try:
-                k = key(item)
+                key = key_of(item)
                 if touch is not None:  # first, because a function that fails may have changed the value
-                    touch(k)
+                    touch(key)
                 try:
-                    previous = values[k]
+                    previous = values[key]
                 except KeyError:
-                    previous = initial if type(k) in plain_key_types else self._first_values[k]
-                values[k] = value = f(previous, item)
+                    previous = initial if type(key) in plain_key_types else self._first_values[key]
+                values[key] = value = f(previous, item)
                 if type(value) is last_scalar_type:
                     out.append(value)
                     continue
@@ -296,24 +294,25 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         maker.learn(batch.items)
         step = self._logic
         make_row = maker.make
-        key = self._touching_keys(self._key or no_key)
+        key_of = self._touching_keys(self._key or no_key)
         values = self._values
         out: list[Any] = []
         failed: Failed = []
         touch = self._key_table.toucher()
         for item in batch.items:
             try:
-                k = key(item)
+                key = key_of(item)
                 if touch is not None:
-                    touch(k)
-                accumulator = step(values.get(k) or self._first_values[k], item)
-                out.append(make_row(k, accumulator))
-                values[k] = accumulator
+                    touch(key)
+                accumulator = step(values.get(key) or self._first_values[key], item)
+                out.append(make_row(key, accumulator))
+                values[key] = accumulator
             except user_failure() as error:
                 failed.append((len(out) + len(failed), error))
         self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
 
     def _describe_stored(self, stored: Any) -> Held:
+        """Describe the value of a key, for users who inspect the state."""
         return so_far(self._fold, stored) if self._fold else Held(stored)
 
     def _copy_to_send(self, value: Any, previous: Any) -> Any:
@@ -332,6 +331,13 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
             self._has_warned_of_sharing = True
             warn_of_shared_value(self)
         return sent
+
+
+def _named_folds(folds: Fold[Any, Any] | Mapping[str, Fold[Any, Any]]) -> Mapping[str, Fold[Any, Any]]:
+    """Return folds by the names of their columns. The column of a single fold is `value`."""
+    if not isinstance(folds, Fold):
+        return folds
+    return folds.parts or {"value": folds}
 
 
 class Accumulators(dict[Any, Any]):
@@ -443,6 +449,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         self.send("out", out, [batch.times[index] for index in indexes] if batch.times else None)
 
     def _describe_stored(self, stored: Any) -> Held:
+        """Describe the ranking of a key, for users who inspect the state."""
         _, items = stored
         return Held(Items("in", reversed(items)), items=len(items))
 

@@ -235,8 +235,8 @@ class ForEach(Sink[I_contra], FunctionNode):
         sw.ForEach("log", print)
 
     At most `concurrency` items are awaited at a time. An item on which `f` raises leaves by `error`, and so does
-    one that is awaited for more than `timeout` seconds. With `config=FlightsConfig` the node calls `f(item, config)`
-    with the current configuration.
+    one that is awaited for more than `timeout` seconds; that call is cancelled, as in a `MapAsync`. With
+    `config=FlightsConfig` the node calls `f(item, config)` with the current configuration.
 
     A resumed run calls `f` again for the items that arrived after its checkpoint, so each item is handled at least
     once.

@@ -46,6 +46,7 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
     `key` raises leaves by `error`.
 
     Checkpoints save the waiting items. Later windows wait for them, so give `seconds` if a list may stay incomplete.
+    A drain sends incomplete lists at once.
 
     Raises: GraphError without `items` and `seconds`, or if one of them or `hold` is out of range.
     """

@@ -100,8 +100,7 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
         """The time of day from which the next retry is reported."""
         self._retries = 0
         self._in_flight: dict[object, int] = {}
-        """For each awaited attempt but the first, by the engine's handle for it: how often its item was tried before.
-        """
+        """For each retry that is being awaited, by the engine's handle: how often its item was tried before."""
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Make the first attempt for each item."""

@@ -80,7 +80,7 @@ class TimedQueue:
         if not self._candidates:
             return math.inf
         earliest = self._candidates[0].earliest()
-        if len(self._candidates) > 1:  # the first part may have lost its earliest items
+        if len(self._candidates) > 1:  # the first candidate may have lost its earliest items
             return min(earliest, self._candidates[1].min_time)
         return earliest
 

@@ -30,8 +30,9 @@ class PerKey(Generic[V]):
 
     The attribute is that of the key whose item or timer is being processed. A key without a value has `initial`. Each
     key gets its own copy of it, so a list or a dataclass may be changed in place. `emit` sends a copy too: after
-    `self.emit(self.out, self.clicks)` you may call `self.clicks.clear()`. Above about 1,000 entries, that copy
-    has only the outermost list, dict, set, deque or array.
+    `self.emit(self.out, self.clicks)` you may call `self.clicks.clear()`. Objects of ordinary classes are not
+    copied. Above about 1,000 entries, only the outermost list, dict, set, deque or array is; the event
+    `node.value_shared` warns of the usual cases in which that is not enough.
 
     Change a key's value only while that key is being processed, and let no two keys share a value that changes.
     Otherwise a checkpoint may miss the change.

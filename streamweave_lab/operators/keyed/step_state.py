@@ -36,10 +36,7 @@ from streamweave_lab.operators.keyed.per_key import per_key_names
 from streamweave_lab.operators.keyed.rekeying import is_keyed_state, migrated_with_timers
 from streamweave_lab.operators.keyed.standstill import Standstill
 from streamweave_lab.operators.keyed.table import KeyedTable, Table
-from streamweave_lab.operators.values.copies import (
-    copy_state,
-    returns_copy,
-)
+from streamweave_lab.operators.values.copies import copy_state, returns_copy
 
 
 class KeyedStepState(ExpiringNode, HoldingNode):
@@ -51,8 +48,7 @@ class KeyedStepState(ExpiringNode, HoldingNode):
     """The values of each key, by the name of their PerKey; None before `opened`."""
     _per_key_tables: Mapping[str, KeyedTable] = MappingProxyType({})
     _keys_used: list[Any] | None = None
-    """The keys that hooks may have changed and that are not yet touched in the tables; None before the first snapshot.
-    """
+    """The keys that hooks have had, and that are not yet touched in the tables; None before the first snapshot."""
     _hooks_that_touch = ("restore",)  # other hooks reach the values only by PerKey and `kept`
 
     def opened(self) -> None:

@@ -20,7 +20,7 @@ from typing import Any, Literal
 from streamweave_lab.graph.table_form import Form, in_form
 
 Change = tuple[Literal["append", "update", "remove"], Sequence[Any]]
-"""What has happened to some keys. An appended key comes last in the table, also if it was there before."""
+"""A kind of change, and the keys that it affects. An appended key comes last, also if it was there before."""
 
 _Keys = set[Any]
 

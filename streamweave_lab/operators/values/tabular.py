@@ -1,8 +1,8 @@
 """Tabular: the mixin that lets a sink or keyed node show what it holds as a table, a chart or a DataFrame.
 
 A user calls `run["name"].table()`, `.plot()` or `.to_pandas()`. The methods here only forward to the code that makes
-these. That code must know the node's run, so `run["name"]` calls `from_run`, which gives
-the node an `Origin`. The node that was put into the graph (the "drawing") has none, and holds nothing.
+these. That code must know the node's run, so `run["name"]` calls `from_run`, which gives the node an `Origin`. The
+node that was put into the graph (the "drawing") has none, and holds nothing.
 
 An "attached" run is one in another process, reached with `sw.attach`; its rows come through `Remote`. A graph's
 `redact` is the user's function that hides private data.

@@ -71,7 +71,7 @@ _SHAPES: dict[type, Shape] = {
     frozenset: Shape(_itself, lambda _, parts: frozenset(parts), None),
     deque: Shape(_itself, lambda value, parts: deque(parts, value.maxlen), deque.copy),
     object: _IMMUTABLE,
-    **{kind: Shape(kind.values, _dict_with, kind.copy) for kind in DICTS},  # type: ignore[attr-defined]  # all are dicts
+    **{kind: Shape(kind.values, _dict_with, kind.copy) for kind in DICTS},  # type: ignore[attr-defined]  # dicts
 }
 
 

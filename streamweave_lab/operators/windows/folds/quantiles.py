@@ -46,8 +46,8 @@ def quantiles(f: Any, *shares: float) -> Fold[Any, Any]:
     Among several aggregates each share has a column, such as `delay_p50` and `delay_p99`; a single one has the name of
     the aggregate.
 
-    Raises: GraphError if there is no share, or one that is not from 0 to 1; MissingExtraError if Apache DataSketches is
-    not installed.
+    Raises: GraphError if there is no share, or one that is not from 0 to 1; MissingExtraError without the extra
+    `sketches` (Apache DataSketches), which pip must compile from Python 3.14 on.
     """
     if not shares or not all(isinstance(share, int | float) and 0 <= share <= 1 for share in shares):
         raise GraphError(f"quantiles needs shares from 0 to 1, such as 0.5 for the median, not {shares!r}")
