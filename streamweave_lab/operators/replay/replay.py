@@ -62,8 +62,8 @@ class Replay(Source[O_co], GivesColumns):
     UsedUpError, and another Replay of it warns of the items that are gone. If the iterable raises, the items before
     that are still sent, and then the run fails.
 
-    So the input may grow between two runs, but must not change otherwise. To notice a change, a resumed run compares
-    five rows of a table, and nothing of a list.
+    So the input may grow between two runs, but must not change otherwise. To notice a change, a checkpoint has
+    checksums of five rows of a table, but nothing of a list.
 
     A plain iterable is read on the run's event loop, so it should not wait for anything. Use an async iterable for
     that.
