@@ -232,7 +232,7 @@ class Node(DeclaredPorts):
     from one item to the next. A node that defines `key_for` gets the items of one key together, on any shard."""
 
     hears_marks: bool = False
-    """Whether `hear_mark` is called with each watermark. For sinks of this package."""
+    """Whether `forward_watermark` is called with each watermark. For sinks of this package."""
 
     pickled_state: bool = False
     """Whether to save the state with pickle, which can save almost any object.

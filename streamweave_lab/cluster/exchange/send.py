@@ -125,7 +125,7 @@ class Send(Sink[Any]):
         items = 0 if self.is_full else max(1, min(allowed - self._in_flight(), self._block_size()))
         return items, allowed / self._flight_seconds()
 
-    def hear_mark(self, mark: Watermark) -> None:
+    def forward_watermark(self, mark: Watermark) -> None:
         """Pass a watermark on to every receiver. Later items may overtake it, unless that changes what is late."""
         if mark.time is None:
             self._close_batches()

@@ -1,1 +1,4 @@
-"""One run without I/O and without waiting: nodes, channels, and whose turn it is."""
+"""The synchronous heart of one run: its nodes, the channels between them, and whose turn it is.
+
+Nothing here does I/O or waits. Read `turns.py` first, and then `runners/node.py`.
+"""

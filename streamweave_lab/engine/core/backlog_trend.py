@@ -1,4 +1,7 @@
-"""Measure how fast the backlog of a source grows."""
+"""Measure how fast the backlog of a source grows: the items that wait outside, such as on a server, to be read.
+
+The source's runner calls `note` about once a second, and the Status asks for the `growth`.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +21,10 @@ class BacklogTrend:
 
     def __init__(self, source: Source[Any]) -> None:
         self._source = source
-        self._noted: deque[tuple[float, int]] = deque(maxlen=_SECONDS + 1)
+        self._samples: deque[tuple[float, int]] = deque(maxlen=_SECONDS + 1)
+        """Pairs of a time and the backlog at that time, the oldest first."""
         self.due = -inf
-        """From when on to call `note`."""
+        """The time from which `note` should be called again."""
 
     def note(self, now: float) -> None:
         """Note the present backlog."""
@@ -30,12 +34,13 @@ class BacklogTrend:
         except user_failure():  # the Status warns of a property that raises
             return
         if type(backlog) is int:
-            self._noted.append((now, backlog))
+            self._samples.append((now, backlog))
 
     def growth(self, backlog: int | None, now: float) -> float | None:
         """Return by how many items a second the backlog has lately grown to its present size. From any thread."""
-        noted = tuple(self._noted)
-        if backlog is None or not noted:
+        samples = tuple(self._samples)
+        if backlog is None or not samples:
             return None
-        at, before = next((each for each in reversed(noted) if now - each[0] >= _SECONDS), noted[0])
+        old_enough = [(at, size) for at, size in samples if now - at >= _SECONDS]
+        at, before = old_enough[-1] if old_enough else samples[0]
         return (backlog - before) / (now - at) if now - at >= _SECONDS / 2 else None

@@ -1,4 +1,9 @@
-"""Choose how many items a node takes in a turn, from what its earlier turns cost."""
+"""Choose how many items a node takes in a turn, from what its earlier turns cost.
+
+A turn is one call of a node with one batch, and blocks the event loop while it lasts. Large batches are efficient, but
+a turn should take only about `TURN_SECONDS`. Each node has a `TurnCost`, and the scheduler calls its `next_limit` after
+each turn that was full or slow.
+"""
 
 from __future__ import annotations
 
@@ -9,18 +14,20 @@ from streamweave_lab.status.diagnosis.call_times import CallTimes
 
 LARGEST_BATCH = 4096
 LARGEST_OF_COLUMNS = 32_768
+"""The largest batch, in rows, for nodes that work on NumPy columns."""
 TURN_SECONDS = 0.001
 """How long the items of one turn may take, in addition to the fixed cost of a turn."""
 MADE_IN_A_TURN = 1536
 """About so many new small items are still in the processor's cache when the next node takes them."""
 
-_MEMORY = 0.9
-"""The weight of an earlier turn, compared with the next one."""
-_SURPRISE = 3
+_DECAY = 0.9
+"""With each new turn, the weight of all earlier ones is multiplied by this."""
+_OUTLIER_FACTOR = 3
 """A turn that is slower than expected by this factor is an outlier."""
-_LONG = 0.1
+_LONG_SECONDS = 0.1
 """Seconds. A longer delay is unlikely to be caused by another process."""
-_LEAST_EACH = 1e-9
+_LEAST_PER_ITEM = 1e-9
+"""The least seconds for an item that are ever assumed."""
 _NOISE = 0.02
 """The least share by which the times of two similar turns may differ."""
 _ALIKE = 0.01
@@ -35,16 +42,18 @@ class TurnCost:
     least squares line through the latest turns.
     """
 
-    __slots__ = ("_each", "_surprised", "_turns", "_x", "_xx", "_xy", "_y", "_yy", "calls", "fixed", "largest")
+    __slots__ = ("_had_outlier", "_per_item", "_turns", "_x", "_xx", "_xy", "_y", "_yy", "calls", "fixed", "largest")
 
     def __init__(self, largest: int = LARGEST_BATCH) -> None:
         self.largest = largest
-        self._each: float | None = None
+        self._per_item: float | None = None
         """Seconds for an item; None until turns of different sizes were seen."""
         self.fixed = 0.0
         """Seconds that a turn costs, however few items it takes."""
         self.calls = CallTimes()
-        self._surprised = False
+        """The durations of slow turns, for the diagnosis of bottlenecks."""
+        self._had_outlier = False
+        """Whether the last turn was an outlier."""
         self._forget()
 
     def next_limit(self, limit: int, taken: int, seconds: float) -> int:
@@ -54,60 +63,68 @@ class TurnCost:
         """
         if self.fixed > TURN_SECONDS or seconds > 2 * TURN_SECONDS:
             self.calls.note(taken, seconds)
-        if_all_for_items = int(TURN_SECONDS * taken / seconds) if seconds > 0 else self.largest
-        if self._is_surprise(taken, seconds):
+        # So many items would fit if the turn had no fixed cost at all.
+        proportional_fit = int(TURN_SECONDS * taken / seconds) if seconds > 0 else self.largest
+        if self._is_outlier(taken, seconds):
             # One slow turn may be caused by another process. Two mean that the node's work has changed.
-            if not self._surprised:
-                self._surprised = True
-                return max(1, min(self.largest, if_all_for_items if seconds > _LONG else taken // 2))
+            if not self._had_outlier:
+                self._had_outlier = True
+                reduced = proportional_fit if seconds > _LONG_SECONDS else taken // 2
+                return max(1, min(self.largest, reduced))
             self._forget()
-        self._surprised = False
-        told_apart = self._learn(taken, seconds)
-        if self._each is not None and (told_apart or taken == self.largest):
-            fits = int(max(TURN_SECONDS, self.fixed) / self._each)
+        self._had_outlier = False
+        sizes_differ = self._learn(taken, seconds)
+        if self._per_item is not None and (sizes_differ or taken == self.largest):
+            fits = int(max(TURN_SECONDS, self.fixed) / self._per_item)
         elif taken == 1:
             fits = 2
         else:
-            fits = taken // 2  # After many similar turns, a shorter one tells the two parts apart without delay.
-        return max(1, min(self.largest, max(fits, if_all_for_items), limit * 2))
+            fits = taken // 2  # all turns were alike, so try a shorter one to tell the two parts apart
+        return max(1, min(self.largest, max(fits, proportional_fit), limit * 2))
 
-    def _is_surprise(self, taken: int, seconds: float) -> bool:
-        each = self._each
-        return each is not None and seconds > _SURPRISE * (self.fixed + each * taken) + TURN_SECONDS / 4
+    def _is_outlier(self, taken: int, seconds: float) -> bool:
+        """Return whether a turn took far longer than the estimate predicts."""
+        per_item = self._per_item
+        return per_item is not None and seconds > _OUTLIER_FACTOR * (self.fixed + per_item * taken) + TURN_SECONDS / 4
 
     def _forget(self) -> None:
-        self._each = None
+        self._per_item = None
+        # Weighted sums for the least squares line: x is the items of a turn, and y its seconds.
         self._turns = self._x = self._y = self._xx = self._xy = self._yy = 0.0
 
     def _learn(self, taken: int, seconds: float) -> bool:
         """Add a turn. Return whether the remembered turns differ enough in size to tell the two parts apart."""
-        self._turns = turns = _MEMORY * self._turns + 1
-        self._x = _MEMORY * self._x + taken
-        self._y = _MEMORY * self._y + seconds
-        self._xx = _MEMORY * self._xx + taken * taken
-        self._xy = _MEMORY * self._xy + taken * seconds
-        self._yy = _MEMORY * self._yy + seconds * seconds
-        size, time = self._x / turns, self._y / turns
-        spread = self._xx / turns - size * size
-        if told_apart := spread > _ALIKE * self._xx / turns:
-            together = self._xy / turns - size * time
-            slope = together / spread
-            noise = max(self._yy / turns - time * time - slope * together, (_NOISE * time) ** 2)
-            # The low end of the estimate: batches that are too large are soon corrected, small ones are not.
-            self._each = max(slope - sqrt(noise / spread / turns), _LEAST_EACH)
-        if self._each is not None:
-            self.fixed = max(0.0, time - self._each * size)
-        return told_apart
+        self._turns = turns = _DECAY * self._turns + 1
+        self._x = _DECAY * self._x + taken
+        self._y = _DECAY * self._y + seconds
+        self._xx = _DECAY * self._xx + taken * taken
+        self._xy = _DECAY * self._xy + taken * seconds
+        self._yy = _DECAY * self._yy + seconds * seconds
+        mean_size, mean_seconds = self._x / turns, self._y / turns
+        size_variance = self._xx / turns - mean_size * mean_size
+        sizes_differ = size_variance > _ALIKE * self._xx / turns
+        if sizes_differ:
+            covariance = self._xy / turns - mean_size * mean_seconds
+            slope = covariance / size_variance
+            noise = max(
+                self._yy / turns - mean_seconds * mean_seconds - slope * covariance, (_NOISE * mean_seconds) ** 2
+            )
+            # Use the slope minus its standard error: batches that are too large are soon corrected, unlike small ones.
+            self._per_item = max(slope - sqrt(noise / size_variance / turns), _LEAST_PER_ITEM)
+        if self._per_item is not None:
+            self.fixed = max(0.0, mean_seconds - self._per_item * mean_size)
+        return sizes_differ
 
 
 class FlatMapCost(TurnCost):
-    """Also limits a turn by how many items it makes. `items_in` and `items_out` are the node's counters."""
+    """Also limits a turn by how many items it makes. `items_in` and `items_out` are the node's live counters."""
 
     __slots__ = ("_items_in", "_items_out")
 
     def __init__(self, items_in: Mapping[str, int], items_out: Mapping[str, int]) -> None:
         super().__init__()
-        self._items_in, self._items_out = items_in, items_out
+        self._items_in = items_in
+        self._items_out = items_out
 
     def next_limit(self, limit: int, taken: int, seconds: float) -> int:
         """Return how many items to take next. A FlatMap calls its function for each item, so it has no fixed cost."""

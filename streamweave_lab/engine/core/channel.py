@@ -1,4 +1,9 @@
-"""The bounded queue of an edge, and the alignment of barriers on the inputs of a node."""
+"""Channel: the bounded queue of one edge of a running graph. Alignment: barriers at a node with several inputs.
+
+A channel carries three kinds of entries, in order: batches of items, watermarks and barriers. A watermark promises that
+no item with an earlier event time follows; one without a time says that the sender is idle. A barrier carries a
+checkpoint, a new configuration, or the end of the input (`last`). Only the thread of the event loop changes a channel.
+"""
 
 from __future__ import annotations
 
@@ -48,29 +53,48 @@ class Channel:
     )
 
     def __init__(self, source: str, target: str, capacity: int, sender: int, receiver: int, port: str) -> None:
-        self.source, self.target, self.port = source, target, port
+        self.source = source
+        """The sending port, such as "parse.out"."""
+        self.target = target
+        """The receiving port, such as "count.in"."""
+        self.port = port
+        """The name of the receiving port alone."""
         self.capacity = capacity
-        self.sender, self.receiver = sender, receiver
-        self.sender_bit, self.receiver_bit = 1 << sender, 1 << receiver
+        self.sender = sender
+        """The index of the sending node in its run."""
+        self.receiver = receiver
+        self.sender_bit = 1 << sender
+        """Stands for that node in the scheduler's bit masks."""
+        self.receiver_bit = 1 << receiver
         self.queue: deque[Entry] = deque()
         self.waiting: deque[Entry] = deque()
-        self.queued = self.peak = self.sent = self.received = self.dropped = 0
+        self.queued = 0
+        """The number of items in `queue`."""
+        self.peak = 0
+        """The most that `queued` has ever been."""
+        self.sent = 0
+        """Items so far. This is always `received + queued + dropped`."""
+        self.received = 0
+        self.dropped = 0
         self.held = False
         """Whether the receiver has met a barrier here and waits for its other inputs."""
         self.ended = False
         """Whether the receiver has taken the last barrier."""
         self.idle = False
+        """Whether the last watermark that the receiver took said that the sender is idle."""
         self.watermark = -inf
+        """The newest watermark that the receiver has taken, in seconds of event time."""
         self.blocked_since: float | None = None
+        """When the present wait that `account_blocked` counts began; None if there is none."""
         self.blocked_seconds = 0.0
         self.is_sized = False
-        """Whether the edge was drawn with a capacity of its own."""
+        """Whether the user has given this edge a capacity."""
         self.holds_up = 0
         """How many sources wait because the receiver has enough work on its way."""
         self.expected = inf
-        """The most queued items that admission reckons with."""
-        self.on_flood: Callable[[Channel], object] = id
-        """Is called when more have come."""
+        """The most queued items that admission, which rations the sources, has planned for."""
+        self.on_flood: Callable[[Channel], object] = lambda _: None
+        """Is called when more than `expected` are queued."""
         self._owns_head = False
         """Whether the batch at the head has lists that `take` has made, so that no other edge shares them."""
 
@@ -118,7 +142,7 @@ class Channel:
             if queued > self.peak:
                 self.peak = queued
         else:
-            self._mark(entry)
+            self._push_mark(entry)
 
     def flush_waiting(self) -> bool:
         """Move what fits from `waiting` to the queue. Return whether nothing is left waiting."""
@@ -135,7 +159,7 @@ class Channel:
                     return False
                 self._push(entry, len(entry.items))
             else:
-                self._mark(entry)
+                self._push_mark(entry)
             waiting.popleft()
         return True
 
@@ -153,7 +177,7 @@ class Channel:
         return batch
 
     def _take_part(self, head: Batch, n: int) -> Batch:
-        """Take the first items. The rest is copied only once, because a slow node takes a batch in many parts."""
+        """Take the first `n` items of `head`. The rest is copied only once, as a slow node takes many parts."""
         items, times = head.items, head.times
         if not self._owns_head:
             part, self.queue[0] = head.split(n)
@@ -179,7 +203,8 @@ class Channel:
         while queue:
             entry = queue[0]
             if type(entry) is Batch:
-                if (count := count + len(entry.items)) > limit or (joined and _timed(entry) != _timed(joined[0])):
+                count += len(entry.items)
+                if count > limit or (joined and _has_times(entry) != _has_times(joined[0])):
                     break
                 joined.append(entry)
             elif over_watermarks and type(entry) is Watermark and entry.time is not None:
@@ -190,7 +215,7 @@ class Channel:
         if watermark is not None:
             queue.appendleft(watermark)
         if joined:
-            queue.appendleft(joined[0] if len(joined) == 1 else _joined(joined))
+            queue.appendleft(joined[0] if len(joined) == 1 else _join(joined))
 
     def drop_all(self) -> int:
         """Remove everything that is left. Return how many items were dropped."""
@@ -211,36 +236,41 @@ class Channel:
         if self.queued > self.peak:
             self.peak = self.queued
 
-    def _mark(self, mark: Entry) -> None:
+    def _push_mark(self, mark: Entry) -> None:
+        """Add a watermark or barrier to the queue."""
         # Of several watermarks in a row only the last matters. Merging them limits the queue behind a node that filters
-        # everything out. But an "idle" does not say how far the sender had come before.
+        # everything out. But an idle signal has no time, so it must not replace a watermark that has one.
         queue = self.queue
         if type(mark) is Watermark:
-            while queue and type(last := queue[-1]) is Watermark and (mark.time is not None or last.time is None):
+            while queue and type(last := queue[-1]) is Watermark:
+                if mark.time is None and last.time is not None:
+                    break
                 queue.pop()
         queue.append(mark)
 
 
-def _timed(batch: Batch) -> bool:
+def _has_times(batch: Batch) -> bool:
     return batch.times is not None
 
 
-def _joined(batches: list[Batch]) -> Batch:
-    times = [time for batch in batches for time in batch.times or ()] if _timed(batches[0]) else None
+def _join(batches: list[Batch]) -> Batch:
+    times = [time for batch in batches for time in batch.times or ()] if _has_times(batches[0]) else None
     return Batch([item for batch in batches for item in batch.items], times)
 
 
 class Alignment:
     """Aligns the barriers on the inputs of a node that has several.
 
-    An input that has met the barrier is held until all others have, so that items of the next epoch do not come before
-    the change. An input that has ended counts as having met it.
+    An input that has brought the barrier is held (not read) until all others have, so that no item from behind the
+    barrier is processed before it. An input that has ended counts as having brought it.
     """
 
     def __init__(self, inputs: Sequence[Channel]) -> None:
         self._inputs = inputs
         self._barrier: Barrier | None = None
+        """The barrier for which some inputs are held."""
         self._suspended: Barrier | None = None
+        """A last barrier that only suspends the run, if an input has brought one."""
 
     @property
     def ended(self) -> bool:
@@ -260,6 +290,9 @@ class Alignment:
             return None
         for each in self._inputs:
             each.held = False
-        met, self._barrier = self._barrier, None
+        met = self._barrier
+        self._barrier = None
         # If one input was suspended, the node must not finish, even if another input has really ended.
-        return self._suspended or barrier if self.ended else met
+        if self.ended:
+            return self._suspended or barrier
+        return met

@@ -1,4 +1,12 @@
-"""Warn once of ambiguous values at a node, and decide whether a field that a row lacks is missing or misspelt."""
+"""DataWarnings: what one node of a run does about doubtful data that its expressions meet.
+
+Expressions such as `sw.col("temp")` call this object of the node whose turn it is, for two things:
+
+- `warn` reports an ambiguous value, once for each message.
+- `excuses` decides about a row that lacks a field. The field may be optional, or its name may be misspelt. If the graph
+  does not show which, the row passes with a missing value, and the absence is counted. When enough rows have lacked the
+  field and none has had it, or when the input ends, a warning names the field.
+"""
 
 from __future__ import annotations
 
@@ -15,49 +23,58 @@ if TYPE_CHECKING:
 
 _PATIENCE_SECONDS = 5.0
 """How long a node waits for a row with a field before it reports the name."""
-_MANY = 1000
-"""How many rows must lack a field before that says something about rows that are not seen yet."""
-_MANY_ON_A_SHARD = 10
+_MANY_ROWS = 1000
+"""So many rows without a field suggest that later rows will not have it either."""
+_MANY_ROWS_ON_A_SHARD = 10
 """How many rows of a shard must have lacked a field at the end, for other shards to be unlikely to have it."""
 
 
 @dataclass
-class _Unseen:
-    """A field that some rows have lacked, and perhaps all."""
+class _Absence:
+    """A field that some rows have lacked, and that perhaps no row has."""
 
     since: float
+    """When the first row lacked it."""
     hint: str
-    lacked: int = 0
+    """The end of the warning: similar names, or else the fields that the row has."""
+    row_count: int = 0
+    """How many rows have lacked it."""
     readers: set[Callable[[], bool]] = field(default_factory=set)
-    """Each says whether it has found the field in some row."""
+    """For each expression that reads the field: a function that says whether it has found it in some row."""
 
     @property
-    def is_suspect(self) -> bool:
-        """Whether a part of the input is evidence enough."""
-        return self.lacked >= _MANY or not self.hint.startswith("it has")
+    def is_likely_misspelt(self) -> bool:
+        """Whether the name is probably wrong, even though more rows may come."""
+        has_similar_name = not self.hint.startswith("it has")  # that hint only lists the row's fields
+        return self.row_count >= _MANY_ROWS or has_similar_name
 
 
 class DataWarnings:
-    """The `Doubts` of one node."""
+    """The warnings of one node. It implements the protocol `Doubts`, by which expressions know it."""
 
     def __init__(self, runner: NodeRunner) -> None:
         self._runner = runner
-        self._said: set[str] = set()
+        self._reported: set[str] = set()
         self._presence: dict[str, Presence] = {}
-        self._unseen: dict[str, _Unseen] = {}
+        """By field: what the graph says about whether rows have it."""
+        self._absences: dict[str, _Absence] = {}
         self._settled: set[str] = set()
         """The fields that some row has had, or that were reported."""
 
     def warn(self, event: str, sentence: str) -> None:
         """Report a warning, unless the node has reported this one already."""
-        if sentence not in self._said:
-            self._said.add(sentence)
+        if sentence not in self._reported:
+            self._reported.add(sentence)
             self._runner.tell(event, f"{self._runner.node.name}: {sentence}", "warning")
 
     def excuses(self, name: str, row: Any, was_found: Callable[[], bool], *, is_nested: bool) -> bool:
-        """Return whether a row may lack this field. If all rows do, its name is reported."""
+        """Return whether `row` may lack the field `name`, which then counts as a missing value. If not, it is an error.
+
+        `was_found()` says whether the calling expression has found the field in some other row. `is_nested` says that
+        the field is inside another field, where the graph knows nothing about it.
+        """
         graph, node = self._runner.core.graph, self._runner.node
-        if node.hears_marks:  # it only sends the row to the shard whose node decides
+        if node.hears_marks:  # this node only forwards the row to another shard, where the real node decides
             return True
         if not is_nested and name not in self._presence:
             self._presence[name] = presence_of(graph._whole or graph, node.name, name)
@@ -67,25 +84,31 @@ class DataWarnings:
         return presence is not Presence.IN_ALL_OR_NONE
 
     def input_ended(self) -> None:
-        """Report the fields that no row has had. A shard has seen only a part of the rows."""
+        """Warn of the fields that no row has had.
+
+        A node that is divided among the shards of a cluster has seen only a part of the rows, and needs more evidence.
+        """
         has_seen_all = self._runner.node.name not in self._runner.core.graph._divided
-        for name, unseen in list(self._unseen.items()):
-            if has_seen_all or unseen.is_suspect or unseen.lacked >= _MANY_ON_A_SHARD:
+        for name, absence in list(self._absences.items()):
+            if has_seen_all or absence.is_likely_misspelt or absence.row_count >= _MANY_ROWS_ON_A_SHARD:
                 self._settle(name)
 
     def _note_absence(self, name: str, row: Any, was_found: Callable[[], bool]) -> None:
+        """Count a row without the field, and stop counting once it is clear whether the field exists."""
         now = self._runner.core.clock.now()
-        if name not in self._unseen:
-            self._unseen[name] = _Unseen(now, hint_for(name, row))
-        unseen = self._unseen[name]
-        unseen.readers.add(was_found)
-        unseen.lacked += 1
-        if was_found() or (now - unseen.since >= _PATIENCE_SECONDS and unseen.is_suspect):
+        if name not in self._absences:
+            self._absences[name] = _Absence(now, hint_for(name, row))
+        absence = self._absences[name]
+        absence.readers.add(was_found)
+        absence.row_count += 1
+        has_waited = now - absence.since >= _PATIENCE_SECONDS
+        if was_found() or (has_waited and absence.is_likely_misspelt):
             self._settle(name)
 
     def _settle(self, name: str) -> None:
-        unseen = self._unseen.pop(name)
+        """Stop watching a field, and warn if no expression has ever found it."""
+        absence = self._absences.pop(name)
         self._settled.add(name)
-        if not any(was_found() for was_found in unseen.readers):
-            sentence = f"the field {show(name, 80)} was found in no item so far, and counts as missing; {unseen.hint}"
+        if not any(was_found() for was_found in absence.readers):
+            sentence = f"the field {show(name, 80)} was found in no item so far, and counts as missing; {absence.hint}"
             self.warn("data.no_such_field", sentence)

@@ -1,27 +1,27 @@
-"""Run quick Maps, Filters and Routes in a row as one compiled loop.
+"""Fuse quick Maps, Filters and Routes in a row into one compiled loop, which saves a batch and a turn for each node.
 
-The text of the loop contains nothing of the user's: functions and lists are its arguments. A chain does what its nodes
-would have done in turns that follow each other, and counters, failures and watermarks show the same.
+The fused nodes are the members of a `Chain`. In the turn of the first member, the head, the loop takes each item
+through all members. Items leave by the exits: the ports whose receivers are not members. Counters, failures and
+watermarks come out as if each member had taken its own turn.
 
-Whenever someone could notice a difference, the nodes take their turns one by one: when an edge of theirs is tapped or
-not empty, when one of them is waiting for a restart or drilled, or when an exit has no room. So unlike the operator
-chains of Flink, chains make no difference to how a graph is drawn or looks.
+The members do take their own turns whenever someone could notice a difference: while the run is tapped or drilled, an
+inner edge is not empty, a member waits for a restart, or an exit has no room. They also do so now and then to be timed,
+because only quick nodes are fused, and the loop's time is divided among them by these measurements.
 """
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator, Sequence, Sized
-from dataclasses import dataclass
 from operator import length_hint
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel
+from streamweave_lab.engine.core.fused_loop import Link, Program
 from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE, Turns
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.code.generated import generated_function
 from streamweave_lab.operators.map import Filter, Map
 from streamweave_lab.operators.route import Route
 
@@ -32,109 +32,19 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.core.channel import Channel
 
 
-@dataclass(frozen=True)
-class Link:
-    """A node of a chain, and what follows each of its ports: another node, or the number of an exit.
-
-    If the node `decides`, its functions are the predicates of its ports. The last port may have none, and an item that
-    no port takes is dropped. Otherwise the result of its only function replaces the item.
-    """
-
-    member: int
-    """Its place in the chain."""
-    functions: int
-    follow: Sequence[Link | int]
-    decides: bool
-
-
-class Program:
-    """The compiled loop: `run(items, *functions, *outs)`, or `run(items, *functions, *outs, times, *out_times)`.
-
-    `outs` and `out_times` are a list for each exit. If a function raises, the loop ends: everything from earlier items
-    is then in the lists, and no later item was taken from the iterator `items`.
-    """
-
-    def __init__(self, first: Link, exits: int, *, timed: bool) -> None:
-        self._timed = timed
-        self._members: dict[int, int] = {}
-        """The lines of the loop."""
-        self._given: dict[int, str] = {}
-        """The variable that holds the input of a member."""
-        links = sorted(_links(first), key=lambda link: link.member)
-        arguments = [f"f{link.member}_{number}" for link in links for number in range(link.functions)]
-        arguments += [f"out{number}" for number in range(exits)]
-        arguments += ["times", *(f"times{number}" for number in range(exits))] if timed else []
-        self._lines = [
-            f"def chain(items, {', '.join(arguments)}):",
-            "    for item, time in zip(items, times):" if timed else "    for item in items:",
-        ]
-        self._write(first, "item", 2)
-        self.run: Callable[..., None] = generated_function("chain", "\n".join(self._lines), {})
-
-    def member(self, line: int) -> int | None:
-        """The member whose function a line of the loop calls, if it calls one."""
-        return self._members.get(line)
-
-    def failed(self, error: BaseException) -> tuple[int, Any, BaseException] | None:
-        """Return whose function raised `error`, and on which item. None if no function of the loop did."""
-        at = error.__traceback__ and error.__traceback__.tb_next  # the frame behind that of the loop's caller
-        member = at and self.member(at.tb_lineno)
-        if at is None or member is None:
-            return None
-        return member, at.tb_frame.f_locals[self._given[member]], error
-
-    def _write(self, follow: Link | int, item: str, depth: int) -> None:
-        if isinstance(follow, int):
-            self._leave(follow, item, depth)
-        elif follow.decides:
-            self._decide(follow, item, depth)
-        else:
-            self._given[follow.member] = item
-            call, made, after = f"f{follow.member}_0({item})", f"item{follow.member}", follow.follow[0]
-            if isinstance(after, int):
-                self._leave(after, call, depth, follow.member)
-            else:
-                self._line(depth, f"{made} = {call}", follow.member)
-                self._write(after, made, depth)
-
-    def _leave(self, by: int, item: str, depth: int, member: int | None = None) -> None:
-        self._line(depth, f"out{by}.append({item})", member)
-        if self._timed:
-            self._line(depth, f"times{by}.append(time)")
-
-    def _decide(self, link: Link, item: str, depth: int) -> None:
-        self._given[link.member] = item
-        for port, follow in enumerate(link.follow):
-            if port < link.functions:
-                self._line(depth, f"{'elif' if port else 'if'} f{link.member}_{port}({item}):", link.member)
-            else:
-                self._line(depth, "else:")
-            self._write(follow, item, depth + 1)
-
-    def _line(self, depth: int, text: str, member: int | None = None) -> None:
-        self._lines.append("    " * depth + text)
-        if member is not None:
-            self._members[len(self._lines)] = member
-
-
-def _links(follow: Link | int) -> Iterator[Link]:
-    if isinstance(follow, Link):
-        yield follow
-        for further in follow.follow:
-            yield from _links(further)
-
-
 CHAINED_TURNS = 60
 """After this many turns of the chain the nodes take theirs one by one, to show which of them needs the time."""
-QUICK_ITEM, QUICK_TURN = 1e-6, 1e-4
-"""Seconds for an item, or for a turn with few items. Chaining does not pay for nodes that take longer."""
-_MOST = 32
+QUICK_ITEM = 1e-6
+QUICK_TURN = 1e-4
+"""Seconds for an item, or for a turn with few items. Fusing does not pay for nodes that take longer."""
+_MOST_MEMBERS = 32
 """Limits for the nodes of a chain and the predicates of a node: each may be a level of indentation in the loop."""
-_SURPRISE = 4
+_OUTLIER_FACTOR = 4
 """If a turn takes this many times as long as expected, the work has changed."""
-_TO_BE_IDLE = 64
+_RARE_BRANCH_ITEMS = 64
 """A member that got none of so many items is on a rare branch, and does not keep the others from being chained."""
 _UNBOUND = object()
+"""Stands for a configuration while the functions have not been fetched."""
 
 
 class _Core(Turns, Protocol):
@@ -154,34 +64,43 @@ class _Edge(NamedTuple):
     channel: Channel
     receiver: NodeRunner
     exit: int | None
-    """The only exit that items can take after this edge; None if the chain keeps all items or has several exits there.
-    """
+    """The only exit that items can take after this edge; None if all items of the chain pass the edge."""
+
+
+class _Totals(NamedTuple):
+    """The counters of a member at one moment."""
+
+    seconds: float
+    items: int
+    errors: int
 
 
 class Chain:
     """Nodes in a row or a tree. Each edge within it is the only input of its receiver."""
 
     def __init__(self, core: _Core, head: NodeRunner) -> None:
-        self._core, self._head = core, head
+        self._core = core
+        self._head = head
         self.members: list[NodeRunner] = []
         """The first node comes first."""
         self._functions: list[Callable[[Any], Any]] = []
         self._configured: Config | object | None = _UNBOUND
+        """The configuration for which `_functions` were fetched."""
         self._link_all(set())
-        self.bits = sum(state.bit for state in self.members)
+        self.bits = sum(runner.bit for runner in self.members)
         self.running: Program | None = None
         """The loop of the turn that is under way."""
         self.unshared = 0.0
         """Seconds of earlier turns that are not divided among the nodes yet: less than one `TURN_SECONDS`."""
-        self._left = 0
+        self._fused_turns_left = 0
         """How many turns the chain may take before its nodes take theirs one by one again."""
-        self._before: list[tuple[float, int, int]] | None = None
-        """By member, before the turns that they take one by one: seconds, items, errors."""
+        self._before: list[_Totals] | None = None
+        """By member: its counters before the turns that it takes alone."""
         self._shares = [1.0, *(0.0 for _ in self.members[1:])]
         """By member: its share of the time, when the nodes last took turns one by one."""
         self._unproven = set(range(len(self.members)))
         """Members that were not seen to be quick. One that gets few items may have had none in the last turns."""
-        self._pace = 0.0
+        self._seconds_per_item = 0.0
         """Seconds for an item of the first node, in all nodes together."""
 
     def take(self, channel: Channel, limit: int) -> int:
@@ -192,45 +111,50 @@ class Chain:
         core = self._core
         if core.observers or self.bits & (core.restarting | core.withheld):
             return 0
-        if self._left <= 0 and not self._found_quick():
+        if self._fused_turns_left <= 0 and not self._found_quick():
             return 0
-        for state in self._others:
-            if state.activity is not IDLE or state.discard:
+        for runner in self._others:
+            if runner.activity is not IDLE or runner.discard:
                 return 0
-        for out in self._ways_out:
+        for out in self._exit_channels:
             free = out.capacity - out.queued
             if free <= 0:
                 return 0
             if free < limit:
                 limit = free
-        self._left -= 1
-        batch: Batch = channel.queue[0]  # type: ignore[assignment]  # the head's turn has looked
+        self._fused_turns_left -= 1
+        batch: Batch = channel.queue[0]  # type: ignore[assignment]  # the caller has checked that it is a batch
         n = len(batch.items)
         if n > limit:
             batch, n = batch.split(limit)[0], limit
         if self._configured is not self._head.config:
             self._bind()
+        # If every item takes the same way, the event times need not go through the loop.
         timed = self._decides and batch.times is not None
         self.running = program = self._programs.get(timed) or self._compiled(timed)
         outs: list[list[Any]] = [[] for _ in self._exits]
         out_times: list[list[float]] = [[] for _ in self._exits] if timed else []
         rest = iter(batch.items)
         try:
-            program.run(rest, *self._functions, *outs, *((batch.times, *out_times) if timed else ()))
+            if timed:
+                program.run(rest, *self._functions, *outs, batch.times, *out_times)
+            else:
+                program.run(rest, *self._functions, *outs)
         except BaseException as error:
-            self.running, self._left = None, 0
+            self.running = None
+            self._fused_turns_left = 0
             failed = program.failed(error)
             if failed is None or isinstance(error, KeyboardInterrupt):
                 self._count(channel, n, ())
                 self._head.taken = n
                 core.current = self.members[failed[0] if failed else 0]
                 raise
-            done = n - length_hint(rest) - 1
+            done = n - length_hint(rest) - 1  # the items before the one that failed
             times = None if batch.times is None else batch.times[: done + 1]  # taking a part shrinks the batch
-            self._pass(channel, done, outs, out_times, times)
+            self._send_results(channel, done, outs, out_times, times)
             self._refuse(channel, *failed, None if times is None else times[done])
             return done + 1
-        self._pass(channel, n, outs, out_times, batch.times)
+        self._send_results(channel, n, outs, out_times, batch.times)
         return n
 
     def ran(self, taken: int, seconds: float) -> None:
@@ -243,11 +167,13 @@ class Chain:
 
     def share_out(self, taken: int, seconds: float) -> None:
         """Divide the time of the last turn, and what was not divided before, by the shares of the nodes."""
-        whole, self.unshared = self.unshared + seconds, 0.0
-        for state, share in zip(self.members, self._shares, strict=True):
-            state.run_seconds += share * whole
-        if seconds > _SURPRISE * self._pace * taken + TURN_SECONDS:
-            self._left, self._unproven = 0, set(range(len(self.members)))
+        whole = self.unshared + seconds
+        self.unshared = 0.0
+        for runner, share in zip(self.members, self._shares, strict=True):
+            runner.run_seconds += share * whole
+        if seconds > _OUTLIER_FACTOR * self._seconds_per_item * taken + TURN_SECONDS:
+            self._fused_turns_left = 0
+            self._unproven = set(range(len(self.members)))
 
     def at_work(self) -> NodeRunner:
         """Return the node whose function is being called, to report what blocks the event loop. From any thread."""
@@ -265,11 +191,15 @@ class Chain:
     # --- Accounting for a turn ---
 
     def _bind(self) -> None:
-        """Take all functions with the present configuration. Idle nodes have met the same barriers as the first one."""
-        self._functions, self._configured = [f for node in self._nodes for f in node.functions], self._head.config
+        """Fetch the members' functions for the present configuration. Idle members have the same one as the head."""
+        self._functions = [f for node in self._nodes for f in node.functions]
+        self._configured = self._head.config
 
     def _count(self, channel: Channel, n: int, edges: Sequence[_Edge], outs: Sequence[Sized] | None = None) -> None:
-        """`n` items have come, and passed `edges`; where those lead to one exit, only as many as came out there."""
+        """Take `n` items from `channel`, and count them on the inner `edges`.
+
+        With `outs`, an edge that leads to a single exit counts only the items that came out there.
+        """
         if n:
             channel.take(n)
             self._head.items_in[channel.port] += n
@@ -282,58 +212,62 @@ class Chain:
             inner.received += passed
             receiver.items_in[inner.port] += passed
 
-    def _pass(
+    def _send_results(
         self, channel: Channel, n: int, outs: list[list[Any]], out_times: list[list[float]], times: list[float] | None
     ) -> None:
         """Count `n` items at every node that they passed, and send the results."""
         self._count(channel, n, self._edges, outs)
-        for number, (state, port) in enumerate(self._exits):
+        for number, (runner, port) in enumerate(self._exits):
             if not self._decides:  # every item has left by the only exit
-                state.send(port, outs[number], times if times is None or len(times) == n else times[:n])
+                runner.send(port, outs[number], times if times is None or len(times) == n else times[:n])
             else:
-                state.send(port, outs[number], out_times[number] if out_times else None)
+                runner.send(port, outs[number], out_times[number] if out_times else None)
 
     def _refuse(self, channel: Channel, member: int, item: Any, error: BaseException, time: float | None) -> None:
         """Count an item that came as far as `member`, whose function raised an error, and reject it."""
         self._count(channel, 1, self._paths[member])
-        self._core.current = state = self.members[member]
-        state.taken = 1
-        state.reject(item, error, time)
-        state.taken = 0
+        self._core.current = runner = self.members[member]
+        runner.taken = 1
+        runner.reject(item, error, time)
+        runner.taken = 0
 
     def _found_quick(self) -> bool:
-        """Return whether the turns that the nodes took one by one were quick enough to take the next ones together."""
+        """Return whether the members were quick enough in their own last turns. If so, fuse them again."""
         if self.unshared:
             self.share_out(0, 0.0)
         before = self._before
-        self._before = now = [(state.run_seconds, sum(state.items_in.values()), state.errors) for state in self.members]
+        self._before = now = [
+            _Totals(runner.run_seconds, sum(runner.items_in.values()), runner.errors) for runner in self.members
+        ]
         if before is None:
             return False
-        seconds = [this[0] - then[0] for then, this in zip(before, now, strict=True)]
-        items = [this[1] - then[1] for then, this in zip(before, now, strict=True)]
-        if any(this[2] != then[2] for then, this in zip(before, now, strict=True)):
+        seconds = [this.seconds - then.seconds for then, this in zip(before, now, strict=True)]
+        items = [this.items - then.items for then, this in zip(before, now, strict=True)]
+        if any(this.errors != then.errors for then, this in zip(before, now, strict=True)):
             return False
         for member, (spent, n) in enumerate(zip(seconds, items, strict=True)):
             if spent > max(QUICK_TURN, n * QUICK_ITEM):
                 self._unproven.add(member)
             elif n:
                 self._unproven.discard(member)
-        idle = {member for member in self._unproven if not items[member] and items[0] >= _TO_BE_IDLE}
+        idle = {member for member in self._unproven if not items[member] and items[0] >= _RARE_BRANCH_ITEMS}
         if not items[0] or self._unproven - idle:
             return False
-        if (without := {self.members[member] for member in idle}) != self._without:
-            self._link_all(without)
+        if (excluded := {self.members[member] for member in idle}) != self._excluded:
+            self._link_all(excluded)
         whole = sum(seconds)
-        self._shares = [part / whole for part in seconds] if whole else self._shares
-        self._pace = whole / items[0]
-        self._before, self._left = None, CHAINED_TURNS
+        if whole:
+            self._shares = [part / whole for part in seconds]
+        self._seconds_per_item = whole / items[0]
+        self._before = None
+        self._fused_turns_left = CHAINED_TURNS
         return True
 
     # --- Finding chains ---
 
-    def _link_all(self, without: set[NodeRunner]) -> None:
-        """Lay out the loop. The members `without` take their own turns, because nobody knows how slow they are."""
-        self._without = without
+    def _link_all(self, excluded: set[NodeRunner]) -> None:
+        """Lay out the loop. The members in `excluded` take their own turns, because nobody knows how slow they are."""
+        self._excluded = excluded
         self._nodes: list[Map[Any, Any] | Filter[Any] | Route[Any]] = []
         self._exits: list[tuple[NodeRunner, str]] = []
         self._edges: list[_Edge] = []
@@ -341,32 +275,41 @@ class Chain:
         """By member: the edges on the way to it."""
         self._first = self._link(self._head, (), decided=False)
         self._others = [edge.receiver for edge in self._edges]
+        """The members in the loop, except the head."""
         inner = [edge.channel for edge in self._edges]
-        self._ways_out = [c for state in (self._head, *self._others) for c in state.out_channels if c not in inner]
+        self._exit_channels = [
+            c for runner in (self._head, *self._others) for c in runner.out_channels if c not in inner
+        ]
+        """The channels that leave the chain."""
         self._decides = any(not isinstance(node, Map) for node in self._nodes)
+        """Whether the loop has a Filter or a Route."""
         self._programs: dict[bool, Program] = {}
+        """The compiled loop with event times (True) and without."""
         self._configured = _UNBOUND
 
-    def _link(self, state: NodeRunner, path: tuple[_Edge, ...], *, decided: bool) -> Link:
-        if state not in self.members:
-            self.members.append(state)
-        member, node = self.members.index(state), state.node
+    def _link(self, runner: NodeRunner, path: tuple[_Edge, ...], *, decided: bool) -> Link:
+        """Add a node and those after it. `path` leads to it, and has a Filter or Route if `decided`."""
+        if runner not in self.members:
+            self.members.append(runner)
+        member, node = self.members.index(runner), runner.node
         assert isinstance(node, Map | Filter | Route)  # noqa: S101 - or it would not be a member
         self._nodes.append(node)
         self._paths[member] = path
         decides = not isinstance(node, Map)
         ports = [port for port in node.outputs if port != "error"]
-        follow = [self._follow(state, port, path, decided=decided or decides) for port in ports]
+        follow = [self._follow(runner, port, path, decided=decided or decides) for port in ports]
         return Link(member, len(node.functions), follow, decides)
 
-    def _follow(self, state: NodeRunner, port: str, path: tuple[_Edge, ...], *, decided: bool) -> Link | int:
-        channels = state.outs[port]
+    def _follow(self, runner: NodeRunner, port: str, path: tuple[_Edge, ...], *, decided: bool) -> Link | int:
+        """Return what comes after a port: the link of the next member, or the number of a new exit."""
+        channels = runner.outs[port]
         receiver = self._core.runners[channels[0].receiver] if len(channels) == 1 else None
-        fits = receiver in self.members or len(self.members) < _MOST
-        if receiver is None or not fits or receiver in self._without or not _may_follow(receiver, decided=decided):
-            self._exits.append((state, port))
+        fits = receiver in self.members or len(self.members) < _MOST_MEMBERS
+        is_allowed = fits and receiver not in self._excluded
+        if receiver is None or not is_allowed or not _may_follow(receiver, decided=decided):
+            self._exits.append((runner, port))
             return len(self._exits) - 1
-        edge = _Edge(state, port, channels[0], receiver, len(self._exits) if decided else None)
+        edge = _Edge(runner, port, channels[0], receiver, len(self._exits) if decided else None)
         self._edges.append(edge)
         return self._link(receiver, (*path, edge), decided=decided)
 
@@ -377,27 +320,28 @@ class Chain:
 
 def chains(core: _Core) -> Iterator[Chain]:
     """Return the chains of a graph. No node is in two of them."""
-    taken = 0
-    for state in core.runners:  # downstream first
-        if not state.bit & taken and _may_follow(state, decided=False):
-            chain = Chain(core, state)
+    chained = 0  # a bit for each node that is in a chain
+    for runner in core.runners:  # from the sources downstream
+        if not runner.bit & chained and _may_follow(runner, decided=False):
+            chain = Chain(core, runner)
             if len(chain.members) > 1:
-                taken |= chain.bits
+                chained |= chain.bits
                 yield chain
 
 
-def _may_follow(state: NodeRunner, *, decided: bool) -> bool:
+def _may_follow(runner: NodeRunner, *, decided: bool) -> bool:
     """Return whether a node can be in a chain.
 
-    Behind a node that decides only a Map can follow. Otherwise it would not be known how many items the next node had.
+    After a Filter or Route (`decided`) only Maps can follow. Otherwise the lengths of the exits' lists would not show
+    how many items each member had.
     """
-    node = state.node
+    node = runner.node
     kinds = (Map,) if decided else (Map, Filter, Route)
-    if type(state) is not NodeRunner or type(node) not in kinds or len(state.ins) != 1:
+    if type(runner) is not NodeRunner or type(node) not in kinds or len(runner.ins) != 1:
         return False
-    if isinstance(state.ins[0], ColumnsChannel) or node._call_timeout is not None:
+    if isinstance(runner.ins[0], ColumnsChannel) or node._call_timeout is not None:
         return False
-    return not isinstance(node, Route) or len(node.functions) <= _MOST
+    return not isinstance(node, Route) or len(node.functions) <= _MOST_MEMBERS
 
 
-__all__ = ["Chain", "Link", "Program", "chains"]
+__all__ = ["Chain", "chains"]

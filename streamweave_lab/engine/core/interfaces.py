@@ -1,4 +1,12 @@
-"""What the core needs from its surroundings, what nodes need from the core, and the facts that a turn returns."""
+"""The types that the core of a run shares with its node runners and with its host.
+
+The core is the scheduler that gives nodes their turns, one batch at a time. It does no I/O. Its `Host` owns the event
+loop, calls the core, and gets back a `Fact` for each thing that it must act on. Each node has a runner, which sees the
+core only through the protocol `Turns`; that avoids an import cycle.
+
+A barrier is a marker that travels from the sources through all nodes, to take a checkpoint, change the configuration or
+end the run. Its number is its epoch.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +48,7 @@ class Timer(Protocol):
 
 
 class Host(Protocol):
-    """What gives a core its turns."""
+    """The owner of the event loop, who calls the core's `take_turns`."""
 
     occupied: int
     """Nonzero while the host is busy. When it is 0, call `run_now` to run new work immediately."""
@@ -57,14 +65,14 @@ class Host(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class NodeSnapshot:
-    """What one node needs to continue later.
-
-    `marks` is what the engine knew about the node, as plain data, with event times in seconds.
-    """
+    """Everything that one node needs to continue later."""
 
     version: int
+    """The node's `state_version`."""
     state: Any
+    """What the node's `snapshot` has returned."""
     marks: dict[str, Any]
+    """What the engine knew about the node, such as its watermarks. It is plain data, with event times in seconds."""
     position: int | None = None
     """How many items a source had brought in."""
     pickled: bool = False
@@ -79,7 +87,7 @@ class NodeSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class Reported:
-    """Something that people may want to know has happened."""
+    """An event for the log and the console."""
 
     event: str
     message: str
@@ -96,6 +104,7 @@ class ItemsRefused:
     failure: Failure[Any]
     """The first of them."""
     dropped: bool
+    """Whether they were dropped, instead of leaving by the error port."""
     count: int = 1
     kind: ErrorKind = OTHER_ERRORS
     """The kind of error that they all have."""
@@ -139,9 +148,9 @@ Fact = Reported | ItemsRefused | BarrierMet | AllEnded | RunFailed | LoopClosing
 
 
 class Supervising(Protocol):
-    """What nodes need of supervision."""
+    """The part of supervision, which restarts failed nodes, that runners use."""
 
-    def tolerate(self, state: Any, error: BaseException, item: Any = None, items: int = 0) -> bool:
+    def tolerate(self, runner: Any, error: BaseException, item: Any = None, items: int = 0) -> bool:
         """Drop the `items` on which a node failed and continue, if its supervision says so."""
 
     def handle_failures(self) -> None:
@@ -149,13 +158,14 @@ class Supervising(Protocol):
 
 
 class Admitting(Protocol):
-    """The part of admission that sources use."""
+    """The part of admission, which limits the items in flight, that sources use."""
 
     due: float
+    """When the sources next get new credit. A source sets it to minus infinity to ask for that at once."""
 
 
 class Turns(Protocol):
-    """What a node needs of the core. `Core` documents each member."""
+    """The members of the core that runners use. `Core` and its base classes document each one."""
 
     graph: Graph
     clock: Clock
@@ -164,7 +174,6 @@ class Turns(Protocol):
     batch_size: int | None
     granularity: float | None
     row_granularity: float | None
-    restarting: int
     sources_open: bool
     paused_at: float | None
     newest_snapshots: dict[str, NodeSnapshot]
@@ -177,10 +186,6 @@ class Turns(Protocol):
     failing: list[Any]
     current: Any
     turn_began: float
-    changed: int
-    deferrable: int
-    deferred: int
-    runnable: int
     observers: int
     epoch: int
     paused: bool
@@ -188,6 +193,13 @@ class Turns(Protocol):
     needs_final_snapshots: bool
     awaited: Barrier
     missing: set[int]
+
+    # Sets of nodes, with one bit for each.
+    changed: int
+    runnable: int
+    restarting: int
+    deferrable: int
+    deferred: int
 
     @property
     def restarts(self) -> Supervising:
@@ -198,7 +210,7 @@ class Turns(Protocol):
         """Admission, which gives the sources their credit."""
 
     def mark_changed(self, bits: int, *, at_once: bool = False) -> None:
-        """Assess these nodes again."""
+        """Find out anew whether these nodes, one bit for each, can take a turn."""
 
     def run_downstream_now(self, source: Any) -> None:
         """Run the source's new output through idle nodes."""
@@ -229,11 +241,11 @@ class Turns(Protocol):
     def node_ended(self, node: int) -> None:
         """Note that a node has ended."""
 
-    def take_snapshot(self, state: Any) -> None:
+    def take_snapshot(self, runner: Any) -> None:
         """Take the snapshot of a node at a barrier."""
 
-    def take_snapshot_before_closing(self, state: Any) -> None:
-        """Take the snapshot of a node that ends before the others, if a hand-over may need it."""
+    def take_snapshot_before_closing(self, runner: Any) -> None:
+        """Take the snapshot of a node that ends before the others, if a newer run may ask for its state."""
 
-    def take_final_snapshot(self, state: Any) -> None:
+    def take_final_snapshot(self, runner: Any) -> None:
         """Take the snapshot of a node that ends."""

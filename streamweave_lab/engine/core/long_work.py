@@ -1,4 +1,10 @@
-"""Work of a node that does not fit into one turn: it is done in pieces, and watermarks and barriers wait for it."""
+"""LongWork: spread work of a node that is too long for one turn over several, so that the event loop stays responsive.
+
+A turn is one call of a node by the scheduler, and should take about a millisecond. A hook with much to do, such as
+closing a million windows, passes a generator to `do_in_turns`. Each `next` of it does one small increment. What does
+not fit into the turn is queued, and so is everything that must come after it: items that the hook sends later,
+watermarks and barriers.
+"""
 
 from __future__ import annotations
 
@@ -12,20 +18,20 @@ from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.graph.node import Node
 
-PIECES_AT_FIRST = 8
-MOST_PIECES = 64
-"""Pieces between two checks of the clock. Each may take far longer than those before."""
+_FIRST_GROUP = 8
+_LARGEST_GROUP = 64
+"""The most increments between two checks of the clock. Each may take far longer than those before."""
 LARGEST_BATCH = 4096
-"""Items that are sent together."""
-SECONDS = 0.001
-"""How long the pieces of one turn take, unless a single piece takes longer."""
+"""The most items that are sent together."""
+_TURN_SECONDS = 0.001
+"""How long the increments of one turn take, unless a single one takes longer."""
 
-Pieces = Iterator[object]
-"""Does one small piece of work for each `next`. The values mean nothing."""
+Increments = Iterator[object]
+"""Does one small increment of work for each `next`. The values mean nothing."""
 
 
-class Worker(Protocol):
-    """What the work needs of its node."""
+class _Runner(Protocol):
+    """The members of a node's runner that the work uses."""
 
     core: Turns
     node: Node
@@ -39,110 +45,116 @@ class Worker(Protocol):
 
 
 class LongWork:
-    """What one node still has to do before it takes anything else, in order: pieces of work, and calls between them.
+    """The queue of what one node still has to do before it takes anything else: generators of work, and plain calls.
 
     Until all of it is done the node gets no items, watermarks, barriers or timers. So a snapshot never meets half-done
-    work, and a watermark that the work caused never overtakes its results.
+    work, and a watermark that the work caused never overtakes its results. The object is false while it is empty.
     """
 
-    def __init__(self, state: Worker) -> None:
-        self._state = state
-        self._steps: deque[Pieces | Callable[[], object]] = deque()
-        self._at_once = PIECES_AT_FIRST
-        self._working = self._marking = False
+    def __init__(self, runner: _Runner) -> None:
+        self._runner = runner
+        self._queue: deque[Increments | Callable[[], object]] = deque()
+        self._group_size = _FIRST_GROUP
+        """How many increments to do before the next check of the clock."""
+        self._is_running = False
+        """Whether an increment is running now."""
+        self._is_for_mark = False
+        """Whether the work was begun for a watermark or a barrier."""
 
     def __bool__(self) -> bool:
-        return bool(self._steps)
+        return bool(self._queue)
 
-    def begin(self, work: Pieces) -> None:
+    def begin(self, work: Increments) -> None:
         """Do as much of `work` as fits into this turn, and the rest in the next turns."""
-        state = self._state
-        if self._working or state.node.awaits or not state.ins:  # these nodes get no turns for it
-            deque(work, maxlen=0)
+        runner = self._runner
+        # Nested work is done at once, and so is that of async nodes and of sources, which get no turns for it.
+        if self._is_running or runner.node.awaits or not runner.ins:
+            deque(work, maxlen=0)  # exhausts the iterator
             return
-        self._at_once = PIECES_AT_FIRST  # these pieces may take longer than those before
-        if not self._steps and self._do(work):
+        self._group_size = _FIRST_GROUP  # these increments may take longer than those before
+        if not self._queue and self._do(work):
             return
-        self._steps.append(work)
-        self._marking = state.marking
-        state.wakeup_due = True
+        self._queue.append(work)
+        self._is_for_mark = runner.marking
+        runner.wakeup_due = True
         # The hook that began the work may send more after it. That must not arrive first.
-        state.defers_sends = True
+        runner.defers_sends = True
 
     def then(self, call: Callable[..., object], *args: object) -> None:
         """Call `call` when everything that was begun so far is done."""
-        self._steps.append(partial(call, *args))
+        self._queue.append(partial(call, *args))
 
-    def go_on(self) -> None:
-        """Use one turn of the node for the rest. Call this only if there is some."""
-        state = self._state
-        state.defers_sends = False
-        state.marking = self._marking  # a failure now counts as one in the hook that began the work
-        while self._steps:
-            step = self._steps[0]
+    def resume(self) -> None:
+        """Use one turn of the node to work off the queue. Call this only if it is not empty."""
+        runner = self._runner
+        runner.defers_sends = False
+        runner.marking = self._is_for_mark  # a failure now counts as one in the hook that began the work
+        while self._queue:
+            step = self._queue[0]
             if not isinstance(step, Iterator):
                 self._call(step)
             elif self._do(step):
-                self._steps.popleft()
+                self._queue.popleft()
             else:
                 break
-        state.marking = False
+        runner.marking = False
 
     def drop(self) -> None:
         """Drop the work but not the calls: a watermark or barrier that waited still has to pass."""
-        pieces = [step for step in self._steps if isinstance(step, Iterator)]
-        self._steps = deque(step for step in self._steps if not isinstance(step, Iterator))
-        if not self._working:  # else the work itself ends the run, and must not be closed while it runs
-            for work in pieces:
+        dropped = [step for step in self._queue if isinstance(step, Iterator)]
+        self._queue = deque(step for step in self._queue if not isinstance(step, Iterator))
+        if not self._is_running:  # else the work itself has called this, and a running generator cannot be closed
+            for work in dropped:
                 if isinstance(work, Generator):
                     work.close()
 
     def _call(self, step: Callable[[], object]) -> None:
         """Make a call. Work that it begins is done before everything that was waiting already."""
-        _, *later = self._steps
-        self._steps = deque()
+        _, *later = self._queue
+        self._queue = deque()
         try:
             step()
         finally:
-            self._steps.extend(later)
+            self._queue.extend(later)
 
-    def _do(self, work: Pieces) -> bool:
-        """Do pieces until the turn's time is over or an output is full. Return whether `work` is done."""
-        state, core = self._state, self._state.core
+    def _do(self, work: Increments) -> bool:
+        """Do increments until the turn's time is over or an output is full. Return whether `work` is done."""
+        runner, core = self._runner, self._runner.core
         now = core.clock.now()
-        until = now + SECONDS
+        until = now + _TURN_SECONDS
         room = self._room()
-        self._working = True
+        self._is_running = True
         try:
             while not core.halted:
-                n = min(self._at_once, room)
-                if len(list(islice(work, n))) < n:
+                n = min(self._group_size, room)
+                if len(list(islice(work, n))) < n:  # does up to n increments
                     return True
                 room -= n
                 began, now = now, core.clock.now()
                 self._adapt(n, now - began)
-                if not room:  # if every piece sent an item, an output is full now
-                    state.node.flush()
+                if not room:  # if every increment sent an item, an output is full now
+                    runner.node.flush()
                     room = self._room()
                 # A node that is about to be restarted finishes first, so that its results are complete.
-                if (now >= until or not state.has_room()) and not self._is_failing():
+                if (now >= until or not runner.has_room()) and not self._is_failing():
                     return False
             return False
         finally:
-            self._working = False
-            state.node.flush()
+            self._is_running = False
+            runner.node.flush()
 
     def _adapt(self, n: int, seconds: float) -> None:
-        """Aim at a quarter of the turn for each group of pieces, so that a slow one is noticed in time."""
-        fits = int(SECONDS / 4 * n / seconds) if seconds > 0 else MOST_PIECES
-        self._at_once = max(1, min(MOST_PIECES, fits, 2 * self._at_once))
+        """Size the next group, after `n` increments took `seconds`. A group should take a quarter of the turn."""
+        fits = int(_TURN_SECONDS / 4 * n / seconds) if seconds > 0 else _LARGEST_GROUP
+        self._group_size = max(1, min(_LARGEST_GROUP, fits, 2 * self._group_size))
 
     def _room(self) -> int:
         """Return for how many items every output has room; at least 1, because a failing node needs no room."""
-        return max(1, min((c.capacity - c.queued for c in self._state.out_channels), default=LARGEST_BATCH))
+        return max(1, min((c.capacity - c.queued for c in self._runner.out_channels), default=LARGEST_BATCH))
 
     def _is_failing(self) -> bool:
-        return any(failing is self._state for failing, *_ in self._state.core.failing)
+        """Return whether the node has failed in this turn, and waits for supervision to decide."""
+        return any(failing is self._runner for failing, *_ in self._runner.core.failing)
 
 
 __all__ = ["LongWork"]

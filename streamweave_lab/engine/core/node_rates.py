@@ -1,12 +1,19 @@
-"""Measure how long a node needs for an item, and how many items it sends for each that it takes."""
+"""Estimate how long a node needs for an item (`Speed`), and how many items it sends for each that it takes (`Gain`).
+
+Admission uses both to decide how many items the sources may bring in without flooding a slow node. So both err on the
+safe side: a node seems rather slower, and seems to send rather more. Callers pass the node's running totals, and the
+classes measure over intervals of those.
+"""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
-_ENOUGH_SECONDS, _ENOUGH_ITEMS = 0.25, 1024
-"""A measurement of speed ends after so much work."""
-_GAIN_SECONDS, _GAIN_ITEMS = 1.0, 20
+_ENOUGH_SECONDS = 0.25
+_ENOUGH_ITEMS = 1024
+"""A measurement of speed ends after so many seconds of work, or so many items."""
+_GAIN_SECONDS = 1.0
+_GAIN_ITEMS = 20
 """A measurement of gain lasts at least so long, and for so many items."""
 
 
@@ -16,22 +23,29 @@ class Speed:
     __slots__ = ("_before", "_done", "_last", "_seconds")
 
     def __init__(self) -> None:
-        self._seconds, self._done = 0.0, 0
+        self._seconds = 0.0
+        self._done = 0
         """The node's counters when the present measurement began."""
-        self._last = self._before = 0.0
+        self._last = 0.0
+        self._before = 0.0
         """The results of the last two measurements."""
 
-    def each(self, seconds: float, done: int, slots: int) -> float:
-        """Return the seconds for an item, from all `seconds` of work so far and the items that are `done`, at least 1.
+    def seconds_per_item(self, seconds: float, done: int, slots: int) -> float:
+        """Return the estimate, from the node's total `seconds` of work and its total of `done` items, at least 1.
 
-        Up to `slots` more items are being worked on, so that some of the seconds are theirs.
+        The node works on up to `slots` items at once, so some of the seconds belong to items that are not done yet.
         """
-        spent, items = seconds - self._seconds, done - self._done
+        spent = seconds - self._seconds
+        items = done - self._done
+        # The first measurements are short, and each has as many items as all before it.
+        is_long_enough = spent >= _ENOUGH_SECONDS or items >= min(self._done, _ENOUGH_ITEMS)
         # Calls that began together also end together, so a measurement must span two rounds of them.
-        if items >= 2 * slots and (spent >= _ENOUGH_SECONDS or items >= min(self._done, _ENOUGH_ITEMS)):
-            self._before, self._last = self._last, spent / items
-            self._seconds, self._done = seconds, done
-        elif not self._done:
+        if is_long_enough and items >= 2 * slots:
+            self._before = self._last
+            self._last = spent / items
+            self._seconds = seconds
+            self._done = done
+        elif not self._done:  # no measurement is complete yet
             return seconds / done
         return max(self._before, self._last, spent / (items + slots))
 
@@ -42,30 +56,38 @@ class _Counts(NamedTuple):
 
 
 class Gain:
-    """Items that leave a node by one port for each item that enters by another. When in doubt it says more."""
+    """Items that leave a node by one port for each item that enters by another."""
 
-    __slots__ = ("_began", "_doubted", "_last", "_since")
+    __slots__ = ("_at_flood", "_at_start", "_began", "_last")
 
     def __init__(self) -> None:
-        self._since, self._began, self._last = _Counts(0, 0), 0.0, 0.0
-        self._doubted: _Counts | None = None
+        self._at_start = _Counts(0, 0)
+        """The counters when the present measurement began."""
+        self._began = 0.0
+        """The time at which it began."""
+        self._last = 0.0
+        """The result of the last measurement."""
+        self._at_flood: _Counts | None = None
+        """The counters at the last flood, for as long as that raises the estimate."""
 
-    def doubt(self, taken: int, sent: int) -> None:
-        """Note that the port has sent far more than expected. Until new items show otherwise, all may take it."""
-        self._doubted = _Counts(taken, sent)
+    def note_flood(self, taken: int, sent: int) -> None:
+        """Note that the port has sent far more than expected. Assume for now that all items may take it."""
+        self._at_flood = _Counts(taken, sent)
 
-    def of(self, taken: int, sent: int, now: float) -> float:
-        """Return the gain, which is above 0, from the node's counters."""
-        taken = max(taken, self._since.taken)  # a node that tries items again may count them twice as under way
-        recent = (sent - self._since.sent) / (taken - self._since.taken + 1)
+    def estimate(self, taken: int, sent: int, now: float) -> float:
+        """Return the gain, which is above 0, from all items that the node has `taken` and the port has `sent`."""
+        taken = max(taken, self._at_start.taken)  # a node that tries items again may count them twice as under way
+        recent = (sent - self._at_start.sent) / (taken - self._at_start.taken + 1)
         # One item is added to both, so that a port that has sent nothing yet is expected to do so sooner or later.
         gain = max((sent + 1) / (taken + 1), recent, self._last)
-        if (then := self._doubted) is not None:
-            lately = (sent - then.sent + 1) / (max(0, taken - then.taken) + 1)
-            if lately > gain:
-                gain = min(lately, max(gain, 1.0))
-            else:
-                self._doubted = None
-        if now - self._began >= _GAIN_SECONDS and taken - self._since.taken >= _GAIN_ITEMS:
-            self._since, self._began, self._last = _Counts(taken, sent), now, recent
+        if (flood := self._at_flood) is not None:
+            since_flood = (sent - flood.sent + 1) / (max(0, taken - flood.taken) + 1)
+            if since_flood > gain:
+                gain = min(since_flood, max(gain, 1.0))
+            else:  # the usual estimate covers the flood by now
+                self._at_flood = None
+        if now - self._began >= _GAIN_SECONDS and taken - self._at_start.taken >= _GAIN_ITEMS:
+            self._at_start = _Counts(taken, sent)
+            self._began = now
+            self._last = recent
         return gain

@@ -1,4 +1,9 @@
-"""Create the nodes and channels of a run, open and close them, and release them at the end."""
+"""Create the runners and channels of a run, open its nodes, and release everything at the end.
+
+A runner is the engine's wrapper around one node, and a channel is the queue of one edge. `Core`, the scheduler, creates
+both with the functions here. The code that starts a run then calls `open_nodes`, which also restores the state of a
+checkpoint. A run that replaces another one may try `open_early` before that. `take_apart` comes last of all.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +17,12 @@ from streamweave_lab.engine.core.batch_size import FlatMapCost
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.columns.plan import ColumnPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
-from streamweave_lab.engine.core.runners.async_node import AsyncRunner, SelectiveRunner
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.paced_source import PacedAsyncRunner
+from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.engine.core.runners.shard_ends import ReceivingEndRunner, SendingEndRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.runners.split_source import SplitsRunner
@@ -34,7 +40,7 @@ if TYPE_CHECKING:
 
 
 class Opened(Restorable, Turns, Protocol):
-    """What these functions need of the core."""
+    """The members of the core that these functions use."""
 
     begun: bool
     opening: str | None
@@ -46,8 +52,9 @@ class Opened(Restorable, Turns, Protocol):
 
 
 def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
-    """Return the runner for a node."""
-    if make := getattr(type(node), "_engine_runner", None):  # a node that is defined above the core, such as a Queue
+    """Return the right kind of runner for a node."""
+    # A node that this module cannot import, such as a Queue, makes its own runner.
+    if make := getattr(type(node), "_engine_runner", None):
         return cast("NodeRunner", make(node, core, index))
     if isinstance(node, PacedAsyncReplay):
         return PacedAsyncRunner(core, index, node)
@@ -77,11 +84,14 @@ def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
     return runner
 
 
-def create_channel(states: Mapping[str, NodeRunner], edge: Edge, kind: type[Channel]) -> Channel:
+def create_channel(runners: Mapping[str, NodeRunner], edge: Edge, channel_class: type[Channel]) -> Channel:
     """Return the channel of an edge, connected to the nodes at its ends."""
-    sender, receiver = states[edge.source.node.name], states[edge.target.node.name]
+    sender = runners[edge.source.node.name]
+    receiver = runners[edge.target.node.name]
     capacity = edge.capacity or DEFAULT_CAPACITY
-    channel = kind(repr(edge.source), repr(edge.target), capacity, sender.index, receiver.index, edge.target.name)
+    channel = channel_class(
+        repr(edge.source), repr(edge.target), capacity, sender.index, receiver.index, edge.target.name
+    )
     channel.is_sized = edge.capacity is not None
     sender.outs[edge.source.name].append(channel)
     receiver.ins.append(channel)
@@ -89,21 +99,21 @@ def create_channel(states: Mapping[str, NodeRunner], edge: Edge, kind: type[Chan
 
 
 def open_nodes(core: Opened, config: Any, kept: Mapping[str, NodeSnapshot] | None = None) -> None:
-    """Open every node, sinks first, and restore its snapshot if there is one.
+    """Open every node, sinks first, restore its snapshot if `kept` has one, and configure it.
 
-    No node takes a turn before `open_sources`.
+    No node takes a turn before `Core.open_sources`.
     """
     core.begun = True
     core.held_clock.go_on()
     _hold_turns(core)
-    for state in reversed(core.runners):
-        _open(core, state)
-        if kept and state.node.name in kept:
-            restore(core, state, kept[state.node.name])
-        if config is not None and state.config is None:
-            _configure(core, state, config)
-        if state.is_complete:
-            state.stay_ended()
+    for runner in reversed(core.runners):
+        _open(core, runner)
+        if kept and runner.node.name in kept:
+            restore(core, runner, kept[runner.node.name])
+        if config is not None and runner.config is None:
+            _configure(core, runner, config)
+        if runner.is_complete:  # its snapshot says that it had ended
+            runner.stay_ended()
 
 
 def open_early(core: Opened, config: Any) -> None:
@@ -114,35 +124,42 @@ def open_early(core: Opened, config: Any) -> None:
     """
     core.held_clock.hold()
     _hold_turns(core)
-    for state in reversed(core.runners):
-        if state.index not in core.sinks:
-            _open(core, state)
+    for runner in reversed(core.runners):
+        if runner.index not in core.sinks:
+            _open(core, runner)
             if config is not None:
-                _configure(core, state, config)
+                _configure(core, runner, config)
 
 
 def close_early(core: Opened) -> None:
     """Close what `open_early` has opened. `open_nodes` then opens everything again."""
-    for state in core.runners:
-        state.close()
-        state.config = None
+    for runner in core.runners:
+        runner.close()
+        runner.config = None
 
 
 def take_first_snapshots(core: Opened) -> dict[str, NodeSnapshot]:
-    """Return the snapshots before the first item, except those of sinks that must begin first."""
-    beginning = {}
-    for state in reversed(core.runners):
-        if not isinstance(state, DestinationRunner):
-            core.opening = state.node.name
-            beginning[state.node.name] = first_snapshot(core, state)
-    return beginning
+    """Return the snapshots of the nodes before the first item, by name.
+
+    Sinks that write to a destination are left out, because they must prepare it first.
+    """
+    snapshots = {}
+    for runner in reversed(core.runners):
+        if not isinstance(runner, DestinationRunner):
+            core.opening = runner.node.name
+            snapshots[runner.node.name] = first_snapshot(core, runner)
+    return snapshots
 
 
-def first_snapshot(core: Opened, state: NodeRunner) -> NodeSnapshot:
-    """Return the snapshot of a node before its first turn. The items that a move has left for it still wait."""
-    snapshot, kept = capture(state), core.newest_snapshots.get(state.node.name)
-    if kept is not None and UNREAD in kept.marks:
-        snapshot.marks[UNREAD] = kept.marks[UNREAD]
+def first_snapshot(core: Opened, runner: NodeRunner) -> NodeSnapshot:
+    """Return the snapshot of a node before its first turn.
+
+    If the node was moved here from another shard with items on their way to it, the snapshot still includes those.
+    """
+    snapshot = capture(runner)
+    restored = core.newest_snapshots.get(runner.node.name)
+    if restored is not None and UNREAD in restored.marks:
+        snapshot.marks[UNREAD] = restored.marks[UNREAD]
     return snapshot
 
 
@@ -153,29 +170,33 @@ def take_apart(core: Opened) -> None:
     finds them, which can take long. A node that somebody still uses keeps its items. Nodes with tasks are left alone,
     because a task may be about to end.
     """
-    for state in core.runners:
-        if not isinstance(state, AsyncRunner | AsyncSourceRunner):
-            state.node._outbox = None
-            vars(state.node).pop("send", None)
-            vars(state).clear()
-    core.runners, core.sources, core.by_name, core.columns = [], [], {}, ColumnPlan((), ())
+    for runner in core.runners:
+        if not isinstance(runner, AsyncRunner | AsyncSourceRunner):
+            runner.node._outbox = None
+            vars(runner.node).pop("send", None)
+            vars(runner).clear()
+    core.runners = []
+    core.sources = []
+    core.by_name = {}
+    core.columns = ColumnPlan((), ())
 
 
 def _hold_turns(core: Opened) -> None:
+    """Let no node take a turn, and count their idle time from now."""
     now = core.clock.now()
-    for state in core.runners:
-        state.since = now
+    for runner in core.runners:
+        runner.since = now
     core.withheld = (1 << len(core.runners)) - 1
 
 
-def _open(core: Opened, state: NodeRunner) -> None:
-    if not state.open:
-        core.opening = state.node.name
-        state.node.opened()
-        state.open = True
+def _open(core: Opened, runner: NodeRunner) -> None:
+    if not runner.open:
+        core.opening = runner.node.name
+        runner.node.opened()
+        runner.open = True
 
 
-def _configure(core: Opened, state: NodeRunner, config: Any) -> None:
-    core.opening = state.node.name
-    state.config = config
-    state.node.configure(config)
+def _configure(core: Opened, runner: NodeRunner, config: Any) -> None:
+    core.opening = runner.node.name
+    runner.config = config
+    runner.node.configure(config)

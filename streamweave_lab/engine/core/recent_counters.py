@@ -1,4 +1,8 @@
-"""Keep the counters of the last seconds, so that a single look at a run sees how it is doing now."""
+"""Remember the counters of a run's last seconds, so that a single Status can show how the run is doing now.
+
+The counters of nodes and edges are totals since the start. The scheduler takes a `Reading` of them twice a second, and
+`Recent.growth` returns the difference between now and about two seconds ago.
+"""
 
 from __future__ import annotations
 
@@ -23,15 +27,18 @@ class _Core(Turns, Protocol):
 
 
 class Reading(NamedTuple):
-    """Counters at one moment, or by how much they have grown. The lists are in the order of the core's."""
+    """Counters at one moment, or by how much they have grown. The lists follow the core's `runners` and `channels`."""
 
     seconds: float
-    """Without pauses."""
+    """The time on a clock that stands still during pauses."""
     worked: list[float]
+    """By node: the seconds in which its code was working."""
     occupied: list[float]
+    """By node: the seconds in which it was busy or blocked, and so not idle."""
     done: list[int]
+    """By node: the items that it has finished."""
     waited: list[float]
-    """By edge."""
+    """By edge: the seconds in which it made a sender wait."""
 
 
 class Recent:
@@ -41,9 +48,10 @@ class Recent:
         self._core = core
         self._readings: tuple[Reading, ...] = ()
         """Replaced as a whole, because any thread may ask for a Status."""
-        self._promises: dict[int, tuple[float, float]] = {}
-        """By source: the event time that it has promised, and the `seconds` of the first reading that saw it."""
+        self._watermarks: dict[int, tuple[float, float]] = {}
+        """By index of a source: its watermark, and the `seconds` of the first reading that saw that watermark."""
         self.due = inf
+        """When the scheduler should call `note` next."""
 
     def begin(self) -> None:
         """Take the first reading. A deterministic run takes no others, because nobody watches it."""
@@ -53,21 +61,26 @@ class Recent:
 
     def note(self, now: float) -> None:
         """Take a reading, and forget those that are no longer needed."""
-        readings = (*self._readings, reading := self._read(now))
+        reading = self._read(now)
+        readings = (*self._readings, reading)
         self._readings = readings[_first_needed(readings, reading) :]
         self.due = now + _SECONDS_BETWEEN_READINGS
-        for state in self._core.runners:
-            if not state.ins and self._promises.get(state.index, (None,))[0] != state.promised:
-                self._promises[state.index] = state.promised, reading.seconds
+        for runner in self._core.runners:
+            if runner.ins:  # not a source
+                continue
+            watermark, _ = self._watermarks.get(runner.index, (None, 0.0))
+            if watermark != runner.promised:
+                self._watermarks[runner.index] = runner.promised, reading.seconds
 
     def seconds_without_progress(self, source: NodeRunner) -> float:
         """Return for at least how long the event time of a source has not advanced, without pauses. From any thread."""
-        promised, since = self._promises.get(source.index, (None, 0.0))
+        promised, since = self._watermarks.get(source.index, (None, 0.0))
         return self._core.held_clock.now() - since if promised == source.promised else 0.0
 
     def growth(self) -> Reading:
         """Return by how much the counters have grown in the last two seconds or a little more. From any thread."""
-        readings, last = self._readings, self._read(self._core.clock.now())
+        readings = self._readings
+        last = self._read(self._core.clock.now())
         first = readings[_first_needed(readings, last)] if readings else last
         return Reading(
             last.seconds - first.seconds,
@@ -80,21 +93,23 @@ class Recent:
 
     def _read(self, now: float) -> Reading:
         core = self._core
-        states, is_flowing = core.runners, not core.paused and not core.halted
+        runners = core.runners
+        is_running = not core.paused and not core.halted
         return Reading(
             core.held_clock.now(),
-            [state.seconds_run(now) for state in states],
+            [runner.seconds_run(now) for runner in runners],
             [
-                state.seconds[BUSY]
-                + state.seconds[BLOCKED]
-                + (now - state.since if is_flowing and state.activity is not IDLE else 0.0)
-                for state in states
+                runner.seconds[BUSY]
+                + runner.seconds[BLOCKED]
+                + (now - runner.since if is_running and runner.activity is not IDLE else 0.0)
+                for runner in runners
             ],
-            [state.done for state in states],
+            [runner.done for runner in runners],
             [channel.seconds_blocked(now) for channel in core.channels],
         )
 
 
 def _first_needed(readings: tuple[Reading, ...], last: Reading) -> int:
-    """Return the place of the newest reading that is old enough, or else of the oldest."""
-    return max(0, sum(last.seconds - each.seconds >= _RECENT_SECONDS for each in readings) - 1)
+    """Return the index of the newest reading that is old enough, or else of the oldest."""
+    old_enough = [each for each in readings if last.seconds - each.seconds >= _RECENT_SECONDS]
+    return max(0, len(old_enough) - 1)

@@ -1,165 +1,160 @@
-"""Give the nodes of a run their turns, and return what happened as facts.
+"""Core: the scheduler of one run. It decides which node takes the next turn.
 
-No I/O and no waiting: each call returns at once.
+A turn is one short call of a node's runner, usually with one batch of items. The host (the code that owns the event
+loop) calls `take_turns` with a deadline, and gets back facts: what happened meanwhile. Nothing here does I/O or waits.
+
+Nodes are numbered from the sources to the sinks, and a set of nodes is an int with one bit for each. Whoever changes a
+node's channels sets its bit in `changed`. The core then assesses that node again, and sets its bit in `runnable` if it
+has input and room for output. The node furthest downstream runs first, so items leave before new ones come in. Sources
+also need credit, which `Admission` grants so that few items are in flight.
+
+The base classes add barriers with their snapshots, and the collecting of facts.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from random import Random
-from typing import Any
 
 from streamweave_lab.clock import Clock, HeldClock
 from streamweave_lab.engine.core.admission import Admission
+from streamweave_lab.engine.core.barriers import BarrierTracker
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.columns.plan import ColumnPlan
 from streamweave_lab.engine.core.data_warnings import DataWarnings
-from streamweave_lab.engine.core.event_time import downtime as standing_still
+from streamweave_lab.engine.core.event_time import downtime
 from streamweave_lab.engine.core.event_time.lateness.wiring import put_gauges
 from streamweave_lab.engine.core.event_time.watermarks import Frontier, judge_by_row
 from streamweave_lab.engine.core.failures.clean_ups import CleanUps
-from streamweave_lab.engine.core.failures.error_kinds import ErrorKind
-from streamweave_lab.engine.core.failures.failed_frames import FailedFrames
 from streamweave_lab.engine.core.failures.restarts import Failing, Restarts, Supervisor
 from streamweave_lab.engine.core.fusion import chains
 from streamweave_lab.engine.core.interfaces import (
     BLOCKED,
     BUSY,
     IDLE,
-    NO_ITEM,
-    AllEnded,
-    BarrierMet,
     Fact,
     Host,
-    ItemsRefused,
-    LoopClosing,
-    NodeSnapshot,
-    Reported,
-    RunFailed,
 )
 from streamweave_lab.engine.core.opening import create_channel, create_runner
 from streamweave_lab.engine.core.recent_counters import Recent
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
-from streamweave_lab.engine.core.runners.node import NodeFailed, NodeRunner
+from streamweave_lab.engine.core.runners.base import NodeFailed
+from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.core.snapshots.capture import capture
 from streamweave_lab.engine.core.snapshots.code_marks import code_at_the_start
 from streamweave_lab.errors import user_failure
-from streamweave_lab.graph.batch import Barrier, Failure
 from streamweave_lab.graph.fields.uses import tell_of_uses
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.values.doubts import WORKING
 from streamweave_lab.operators.values.exact_time import granularity, grid_of
-from streamweave_lab.status.shards.refusals import EXAMPLES
 
 _TIME_FOR_CALLS = 0.005
-"""Seconds after a turn of a slow node in which the nodes before it may begin new calls."""
+"""Seconds after a turn of a slow node in which the async nodes before it may begin new calls."""
+_Turn = tuple[NodeRunner, int, float, float]
+"""A node, the items that it took, and when its turn began and ended."""
 
 
-class Core:
-    """All nodes of a run, sources first and then downstream, and whose turn it is.
+class Core(BarrierTracker):
+    """All nodes of a run, and whose turn it is.
 
-    `batch_size` fixes the size of batches (deterministic mode); with None they adapt.
+    A `batch_size` fixes the size of batches, which makes the run deterministic. With None, batches adapt.
     """
 
     def __init__(
         self, graph: Graph, nodes: Sequence[Node], clock: Clock, host: Host, batch_size: int | None = None
     ) -> None:
-        self.graph, self.clock, self.host, self.batch_size = graph, clock, host, batch_size
-        self.paused_at: float | None = None
-        """The time of day at which the present pause began."""
+        super().__init__(host, len(nodes))
+        self.graph = graph
+        self.clock = clock
+        self.batch_size = batch_size
         self.held_clock = HeldClock(clock)
-        """For sources that notice no time while the run is paused."""
-        self.runnable = self.changed = 0
-        """Bits of nodes: those that may take a turn, and those whose activity must be assessed again."""
-        self.begun = self.paused = self.halted = self.sources_open = False
-        self.facts: list[Fact] = []
-        """What happened since `take_facts` was last called."""
-        self._refused: dict[tuple[str, ErrorKind], ItemsRefused] = {}
-        self.epoch = 0
-        """The newest epoch whose barrier the sources have sent."""
-        self.missing: set[int] = set()
-        """The nodes that have not met the barrier under way. Copy the set before reading it from another thread."""
-        self.awaited = Barrier(0)
-        """The newest barrier that is not a last one."""
-        by_row = judge_by_row(nodes, graph.edges)
-        self.granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name not in by_row))
-        self.row_granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name in by_row))
-        self.grid = None if self.granularity is None else grid_of(self.granularity)
-        self.current: NodeRunner | None = None
-        self.turn_began = 0.0
+        """A clock that stands still while the run is paused, for sources that pace themselves."""
+
+        self.begun = False
+        """Whether the opening of all nodes has begun. From then on their time is accounted for."""
         self.opening: str | None = None
         """The node that is being opened."""
-        ordered = sorted(nodes, key=lambda node: not isinstance(node, Source))
-        self.runners: list[NodeRunner] = [create_runner(self, index, node) for index, node in enumerate(ordered)]
-        self.by_name: dict[str, NodeRunner] = {state.node.name: state for state in self.runners}
-        self.sources = [state for state in self.runners if isinstance(state, SourceRunner)]
-        self._source_mask = (1 << len(self.sources)) - 1
-        self._last_source = 0
-        self._working = len(self.runners)
-        """How many nodes have not ended."""
-        self.sinks = {state.index for state in self.runners if isinstance(state.node, Sink)}
-        self.progress = Frontier(self.sinks)
-        """The frontier of the run: the minimum over all sinks."""
-        tell_of_uses(nodes, graph._field_uses)
-        self.columns = ColumnPlan(ordered, graph.edges)
-        self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]
-        if self.columns.on_columns:
-            from streamweave_lab.engine.core.columns.runners import put_on_columns  # it imports NumPy
+        self.sources_open = False
+        self.paused = False
+        self.paused_at: float | None = None
+        """The time of day at which the present pause began."""
+        self.current: NodeRunner | None = None
+        """The node whose turn it is."""
+        self.turn_began = 0.0
+        self.observers = 0
+        """How many taps, profiles and drills are under way. Meanwhile no shortcut bypasses a node's own turns."""
 
-            put_on_columns(self.runners, self.columns.on_columns)
-        for state in self.runners:
-            state.wired()
-        put_gauges(self.runners)
-        for chain in chains(self):
-            chain.members[0].chain = chain
-        self.row_judging_windows = [self.by_name[name] for name in sorted(by_row)]
-        """Windows that decide by the `BehindTime` of each row whether it is late."""
-        self._plain = sum(state.bit for state in self.runners if type(state) is NodeRunner and len(state.ins) == 1)
-        """Bits of nodes with one input that take turns only for what comes by it."""
-        self._gathering, self._gathering_left = 0, 0.0
-        """Bits of nodes that let the others work first for so long: to get more items, or to keep calls going.
-
-        Only the turns of this run count, because other shards may have the event loop for much longer.
-        """
-        self._deferrable_sinks = sum(state.bit for state in self.runners if state.can_defer_watermarks)
-        self.deferrable = self.deferred = 0
-        """Bits of sinks that get no turn for each watermark while others work, and of those for which one waits."""
-        self.admission, self.recent = Admission(self), Recent(self)
-        self._in_turn = False
-        self.failing: list[Failing] = []
-        """Nodes that failed in this turn. Supervision decides about them when the turn is over."""
-        dice = Random(0 if batch_size else None)  # noqa: S311 - for waits
-        self.clean_ups: CleanUps = CleanUps(graph.error_shown)
-        self.restarts = Restarts(self, Supervisor(graph.supervise, dice))
-        self.failed_frames = FailedFrames()
+        self.changed = 0
+        """Bits of nodes whose activity must be assessed again."""
         self.restarting = 0
         """Bits of nodes that get no turn until they are restarted."""
         self.withheld = 0
         """Bits of nodes that get no turn now because of a drill, or because the run is starting."""
-        self.observers = 0
-        """How many taps and drills are under way. Meanwhile every node takes its own turns."""
-        self.needs_final_snapshots = False
-        """Whether nodes take a snapshot when they end."""
-        self.may_hand_over = False
-        """Whether a newer run may ask for the state of the nodes, although there is no store."""
-        self.keeps_open = False
-        """Whether windows stay open when the sources end, because a later run will continue them."""
-        self.barrier_snapshots: dict[str, NodeSnapshot] = {}
-        """The snapshots of the newest barrier that asked for some."""
-        self.final_snapshots: dict[str, NodeSnapshot] = {}
-        """The snapshots of nodes that have ended."""
-        self.newest_snapshots: dict[str, NodeSnapshot] = {}
-        """The newest snapshot of each node."""
+        self.deferrable = 0
+        """Bits of sinks that get no turn for a mere watermark while others have work; 0 outside `take_turns`."""
+        self.deferred = 0
+        """Bits of those sinks for which a watermark waits."""
+        self._yielding = 0
+        """Bits of nodes that let the others work first: to collect a larger batch, or to keep calls going."""
+        self._yielding_seconds = 0.0
+        """For how long they still do. Only turns of this run count, because others may have the loop for long."""
+        self._last_source = 0
+        """The index of the source that had the latest turn."""
+
+        # Most windows need a watermark at each of their ends. Others see from each row's time whether it is late.
+        by_row = judge_by_row(nodes, graph.edges)
+        self.granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name not in by_row))
+        """Seconds. All windows of the first kind end at multiples of this; None if there are none."""
+        self.row_granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name in by_row))
+        """The same for the windows of the second kind."""
+        self.grid = None if self.granularity is None else grid_of(self.granularity)
+
+        ordered = sorted(nodes, key=lambda node: not isinstance(node, Source))
+        self.runners = [create_runner(self, index, node) for index, node in enumerate(ordered)]
+        self.by_name: dict[str, NodeRunner] = {runner.node.name: runner for runner in self.runners}
+        self.sources = [runner for runner in self.runners if isinstance(runner, SourceRunner)]
+        self.sinks = {runner.index for runner in self.runners if isinstance(runner.node, Sink)}
+        self.row_judging_windows = [self.by_name[name] for name in sorted(by_row)]
+        self.progress = Frontier(self.sinks)
+        """The frontier of the run: the event time that all sinks have reached."""
+        tell_of_uses(nodes, graph._field_uses)
+        self.columns = ColumnPlan(ordered, graph.edges)
+        self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]
+        self._finish_wiring()
+
+        self._source_mask = (1 << len(self.sources)) - 1
+        self._plain = sum(runner.bit for runner in self.runners if type(runner) is NodeRunner and len(runner.ins) == 1)
+        """Bits of ordinary nodes with one input. Only these take part in `run_downstream_now`."""
+        self._deferrable_sinks = sum(runner.bit for runner in self.runners if runner.can_defer_watermarks)
+        self.admission = Admission(self)
+        self.recent = Recent(self)
+        self.failing: list[Failing] = []
+        """Nodes that failed in this turn. Supervision decides about them when the turn is over."""
+        self.clean_ups: CleanUps = CleanUps(graph.error_shown)
+        jitter = Random(0 if batch_size else None)  # noqa: S311 - only for the waits before restarts
+        self.restarts = Restarts(self, Supervisor(graph.supervise, jitter))
+
+    def _finish_wiring(self) -> None:
+        """Set up what needs all channels: work on columns, the measuring of late items, and fused chains."""
+        if self.columns.on_columns:
+            from streamweave_lab.engine.core.columns.runners import put_on_columns  # it imports NumPy
+
+            put_on_columns(self.runners, self.columns.on_columns)
+        for runner in self.runners:
+            runner.wired()
+        put_gauges(self.runners)
+        for chain in chains(self):
+            chain.members[0].chain = chain
 
     def open_sources(self) -> None:
         """Let the sources bring in items, and give all nodes turns."""
         if self.halted:
             return
-        standing_still.go_on(self)
-        self.sources_open, self.withheld = True, 0
+        downtime.postpone_deadlines(self)
+        self.sources_open = True
+        self.withheld = 0
         for source in self.sources:
             if not source.finished:
                 source.opened()
@@ -172,41 +167,49 @@ class Core:
 
     def take_turns(self, now: float, until: float) -> Sequence[Fact]:
         """Give turns, downstream first, until no node can run or the clock passes `until`. Return what happened."""
-        clock_now, states, sources = self.clock.now, self.runners, self._source_mask
+        # This is the engine's innermost loop, so it uses local names and avoids calls.
+        clock_now, runners, sources = self.clock.now, self.runners, self._source_mask
         adapting = self.batch_size is None
-        self._in_turn, self.deferrable = True, self._deferrable_sinks
+        self._in_turn = True
+        self.deferrable = self._deferrable_sinks
         self.turn_began = now
-        outer, WORKING.run = WORKING.run, self
+        outer_run = WORKING.run
+        WORKING.run = self  # so that expressions can warn through the node that calls them
         try:
             while (runnable := self.runnable) and now < until and not self.paused:
-                if self._gathering:
-                    runnable = runnable & ~self._gathering or runnable
-                state = states[runnable.bit_length() - 1] if runnable > sources else self._next_source(runnable)
-                self.current = state
+                if self._yielding and runnable & ~self._yielding:
+                    runnable &= ~self._yielding
+                # The highest bit is the node furthest downstream. Sources have the lowest bits.
+                runner = runners[runnable.bit_length() - 1] if runnable > sources else self._next_source(runnable)
+                self.current = runner
                 began = now
-                taken = state.step() if state.gate is None else state.gate.step()
+                taken = runner.step() if runner.gate is None else runner.gate.step()
                 now = clock_now()
-                self.turn_began, seconds = now, now - began
-                if (chain := state.chain) is None or chain.running is None:
-                    state.run_seconds += seconds
+                self.turn_began = now
+                seconds = now - began
+                if (chain := runner.chain) is None or chain.running is None:
+                    runner.run_seconds += seconds
                 else:
                     chain.ran(taken, seconds)
                 if self.failing:
                     self.restarts.handle_failures()
-                if self._gathering:
-                    self._count_gathering(seconds)
-                if adapting and (taken >= state.limit or seconds > TURN_SECONDS) and taken:
-                    state.limit = state.cost.next_limit(state.limit, taken, seconds)
-                    if state.cost.fixed > max(TURN_SECONDS, seconds / 2):
-                        self._let_others_first(state, state.cost.fixed)
-                    elif state.bit & self.admission.after_calls and self._holds_calls_up(seconds):
-                        self._let_others_first(state, max(seconds, _TIME_FOR_CALLS))
-                self.update_activity(self.changed | state.bit, now)
+                if self._yielding:
+                    self._count_down_yielding(seconds)
+                # Only a turn that was full or slow says something about the right size of batches.
+                if adapting and (taken >= runner.limit or seconds > TURN_SECONDS) and taken:
+                    runner.limit = runner.cost.next_limit(runner.limit, taken, seconds)
+                    if runner.cost.fixed > max(TURN_SECONDS, seconds / 2):  # larger batches would be much cheaper
+                        self._let_others_first(runner, runner.cost.fixed)
+                    elif runner.bit & self.admission.after_calls and self._delays_calls(seconds):
+                        self._let_others_first(runner, max(seconds, _TIME_FOR_CALLS))
+                self.update_activity(self.changed | runner.bit, now)
         except BaseException as error:
-            self._raised(error)
+            self._handle_error(error)
         finally:
-            self._in_turn, self.deferrable = False, 0
-            self.current, WORKING.run = None, outer
+            self._in_turn = False
+            self.deferrable = 0
+            self.current = None
+            WORKING.run = outer_run
         if self.changed or self.deferred:
             self.update_activity(self.changed, now)
         if now >= self.recent.due:
@@ -214,92 +217,101 @@ class Core:
         return self.take_facts() if self.facts else ()
 
     def run_downstream_now(self, source: SourceRunner) -> None:
-        """Run the source's new output through every idle downstream node now, without going back to the event loop.
+        """Pass the new items of an async source through the idle nodes after it, without returning to the event loop.
 
-        Accounting and activities are updated after all turns: a single item finds nothing in the processor's cache, so
-        doing that in between would take longer than the turns themselves.
+        This shortcut is for low latency. Times and activities are updated after all turns: a single item finds nothing
+        in the processor's cache, so doing that in between would take longer than the turns themselves.
         """
-        states, clock_now, now = self.runners, self.clock.now, self.clock.now()
-        turns: list[tuple[NodeRunner, int, float, float]] = [(source, 0, source.quiet_since, now)]
+        runners = self.runners
+        clock_now = self.clock.now
+        now = self.clock.now()
+        turns: list[_Turn] = [(source, 0, source.quiet_since, now)]
         until = now + TURN_SECONDS
-        reached, able = 0, self._plain & ~(self.restarting | self.withheld)
+        reached = 0  # bits of nodes that have got something
+        eligible = self._plain & ~(self.restarting | self.withheld)  # bits of nodes that may still take one turn
         self._in_turn = True
-        outer, WORKING.run = WORKING.run, self
+        outer_run = WORKING.run
+        WORKING.run = self  # so that expressions can warn through the node that calls them
         try:
             while (changed := self.changed) and now < until:
                 if self.paused or self.halted or self.failing:
                     break
-                state = states[changed.bit_length() - 1]
-                reached |= state.bit
-                self.changed = changed ^ state.bit
-                if not state.bit & able or state.activity is not IDLE or not state.ins[0].queue:
+                runner = runners[changed.bit_length() - 1]
+                reached |= runner.bit
+                self.changed = changed ^ runner.bit
+                if not runner.bit & eligible or runner.activity is not IDLE or not runner.ins[0].queue:
                     continue
-                able ^= state.bit
-                for out in state.out_channels:
+                eligible ^= runner.bit
+                for out in runner.out_channels:
                     if out.queued >= out.capacity:
                         break
-                else:
-                    self.current, self.turn_began = state, now
-                    taken = state.step() if state.gate is None else state.gate.step()
+                else:  # every output has room
+                    self.current = runner
+                    self.turn_began = now
+                    taken = runner.step() if runner.gate is None else runner.gate.step()
                     turn_began, now = now, clock_now()
-                    turns.append((state, taken, turn_began, now))
+                    turns.append((runner, taken, turn_began, now))
             if self.failing:
                 self.restarts.handle_failures()
         except BaseException as error:
-            self._raised(error)
+            self._handle_error(error)
         finally:
             self._in_turn = False
-            self.current, WORKING.run = None, outer
-        for state, taken, turn_began, ended in turns:
-            self._account_turn(state, taken, turn_began, ended)
+            self.current = None
+            WORKING.run = outer_run
+        for runner, taken, turn_began, ended in turns:
+            self._account_turn(runner, taken, turn_began, ended)
         self.update_activity(self.changed | reached, now)
 
     def _doubts_at_work(self) -> DataWarnings | None:
-        """Return the Doubts of the node whose turn it is."""
-        state = self.current
-        if state is None:
+        """Return the object through which expressions of the node whose turn it is warn of doubtful data."""
+        runner = self.current
+        if runner is None:
             return None
-        if state.chain is not None:
-            state = state.chain.at_work()
-        state._doubts = state._doubts or DataWarnings(state)
-        return state._doubts
+        if runner.chain is not None:
+            runner = runner.chain.at_work()
+        runner._doubts = runner._doubts or DataWarnings(runner)
+        return runner._doubts
 
     def update_activity(self, changed: int, now: float) -> None:
         """Assess again what these nodes are doing, account for the time until now, and give the sources credit."""
         self._assess(changed, now)
+        # A mask that is at most `_source_mask` holds only sources: nothing downstream has work.
         if self.deferred and (self.runnable <= self._source_mask or not self.deferrable):
-            deferred, self.deferred = self.deferred, 0
+            deferred = self.deferred
+            self.deferred = 0
             self._assess(deferred, now)
-        if now >= self.admission.due and self.runnable & ~self._gathering <= self._source_mask and not self.halted:
+        if now >= self.admission.due and self.runnable & ~self._yielding <= self._source_mask and not self.halted:
             self.admission.review(now)
             self._assess(self.changed, now)
 
     def _assess(self, changed: int, now: float) -> None:
+        """Find out whether each of these nodes is idle, busy or blocked, and update its times and `runnable`."""
         self.changed = 0
         if self.halted:
             return
-        states = self.runners
+        runners = self.runners
         while changed:
-            low = changed & -changed
-            changed ^= low
-            state = states[low.bit_length() - 1]
-            was = state.activity
-            activity = state.assess()
+            bit = changed & -changed  # the lowest bit that is set
+            changed ^= bit
+            runner = runners[bit.bit_length() - 1]
+            was = runner.activity
+            activity = runner.assess()
             if activity is not was:
-                state.seconds[IDLE if self.paused else was] += now - state.since
-                state.since = now
-                state.activity = activity
+                runner.seconds[IDLE if self.paused else was] += now - runner.since
+                runner.since = now
+                runner.activity = activity
             if activity is BLOCKED or was is BLOCKED:
-                for channel in state.out_channels:
+                for channel in runner.out_channels:
                     channel.account_blocked(now, is_sender_blocked=activity is BLOCKED)
             if (
                 activity is BUSY
-                and not low & (self.restarting | self.withheld)
-                and (not (state.node.awaits or state.works_apart) or state.can_run())
+                and not bit & (self.restarting | self.withheld)
+                and (not (runner.node.awaits or runner.works_apart) or runner.can_run())
             ):
-                self.runnable |= low
+                self.runnable |= bit
             else:
-                self.runnable &= ~low
+                self.runnable &= ~bit
 
     def mark_changed(self, bits: int, *, at_once: bool = False) -> None:
         """Assess these nodes again, because something changed outside a turn, and wake the host if there is work.
@@ -312,48 +324,10 @@ class Core:
         if not self.halted:
             self.update_activity(self.changed | bits, self.clock.now())
         if self.facts or (self.runnable and not self.paused):
-            self.host.run_now() if at_once else self.host.wake()
-
-    # Barriers
-
-    def send_barrier(self, *, config: Any = None, snapshot: bool = False) -> int | None:
-        """Send a barrier through the graph. The fact `BarrierMet` follows when every node has met it.
-
-        Return its epoch, or None if every node has ended.
-        """
-        working = {state.index for state in self.runners if not state.ended}
-        if not working or self.halted:
-            return None
-        self.missing = working
-        self.awaited = Barrier(self.epoch + 1, config=config, snapshot=snapshot)
-        if snapshot:
-            self.barrier_snapshots = {}
-        self._inject(self.awaited)
-        return self.epoch
-
-    def end_sources(self, *, suspend: bool = False) -> None:
-        """Have every source send its last barrier, and let nodes end when they have met it.
-
-        With `suspend` their windows stay open. A barrier that is under way is still waited for.
-        """
-        self._inject(Barrier(self.epoch + 1, last=True, suspend=suspend))
-
-    def end_of_input(self) -> Barrier:
-        """Return the last barrier of a source that has no more items."""
-        return Barrier(self.epoch, last=True, suspend=self.keeps_open)
-
-    def end_unneeded_sources(self) -> None:
-        """End the sources whose items only reach nodes that need no more."""
-        needed = {state.index for state in self.runners if not state.out_channels and not state.needs_no_more}
-        for state in reversed(self.runners):  # from the sinks upstream
-            if not state.needs_no_more and any(channel.receiver in needed for channel in state.out_channels):
-                needed.add(state.index)
-        for source in self.sources:
-            if source.index not in needed and not source.finished:
-                name = source.node.name
-                self.report("source.ended", f"{name} stopped: no downstream node needs more items", node=name)
-                source.not_needed()
-                self._send_from(source, Barrier(self.epoch, last=True))
+            if at_once:
+                self.host.run_now()
+            else:
+                self.host.wake()
 
     # Pausing and stopping
 
@@ -367,46 +341,48 @@ class Core:
         """Continue after `pause`."""
         self.held_clock.go_on()
         if self.sources_open:
-            standing_still.go_on(self)
+            downtime.postpone_deadlines(self)
         self.paused_at = None
         self.resume_turns()
 
     def stop_turns(self) -> None:
         """Give no more turns until `resume_turns`. Meanwhile all nodes count as idle."""
         if not self.paused:
-            self._account()
+            self._account_all()
             self.paused = True
 
     def resume_turns(self) -> None:
-        """Give turns again. The clock of sources that notice no pause stays held."""
-        self._account()
+        """Give turns again. Unlike `resume`, this lets `held_clock` stand still."""
+        self._account_all()
         self.paused = False
-        for state in self.runners:
-            if isinstance(state, AsyncRunner):
-                state.wake()
-            elif isinstance(state, SourceRunner):
-                state.resumed()
+        for runner in self.runners:
+            if isinstance(runner, AsyncRunner):
+                runner.wake()
+            elif isinstance(runner, SourceRunner):
+                runner.resumed()
         self.mark_changed(0)
 
     def halt(self, *, unkept: bool = False) -> dict[str, int]:
-        """Stop now: no node gets another turn. Return the items that were left, by edge and by node.
+        """Stop now: no node gets another turn. Return how many items were left, by edge and by node.
 
-        With `unkept`, what nodes held when they ended in a suspend is lost too.
+        `unkept` says that a suspend could not save its checkpoint. What the ended nodes held is then lost too.
         """
-        self.halted, self.runnable = True, 0
+        self.halted = True
+        self.runnable = 0
         if self.restarts.backoffs:
             self.restarts.cancel()
         self.admission.cancel()
-        self._account()
+        self._account_all()
         now = self.clock.now()
         dropped: dict[str, int] = {}
-        for state in self.runners:
-            if state.ended and not unkept and not state.works_apart:  # such a sink may still wait for its commit
+        for runner in self.runners:
+            # A sink with a thread of its own may have ended, and still hold rows that wait for their commit.
+            if runner.ended and not unkept and not runner.works_apart:
                 continue
-            if left := state.taken + _held_by(state):
-                dropped[state.node.name] = left
-                state.drop("end", left)
-            state.close()
+            if left := runner.taken + _items_held_by(runner):
+                dropped[runner.node.name] = left
+                runner.drop("end", left)
+            runner.close()
         for channel in self.channels:
             channel.holds_up = 0
             channel.account_blocked(now, is_sender_blocked=False)
@@ -414,184 +390,73 @@ class Core:
                 dropped[channel.name] = left
         return dropped
 
-    # Facts
+    # Helpers
 
-    def take_facts(self) -> Sequence[Fact]:
-        """Return what happened since the last call."""
-        if self._refused:
-            self.failed_frames.free()
-        facts, self.facts, self._refused = self.facts, [], {}
-        return facts
-
-    def report(
-        self, event: str, message: str, *, level: str = "info", node: str | None = None, quotes: str | None = None
-    ) -> None:
-        """Add the fact that something happened that people may want to know.
-
-        `quotes` is the part of the message that quotes an error.
-        """
-        self._add(Reported(event, message, level, node, quotes))
-
-    def refused(self, failure: Failure[Any], kind: ErrorKind, *, dropped: bool = False) -> None:
-        """Count an item that left by an error port, or that was `dropped` because its node is supervised."""
-        known = self._refused.get((failure.node, kind))
-        if known is not None:
-            known.count += 1
-            if known.count <= EXAMPLES:
-                known.following += (failure,)
-        else:
-            self._refused[failure.node, kind] = refused = ItemsRefused(failure, dropped, kind=kind)
-            self._add(refused)
-
-    def fail(
-        self, node: str, error: BaseException, item: Any = NO_ITEM, why: str = "", *, interrupts: bool = False
-    ) -> None:
-        """Stop giving turns, because a node failed. `why` says why supervision could not restart it."""
-        if not self.halted:
-            self.halted, self.runnable = True, 0
-            self._add(RunFailed(node, error, item, why, interrupts), at_once=True)
-
-    def fail_cancelled(self, node: str, error: BaseException, *, loop_is_closing: bool) -> None:
-        """Fail because a node's work was cancelled from outside, perhaps because the event loop is closing."""
-        if not loop_is_closing:
-            self.fail(node, error)
-        elif not self.halted:
-            self.halted, self.runnable = True, 0
-            self._add(LoopClosing(), at_once=True)
-
-    def barrier_passed(self, node: int, epoch: int) -> None:
-        """Note that a node has met the barrier of an epoch."""
-        if epoch == self.awaited.epoch:
-            self._confirm(node)
-
-    def node_ended(self, node: int) -> None:
-        """Note that a node has finished all its work."""
-        self._working -= 1
-        if self.missing:
-            self._confirm(node)
-        if not self._working:
-            self._add(AllEnded())
-
-    def take_snapshot(self, state: NodeRunner) -> None:
-        """Take the snapshot of a node that has met a barrier."""
-        self.barrier_snapshots[state.node.name] = self.newest_snapshots[state.node.name] = capture(state)
-
-    def take_final_snapshot(self, state: NodeRunner) -> None:
-        """Take the snapshot of a node that has met its last barrier."""
-        self.final_snapshots[state.node.name] = capture(state)
-
-    def take_snapshot_before_closing(self, state: NodeRunner) -> None:
-        """Take the snapshot of a node that ends before the others, if a hand-over may need it.
-
-        Most nodes can still be asked later. One that closes something, such as a file, cannot.
-        """
-        closes_something = type(state.node).closed is not Node.closed
-        if (
-            self.may_hand_over
-            and not self.needs_final_snapshots
-            and self._working > 1
-            and closes_something
-            and state.open
-        ):
-            try:
-                self.take_final_snapshot(state)
-            except user_failure():  # a hand-over asks again, and reports the error
-                return
-
-    # Inside
-
-    def _add(self, fact: Fact, *, at_once: bool = False) -> None:
-        self.facts.append(fact)
-        if not self._in_turn:
-            self.host.run_now() if at_once else self.host.wake()
-
-    def _confirm(self, node: int) -> None:
-        if node in self.missing:
-            self.missing.discard(node)
-            if not self.missing:
-                # Copied now, because nodes that end later must not be in this checkpoint.
-                snapshots = {**self.final_snapshots, **self.barrier_snapshots} if self.awaited.snapshot else {}
-                self._add(BarrierMet(self.awaited.epoch, snapshots))
-
-    def _inject(self, barrier: Barrier) -> None:
-        self.epoch = barrier.epoch
-        before, self._in_turn = self._in_turn, True
-        try:
-            for source in self.sources:
-                self._send_from(source, barrier)
-        finally:
-            self._in_turn = before
-        self.mark_changed((1 << len(self.runners)) - 1)
-
-    def _send_from(self, source: SourceRunner, barrier: Barrier) -> None:
-        try:
-            source.inject(barrier)
-        except NodeFailed as failed:
-            self.fail(failed.failure.node, failed.failure.error, failed.failure.item)
-        except user_failure() as error:
-            self.fail(source.node.name, error)
-
-    def _account(self) -> None:
+    def _account_all(self) -> None:
+        """Add the time until now to each node's idle, busy or blocked seconds."""
         now = self.clock.now()
-        for state in self.runners if self.begun else ():
-            state.seconds[IDLE if self.paused else state.activity] += now - state.since
-            state.since = now
-            if isinstance(state, AsyncRunner):
-                state.account_work(now)
+        if not self.begun:
+            return
+        for runner in self.runners:
+            runner.seconds[IDLE if self.paused else runner.activity] += now - runner.since
+            runner.since = now
+            if isinstance(runner, AsyncRunner):
+                runner.account_work(now)
 
-    def _account_turn(self, state: NodeRunner, taken: int, began: float, ended: float) -> None:
-        if (chain := state.chain) is None or chain.running is None:
-            state.run_seconds += ended - began
+    def _account_turn(self, runner: NodeRunner, taken: int, began: float, ended: float) -> None:
+        """Account for one turn of `run_downstream_now`, before which the node was idle."""
+        if (chain := runner.chain) is None or chain.running is None:
+            runner.run_seconds += ended - began
         else:
             chain.ran(taken, ended - began)
-        if state.since <= began:  # else the run was paused or ended meanwhile, and the time is accounted for
-            state.seconds[IDLE] += began - state.since
-            state.seconds[BUSY] += ended - began
-            state.since = ended
+        if runner.since <= began:  # else the run was paused or ended meanwhile, and the time is accounted for
+            runner.seconds[IDLE] += began - runner.since
+            runner.seconds[BUSY] += ended - began
+            runner.since = ended
 
-    def _raised(self, error: BaseException) -> None:
-        """Handle an error that is not about one item: restart the node, or fail the run.
+    def _handle_error(self, error: BaseException) -> None:
+        """Handle an error that has left a turn: restart the node, or fail the run.
 
         That includes SystemExit from a user's function, which would end the process as if all were well.
         """
         current = self.current
+        interrupts = isinstance(error, KeyboardInterrupt)
         if isinstance(error, NodeFailed):
             self.fail(error.failure.node, error.failure.error, error.failure.item)
-        elif (
-            current is not None and not isinstance(error, KeyboardInterrupt) and self.restarts.tolerate(current, error)
-        ):
+        elif current is not None and not interrupts and self.restarts.tolerate(current, error):
             self.restarts.handle_failures()
             self.changed |= current.bit
         else:
-            interrupts = isinstance(error, KeyboardInterrupt)
             self.fail(current.node.name if current else "?", error, interrupts=interrupts)
 
-    def _holds_calls_up(self, seconds: float) -> bool:
-        """Return whether a turn that took `seconds` was one of a slow node, for which sources wait."""
+    def _delays_calls(self, seconds: float) -> bool:
+        """Return whether a turn of `seconds` was slow, and some source waits for credit meanwhile."""
         return seconds > TURN_SECONDS / 2 and any(source.held_by for source in self.sources)
 
-    def _let_others_first(self, state: NodeRunner, seconds: float) -> None:
-        self._gathering |= state.bit
-        self._gathering_left = seconds
+    def _let_others_first(self, runner: NodeRunner, seconds: float) -> None:
+        """Give this node no turn for `seconds`, as long as others have work."""
+        self._yielding |= runner.bit
+        self._yielding_seconds = seconds
 
-    def _count_gathering(self, seconds: float) -> None:
-        self._gathering_left -= seconds
-        if self._gathering_left <= 0:
-            self._gathering = 0
+    def _count_down_yielding(self, seconds: float) -> None:
+        self._yielding_seconds -= seconds
+        if self._yielding_seconds <= 0:
+            self._yielding = 0
 
     def _next_source(self, runnable: int) -> NodeRunner:
         """Return the source whose turn it is. They take turns, so that none starves the others."""
-        later = runnable >> (self._last_source + 1) << (self._last_source + 1)
-        bit = (later or runnable) & -(later or runnable)
-        self._last_source = bit.bit_length() - 1
+        after_last = runnable >> (self._last_source + 1) << (self._last_source + 1)
+        candidates = after_last or runnable
+        lowest_bit = candidates & -candidates
+        self._last_source = lowest_bit.bit_length() - 1
         return self.runners[self._last_source]
 
 
-def _held_by(state: NodeRunner) -> int:
+def _items_held_by(runner: NodeRunner) -> int:
     """Return how many items a node holds; 0 if it cannot say."""
-    if isinstance(state, AsyncRunner):
-        return state.in_slots() + state.node.holds
+    if isinstance(runner, AsyncRunner):
+        return runner.in_slots() + runner.node.holds
     try:
-        return int(state.node.holds)
+        return int(runner.node.holds)
     except user_failure():
         return 0

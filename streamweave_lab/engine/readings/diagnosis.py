@@ -10,9 +10,10 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE
 from streamweave_lab.engine.core.recent_counters import Reading
-from streamweave_lab.engine.core.runners.async_node import AsyncRunner, SelectiveRunner
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
+from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.events.event_log import reading

@@ -1,1 +1,4 @@
-"""The part of the engine that runs nodes on columns."""
+"""Run nodes on NumPy columns instead of lists of rows, where a source and the nodes after it allow that.
+
+Read `plan.py` first.
+"""

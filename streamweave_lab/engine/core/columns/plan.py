@@ -1,4 +1,9 @@
-"""Decide which nodes of a run work on columns, where rows begin, and why."""
+"""Decide which nodes of a run work on NumPy columns instead of lists of rows, and explain that to the user.
+
+Columns begin at a source that can give them, if a node directly after it can take them. They go on through all nodes
+that take and send columns. At the first node that does not, "rows begin": the channel converts each batch, and all
+later nodes get rows. The plan keeps a note for each node that says where this happens and why.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +45,7 @@ class RowsChannel(Channel):
 
 
 class ColumnPlan:
-    """The plan for the nodes of one run. It tells the sources what is wanted, so make it before they are opened."""
+    """The plan for one run. It tells the sources which columns to give, so make it before they are opened."""
 
     def __init__(self, nodes: Sequence[Node], edges: Sequence[Edge]) -> None:
         """`nodes` are in an order in which each comes after those that send to it."""
@@ -48,15 +53,17 @@ class ColumnPlan:
         self._receivers: dict[str, list[Node]] = {node.name: [] for node in nodes}
         self._senders: dict[str, list[Node]] = {node.name: [] for node in nodes}
         for edge in edges:
-            sender, receiver = self._nodes[edge.source.node.name], self._nodes[edge.target.node.name]
+            sender = self._nodes[edge.source.node.name]
+            receiver = self._nodes[edge.target.node.name]
             self._senders[receiver.name].append(sender)
-            self._receivers[sender.name] += [receiver] if edge.source.name == "out" else []
+            if edge.source.name == "out":  # the other ports never carry columns
+                self._receivers[sender.name].append(receiver)
         self.on_columns: set[str] = set()
         """The nodes that give or take columns."""
         self._notes: dict[str, str] = {}
         for node in nodes:
             if isinstance(node, Source):
-                self._plan(node)
+                self._plan_source(node)
         self._note_steps()
 
     def channel_class(self, edge: Edge) -> type[Channel]:
@@ -67,22 +74,25 @@ class ColumnPlan:
         return ColumnsChannel if has_columns and edge.target.node.name in self.on_columns else RowsChannel
 
     def notes(self) -> dict[str, str]:
-        """Return by node where rows begin, and why, in sentences. Graphs without tables have none. From any thread."""
+        """Return by node where rows begin, and why, in sentences. From any thread."""
         notes = self._notes.copy()
         for name in self.on_columns:
             if isinstance(node := self._nodes[name], OnColumns) and node._columns_problem:
                 notes[name] += f" Some batches were rows: {node._columns_problem}."
         return notes
 
-    def _plan(self, source: Source[Any]) -> None:
-        takers, refusals = self._follow(source)
+    def _plan_source(self, source: Source[Any]) -> None:
+        """Put a source and the nodes after it on columns, or note why that is not possible."""
+        takers, refusals = self._follow_columns(source)
         if not takers:
             if isinstance(source, GivesColumns) and source._is_table() and refusals:
                 name, reason = next(iter(refusals.items()))
                 self._notes[source.name] = f"It gives rows, which {name} needs: {reason}."
             return
-        named = named_time_of(source.time)
-        fields = frozenset(() if named is None else named.expression.fields) | self._fields_read(source, takers)
+        named_time = named_time_of(source.time)
+        fields = self._fields_read(source, takers)
+        if named_time is not None:
+            fields = fields.union(named_time.expression.fields)
         wanted = Wanted(fields, becomes_rows=bool(refusals))
         if why := _why_rows(source, wanted) or _missing_library():
             place = f"before {next(iter(takers))}" if source.gives_marks else "at the source"
@@ -91,8 +101,12 @@ class ColumnPlan:
             source._columns_wanted = wanted
             self.on_columns |= {source.name, *takers}
 
-    def _follow(self, source: Node) -> tuple[dict[str, frozenset[str]], dict[str, str]]:
-        """Return the nodes that could take a source's columns, with their fields, and the first that could not."""
+    def _follow_columns(self, source: Node) -> tuple[dict[str, frozenset[str]], dict[str, str]]:
+        """Follow a source's columns downstream, and return two dictionaries by name of node.
+
+        The first has the fields that each node needs which could take the columns. The second has the reason of each
+        node at which they would have to become rows.
+        """
         takers: dict[str, frozenset[str]] = {}
         refusals: dict[str, str] = {}
         senders = [source]
@@ -103,7 +117,8 @@ class ColumnPlan:
                     refusals[node.name] = needed
                 elif node.name not in takers:
                     takers[node.name] = needed
-                    senders += [node] if _sends_columns(node) else []
+                    if _sends_columns(node):
+                        senders.append(node)
         return takers, refusals
 
     def _fields_read(self, source: Node, takers: dict[str, frozenset[str]]) -> frozenset[str]:
@@ -121,18 +136,20 @@ class ColumnPlan:
 
     def _note_steps(self) -> None:
         """Say where rows begin: at that node, at the one before it, and at later ones that could take columns."""
-        begun = {name: note for name, note in self._notes.items() if note.startswith("Rows")}
+        # By node that gets or gives rows: the sentence that says where they began.
+        row_notes = {name: note for name, note in self._notes.items() if note.startswith("Rows")}
         for name, node in self._nodes.items():
             if name in self.on_columns:
                 sentences = ["It works on columns."]
-                for receiver in self._receivers[name] if _sends_columns(node) else ():
+                offered_to = self._receivers[name] if _sends_columns(node) else []
+                for receiver in offered_to:
                     if isinstance(reason := _fields_needed(receiver), str):
                         place = f"after {name}" if receiver.hears_marks else f"at {receiver.name}"
                         sentences.append(f"Rows begin {place}: {reason}.")
-                        begun[receiver.name] = self._notes[receiver.name] = sentences[-1]
+                        row_notes[receiver.name] = self._notes[receiver.name] = sentences[-1]
                 self._notes[name] = " ".join(dict.fromkeys(sentences))
-            elif before := [begun[each.name] for each in self._senders[name] if each.name in begun]:
-                note = begun.setdefault(name, before[0])
+            elif before := [row_notes[each.name] for each in self._senders[name] if each.name in row_notes]:
+                note = row_notes.setdefault(name, before[0])
                 if isinstance(node, TakesColumns):
                     self._notes[name] = note
 
@@ -146,23 +163,26 @@ def _is_built_in(node: Node) -> bool:
 
 
 def _fields_needed(node: Node) -> frozenset[str] | str:
+    """Return the fields that a node reads from columns, or a text that says why it needs rows."""
     if not isinstance(node, TakesColumns):
         return _BETWEEN_SHARDS if node.hears_marks else f"{node.kind} takes only rows"
     return node._fields_needed() if _is_built_in(node) else _SUBCLASS
 
 
 def _why_rows(source: Source[Any], wanted: Wanted) -> str | None:
+    """Return why a source cannot give the wanted columns; None if it can."""
     if not isinstance(source, GivesColumns):
         return _BETWEEN_SHARDS if source.gives_marks else f"{source.kind} gives only rows"
     if not _is_built_in(source):
         return _SUBCLASS
-    named = named_time_of(source.time)
-    if source.time is not None and (named is None or named.expression.symbol == "tuple"):
+    named_time = named_time_of(source.time)
+    if source.time is not None and (named_time is None or named_time.expression.symbol == "tuple"):
         return "time= is not the name of one column"
     return source._why_rows(wanted)
 
 
 def _missing_library() -> str | None:
+    """Return a text if a library that columns need is not installed; otherwise None."""
     try:
         import_module("streamweave_lab.columns.times")
     except ImportError as error:

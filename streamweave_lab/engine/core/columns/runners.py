@@ -1,4 +1,10 @@
-"""Prepare the runners of the nodes that work on columns."""
+"""Set up the runners (the engine's wrappers around nodes) of the nodes that work on NumPy columns instead of rows.
+
+Columns pay only in large batches. So these nodes get larger edges, and another estimate of how many items fit into a
+turn, which is one call of a node with a batch. A source reads a large block of columns at once, and sends slices of it.
+If a node cannot handle some values as columns, it raises `NeedsRows`, and gets that batch again in smaller parts, and
+in the end as rows.
+"""
 
 from __future__ import annotations
 
@@ -21,27 +27,27 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.on_columns import NeedsRows, TakesColumns, smaller_pieces
 
-_LONGER = 1.5
+_LONGER_TURNS = 1.5
 """A turn on columns may take so many times as long as one on rows, because its fixed cost is high."""
 
 
-def put_on_columns(states: Sequence[NodeRunner], names: Collection[str]) -> None:
+def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> None:
     """Prepare the nodes with these names for columns and larger batches. Call this after all are wired."""
     _keep_freed_memory()
     # In a deterministic run, the size of batches decides the order in which two inputs of a node mix.
-    may_enlarge_fixed = all(len(state.ins) < 2 for state in states)
-    for state in states:
-        if state.node.name not in names:
+    may_enlarge_fixed = all(len(runner.ins) < 2 for runner in runners)
+    for runner in runners:
+        if runner.node.name not in names:
             continue
-        _enlarge_outputs(state)
-        if state.core.batch_size and may_enlarge_fixed:
-            state.limit = LARGEST_OF_COLUMNS
-        if isinstance(state, SourceRunner):
-            state.watermarker = ColumnWatermarker(state.source, state.core, state.reject)
-            state.cost = state.poller = _Reading(state.source, state.core.clock)
+        _enlarge_outputs(runner)
+        if runner.core.batch_size and may_enlarge_fixed:
+            runner.limit = LARGEST_OF_COLUMNS
+        if isinstance(runner, SourceRunner):
+            runner.watermarker = ColumnWatermarker(runner.source, runner.core, runner.reject)
+            runner.cost = runner.poller = _ColumnsPoller(runner.source, runner.core.clock)
         else:
-            state.cost = _ColumnsCost()
-            state.process = partial(_process, state.node)
+            runner.cost = _ColumnsCost()
+            runner.process = partial(_process, runner.node)
 
 
 def _keep_freed_memory() -> None:
@@ -53,17 +59,24 @@ def _keep_freed_memory() -> None:
     np.empty(4 * 2**20, np.uint8)
 
 
-def _enlarge_outputs(state: NodeRunner) -> None:
-    """Make room for a whole batch, since a node takes no more than fits. Where columns become rows, it stays less."""
-    sends_results = isinstance(state.node, TakesColumns) and not state.node._sends_columns
-    for port, channels in state.outs.items():
+def _enlarge_outputs(runner: NodeRunner) -> None:
+    """Let a node's edges hold a whole batch of columns, because a node takes no more than its outputs have room for.
+
+    Edges keep their capacity if the user has set it, or if whole batches become rows on them.
+    """
+    sends_results = isinstance(runner.node, TakesColumns) and not runner.node._sends_columns
+    for port, channels in runner.outs.items():
         for channel in channels:
-            if not channel.is_sized and (isinstance(channel, ColumnsChannel) or sends_results or port != "out"):
+            turns_into_rows = port == "out" and not sends_results and not isinstance(channel, ColumnsChannel)
+            if not channel.is_sized and not turns_into_rows:
                 channel.capacity = LARGEST_OF_COLUMNS
 
 
 class _ColumnsCost(TurnCost):
-    """The cost of turns on columns. It tells the core of no fixed cost: waiting for more would not join batches."""
+    """Sizes the batches of a node on columns.
+
+    Its own `fixed` cost stays 0. Otherwise the scheduler would let input pile up, in vain: columns are never joined.
+    """
 
     __slots__ = ("_measured",)
 
@@ -72,19 +85,27 @@ class _ColumnsCost(TurnCost):
         self._measured = TurnCost(LARGEST_OF_COLUMNS)
 
     def next_limit(self, limit: int, taken: int, seconds: float) -> int:
-        """Return a power of two, which divides a block without a small rest that would cost a turn of its own."""
-        return 1 << round(log2(self._measured.next_limit(limit, taken, seconds / _LONGER)))
+        """Return a power of two, which divides a block without a small remainder that would cost a turn of its own."""
+        fitting = self._measured.next_limit(limit, taken, seconds / _LONGER_TURNS)
+        return 1 << round(log2(fitting))
 
 
-class _Reading(_ColumnsCost):
-    """The cost of a source's turns, without reading. It reads whole blocks, so smaller batches would save nothing."""
+class _ColumnsPoller(_ColumnsCost):
+    """Polls a source of columns, and sizes its batches by the time of its turns without the polls.
 
-    __slots__ = ("_clock", "_labels", "_seconds", "_source")
+    The source reads whole blocks, so smaller batches would not make its polls any shorter.
+    """
+
+    __slots__ = ("_clock", "_labels", "_poll_seconds", "_source")
 
     def __init__(self, source: Any, clock: Clock) -> None:
         super().__init__()
-        self._source, self._clock, self._seconds = source, clock, 0.0
+        self._source = source
+        self._clock = clock
+        self._poll_seconds = 0.0
+        """How long the last poll took."""
         self._labels: KnownLabels = {}
+        """The values of text columns that earlier blocks had. All blocks of the source share them."""
 
     def poll(self, limit: int) -> Any:
         """Poll the source. Convert the columns of a new block now, so that no later node seems slow for it."""
@@ -95,14 +116,15 @@ class _Reading(_ColumnsCost):
             for name in self._source._columns_wanted.fields:
                 with suppress(NeedsRows):  # the node that needs it finds out
                     answer.block.vector(name)
-        self._seconds = self._clock.now() - began
+        self._poll_seconds = self._clock.now() - began
         return answer
 
     def next_limit(self, limit: int, taken: int, seconds: float) -> int:
-        return super().next_limit(limit, taken, seconds - self._seconds)
+        return super().next_limit(limit, taken, seconds - self._poll_seconds)
 
 
 def _process(node: Any, port: str, batch: Batch) -> None:
+    """Give a batch to a node: as columns if it can take them, and otherwise in smaller parts or as rows."""
     items: object = batch.items
     if not isinstance(items, Columns):
         node.on_batch(port, batch)
@@ -113,5 +135,5 @@ def _process(node: Any, port: str, batch: Batch) -> None:
         node._columns_problem = str(reason)
     else:
         return
-    for piece in smaller_pieces(batch):  # outside `except`, or the errors of items would show NeedsRows as their cause
-        _process(node, port, piece)
+    for part in smaller_pieces(batch):  # outside `except`, or the errors of items would show NeedsRows as their cause
+        _process(node, port, part)

@@ -1,4 +1,12 @@
-"""Give columns their event times and watermarks, as `Watermarker` does for rows."""
+"""ColumnWatermarker: give a source's batches of NumPy columns their event times and watermarks.
+
+A watermark is the newest event time so far, minus the source's lag. It promises that no earlier item follows. This
+class does with arrays what its base class does with lists, so that the same items are late:
+
+- It cuts a batch wherever the watermark passes a possible end of a window (a multiple of `_grid`), and sends a
+  watermark there.
+- Some windows (those of `_row_grid`) need no cuts. For them, the times carry the watermark before each row.
+"""
 
 from __future__ import annotations
 
@@ -20,61 +28,70 @@ from streamweave_lab.graph.source import ahead_of
 from streamweave_lab.operators.values.exact_time import Grid
 
 _STRETCH = 256
-"""So many rows in a row are compared with the watermark together."""
+"""So many consecutive rows are compared with the watermark together."""
 
 
 class ColumnWatermarker(Watermarker):
-    """Stamps columns as well as lists. For windows that judge rows it never cuts, because marking costs less."""
+    """Stamps columns as well as lists."""
 
     def __init__(self, source: Any, core: Turns, refuse: Refuse) -> None:
         super().__init__(source.time, source.lag, core.granularity, core.row_granularity, refuse, ahead_of(source))
         self._source: OnColumns = source
 
     def stamp(self, items: Any, times: list[float] | None = None) -> Iterator[Batch | Watermark]:
-        """Yield the batches and watermarks to send for `items`. The rows around a wrong time become a list."""
+        """Yield the batches and watermarks to send for `items`. The rows around an invalid time become a list."""
         if isinstance(items, Columns) and self._time is not None:
             try:
                 return self._stamp_columns(items, event_seconds(items, self._time, self._ahead))
             except NeedsRows as reason:
                 self._source._columns_problem = str(reason)
-            unstamped: Any = items
-            return chain.from_iterable(self.stamp(piece.items) for piece in smaller_pieces(Batch(unstamped)))
+            unstamped: Any = items  # a Batch is declared to hold a list
+            return chain.from_iterable(self.stamp(part.items) for part in smaller_pieces(Batch(unstamped)))
         return super().stamp(items, times)
 
     def _stamp_columns(self, items: Any, seconds: Array) -> Iterator[Batch | Watermark]:
-        top = min(seconds.max().item(), self.time_cap)
+        """Yield the batches and watermarks for columns whose event times are `seconds`."""
+        # Minus infinity if a split of the source has no event time yet, and so holds the watermark back.
+        batch_newest = min(seconds.max().item(), self.time_cap)
         times: Any = Times(seconds)
-        if (rows := self._rows) is not None and top > -inf and top - self._lag >= self._next_row:
-            self._next_row = self._next_multiple(rows, top)
+        if (
+            (row_grid := self._row_grid) is not None
+            and batch_newest > -inf
+            and batch_newest - self._lag >= self._next_row_cut
+        ):
+            self._next_row_cut = self._next_multiple(row_grid, batch_newest)
             if self._may_be_behind(seconds):
                 before = np.concatenate(([-inf], self._newest_up_to(seconds)[:-1]))
                 watermarks = np.maximum(before, self.newest) - self._lag
                 if (seconds < watermarks).any():
-                    times, self.rows_behind = Times(seconds, watermarks), True
-        if (grid := self._grid) is not None and top > -inf and top - self._lag >= self._next:
-            self._next = self._next_multiple(grid, top)
+                    times = Times(seconds, watermarks)
+                    self.rows_behind = True
+        if (grid := self._grid) is not None and batch_newest > -inf and batch_newest - self._lag >= self._next_cut:
+            self._next_cut = self._next_multiple(grid, batch_newest)
             newest = self._newest_up_to(seconds)
-            return self._in_pieces(items, times, Times(newest), list(self._cuts_of_columns(grid, newest)), top)
-        return self._in_pieces(items, times, (), [], top)
+            return self._cut_batch(items, times, Times(newest), list(self._cuts_of_columns(grid, newest)), batch_newest)
+        return self._cut_batch(items, times, (), [], batch_newest)
 
     def _newest_up_to(self, seconds: Array) -> Array:
-        """Return the newest time up to each row, as far as it counts."""
+        """Return for each row the newest time up to it, but at most `time_cap`."""
         newest = np.maximum.accumulate(seconds)
         return np.minimum(newest, self.time_cap) if newest[-1] > self.time_cap else newest
 
     def _may_be_behind(self, seconds: Array) -> bool:
-        """Return False if no row is behind the watermark even at the end of its stretch. That is far quicker to see."""
+        """Return whether some row may be behind the watermark. This is a quick test on whole stretches of rows."""
         starts = np.arange(0, len(seconds), _STRETCH)
         newest = np.maximum(np.maximum.accumulate(np.maximum.reduceat(seconds, starts)), self.newest)
         return bool((np.minimum.reduceat(seconds, starts) < newest - self._lag).any())
 
     def _cuts_of_columns(self, grid: Grid, newest: Array) -> Iterator[int]:
-        """Yield what `_cuts` yields. `newest` is the newest time up to each row."""
-        now, highest, index = self._multiple(grid, self.newest), self._multiple(grid, newest.item(-1)), 0
-        while now < highest:
-            index = max(index, int(newest.searchsorted(self._before(grid, now + 1))))
+        """Yield after how many rows the watermark passes a multiple of `grid`. `newest` is from `_newest_up_to`."""
+        passed = self._multiples_passed(grid, self.newest)
+        highest = self._multiples_passed(grid, newest.item(-1))
+        index = 0
+        while passed < highest:
+            index = max(index, int(newest.searchsorted(self._just_before(grid, passed + 1))))
             time = newest.item(index)
-            if (reached := self._multiple(grid, time)) > now:
-                now = reached
+            if (reached := self._multiples_passed(grid, time)) > passed:
+                passed = reached
                 yield index + 1
             index = int(newest.searchsorted(time, "right"))

@@ -1,4 +1,4 @@
-"""Event times, watermarks and late items.
+"""Give items their event times, send watermarks, measure late items, and warn of times that look wrong.
 
 Read `watermarks.py` first.
 """

@@ -1,12 +1,15 @@
-"""Warn of windows that do not begin where the user of a source's times expects: at local midnight, or on Monday.
+"""Warn of windows that do not begin where their user probably expects: at local midnight, or on Monday.
 
-The source is watched and not the window, because only the items of the source are sure to show their zone.
+Windows without `zone=` and `offset=` are counted from 1970-01-01 00:00 UTC, which was a Thursday. So weeks begin on
+Thursday, and days at midnight in UTC even if the items have local times. Each source has a `CalendarWarnings` for the
+windows downstream of it, and shows it every batch. The source is watched and not the window, because only its items are
+sure to show their zone.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo
 from math import inf
@@ -25,7 +28,8 @@ from streamweave_lab.operators.windows.sizes import ZONE_GRAIN, Sliding, Tumblin
 
 _HOUR = 3600
 _SEASON = 30 * DAY
-"""Seconds of event time for which an offset is taken to last. That of a text changes with the season."""
+"""Seconds of event time after which an item is checked for its zone again. An offset in a text changes with the season.
+"""
 
 
 class _Windows(NamedTuple):
@@ -34,41 +38,45 @@ class _Windows(NamedTuple):
     name: str
     size: Tumbling | Sliding
     starts: Tumbling
-    """The intervals from the start of one window to that of the next."""
+    """Windows that reach from each start of these windows to the next."""
     zone_before: tzinfo | None
-    """The zone of earlier windows, whose results these get."""
+    """The zone of a window node upstream, whose results this node gets."""
 
 
 class CalendarWarnings:
-    """The doubts about the windows after one source. It is false once none are left."""
+    """The windows after one source that may still need a warning. The object is false once none are left."""
 
     def __init__(self, source: Source[Any], edges: Sequence[Edge]) -> None:
-        found = list(_windows_after(source.name, edges))
-        self._from_thursday = [each for each in found if _begins_on_thursday(each)]
-        self._in_utc = [each for each in found if _depends_on_zone(each)]
+        downstream = list(_windows_after(source.name, edges))
+        self._from_thursday = [each for each in downstream if _begins_on_thursday(each)]
+        self._in_utc = [each for each in downstream if _depends_on_zone(each)]
         named = named_time_of(source.time)
         self._zone = changing_zone_of(source.time) if named is None else named.zone
-        self._asks_items = self._zone is None
-        self._asked_at = inf
+        self._reads_zone_from_items = self._zone is None
+        """Whether the source names no zone, so that it must be read from the items."""
+        self._zone_read_at = inf
+        """The event time of the item from which it was last read."""
 
     def __bool__(self) -> bool:
         return bool(self._from_thursday or self._in_utc)
 
     def warnings(self, items: Sequence[Any], times: Sequence[float]) -> Iterator[tuple[str, str, str]]:
-        """Yield node, event and message for each doubt that these items confirm, and then drop that doubt."""
+        """Yield node, event name and message for each warning that these items call for. Each comes only once."""
         while self._from_thursday:
             windows = self._from_thursday.pop(0)
-            yield windows.name, "data.week_start", _about_thursday(windows)
-        if self._in_utc and self._asks_items and abs(times[0] - self._asked_at) > _SEASON:
-            self._asked_at, self._zone = times[0], _zone_in(items[0], times[0])
+            yield windows.name, "data.week_start", _thursday_message(windows)
+        if self._in_utc and self._reads_zone_from_items and abs(times[0] - self._zone_read_at) > _SEASON:
+            self._zone_read_at = times[0]
+            self._zone = _zone_in(items[0], times[0])
         for windows in self._in_utc.copy():
             zone = windows.zone_before or self._zone
             if zone is not None and (offset := _offset_that_matters(windows.starts, zone, times)):
                 self._in_utc.remove(windows)
-                yield windows.name, "data.window_zone", _about_zone(windows, zone, offset)
+                yield windows.name, "data.window_zone", _zone_message(windows, zone, offset)
 
 
 def _windows_after(source: str, edges: Sequence[Edge]) -> Iterator[_Windows]:
+    """Yield the window nodes downstream of a source for which the user has chosen no offset."""
     zones: dict[str, tzinfo | None] = {source: None}
     waiting = [source]
     while waiting:
@@ -93,9 +101,8 @@ def _size_of(node: Node) -> Tumbling | Sliding | None:
 def _zone_of(size: Tumbling | Sliding | None) -> tzinfo | None:
     if not isinstance(size, Tumbling) or size.zone is None:
         return None
-    from streamweave_lab.graph.checks.zones import (
-        find_zone,  # few programs need zoneinfo, whose import takes milliseconds
-    )
+    # Imported here, because few programs need zoneinfo, whose import takes milliseconds.
+    from streamweave_lab.graph.checks.zones import find_zone
 
     return find_zone(size.zone)
 
@@ -105,10 +112,10 @@ def _begins_on_thursday(windows: _Windows) -> bool:
 
 
 def _depends_on_zone(windows: _Windows) -> bool:
-    """Return whether windows lack a zone, keep step with the days, and are long enough for a zone to move them."""
+    """Return whether windows lack a zone, line up with days, and are long enough for a zone to move them."""
     step = windows.starts.seconds
-    keeps_step = step % DAY == 0 or DAY % step == 0
-    return windows.starts.zone is None and keeps_step and ZONE_GRAIN % step != 0
+    lines_up = step % DAY == 0 or DAY % step == 0
+    return windows.starts.zone is None and lines_up and ZONE_GRAIN % step != 0
 
 
 def _zone_in(item: Any, time: float) -> tzinfo | None:
@@ -117,8 +124,14 @@ def _zone_in(item: Any, time: float) -> tzinfo | None:
     The function `time=` is not asked, because it may count on being called once for each item.
     """
     fields = fields_or_none(item)
-    values = item if isinstance(item, tuple | list) else [item]
-    for value in values if fields is None else fields.values():
+    values: Iterable[Any]
+    if fields is not None:
+        values = fields.values()
+    elif isinstance(item, tuple | list):
+        values = item
+    else:
+        values = [item]
+    for value in values:
         with suppress(ValueError, OverflowError):
             moment = from_iso(value) if isinstance(value, str) else value
             if isinstance(moment, datetime) and moment.tzinfo and abs(moment.timestamp() - time) < 1:
@@ -129,9 +142,11 @@ def _zone_in(item: Any, time: float) -> tzinfo | None:
 def _offset_that_matters(starts: Tumbling, zone: tzinfo, times: Sequence[float]) -> float:
     """Return how far the zone is ahead of UTC at a time whose window it would change; 0 if it changes none."""
     with suppress(ValueError, OverflowError, OSError):  # a time that no datetime can hold
-        is_in_step = all(_offset(zone, time) % starts.seconds == 0 for time in (times[0], times[-1]))
-        if is_in_step and (zone is UTC or starts.seconds <= _HOUR or abs(times[-1] - times[0]) < _SEASON):
+        offsets_line_up = all(_offset(zone, time) % starts.seconds == 0 for time in (times[0], times[-1]))
+        no_clock_change_matters = zone is UTC or starts.seconds <= _HOUR or abs(times[-1] - times[0]) < _SEASON
+        if offsets_line_up and no_clock_change_matters:
             return 0
+        # Check only the first and the last time of each window, because an offset moves those out first.
         ordered, index = _in_order(times), 0
         while index < len(ordered):
             first = float(ordered[index])
@@ -145,6 +160,7 @@ def _offset_that_matters(starts: Tumbling, zone: tzinfo, times: Sequence[float])
 
 
 def _in_order(times: Any) -> Sequence[float]:
+    """Return the times sorted. They are a list, or the array-backed times of columns."""
     if isinstance(times, list):
         return sorted(times)
     ordered = times.seconds.copy()
@@ -156,31 +172,32 @@ def _offset(zone: tzinfo, time: float) -> float:
     return (datetime.fromtimestamp(time, UTC).astimezone(zone).utcoffset() or timedelta()).total_seconds()
 
 
-def _about_thursday(windows: _Windows) -> str:
+def _thursday_message(windows: _Windows) -> str:
     remedy = 'offset="4d"'
     if isinstance(windows.size, Tumbling) and windows.size.seconds == WEEK:
-        remedy = f"the size {_calendar('week', windows.size.zone)}"
+        remedy = f"the size {_calendar_code('week', windows.size.zone)}"
     return (
         f"{windows.name}: its windows begin on Thursday, as 1970 did. For Monday, use {remedy}; to keep Thursday, give "
         f"its size offset=0"
     )
 
 
-def _about_zone(windows: _Windows, zone: tzinfo, offset: float) -> str:
-    size, name = windows.size, getattr(zone, "key", None) or getattr(zone, "zone", None)  # zoneinfo, or pytz
+def _zone_message(windows: _Windows, zone: tzinfo, offset: float) -> str:
+    size = windows.size
+    name = getattr(zone, "key", None) or getattr(zone, "zone", None)  # zoneinfo, or pytz
     if isinstance(size, Sliding):
         minutes = -offset % size.every / 60
         remedy = f'give its size offset="{minutes:g}min", which ignores clock changes; to keep UTC, offset=0'
     elif not isinstance(size, Calendar) and size.seconds == DAY and name:
-        remedy = f'use the size {_calendar("day", name)}; to keep UTC, give it zone="UTC"'
+        remedy = f'use the size {_calendar_code("day", name)}; to keep UTC, give it zone="UTC"'
     else:
-        given = f'zone="{name}"' if name else 'a zone such as zone="Europe/Berlin"'
-        remedy = f'give its size {given}; to keep UTC, zone="UTC"'
+        argument = f'zone="{name}"' if name else 'a zone such as zone="Europe/Berlin"'
+        remedy = f'give its size {argument}; to keep UTC, zone="UTC"'
     return (
         f"{windows.name}: its windows follow UTC, but its items have the time zone {name or zone}, in which some "
         f"belong to another window. For local windows, {remedy}"
     )
 
 
-def _calendar(unit: str, zone: object) -> str:
+def _calendar_code(unit: str, zone: object) -> str:
     return f'sw.Calendar("{unit}", zone="{zone}")' if zone else f'sw.Calendar("{unit}")'

@@ -1,4 +1,9 @@
-"""Tell the nodes that wait for items how long the run has stood still: since its checkpoint, or in a pause."""
+"""Do not count the time in which a run stood still against nodes that wait for items.
+
+Some nodes (`WaitsForItems`) have deadlines on the clock, such as "no item for five minutes". No item can come while the
+run is paused, or between a checkpoint and the resume from it. So a snapshot records until when the node was active, and
+when the run goes on, the node moves its deadlines back by the length of the gap.
+"""
 
 from __future__ import annotations
 
@@ -11,35 +16,38 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.core.turns import Core
 
 AWAKE = "awake until"
-"""The mark with the time of day up to which a node could take items."""
+"""The key, among the `marks` (metadata) of a snapshot, of the time of day up to which the node could take items."""
 
 
-def active_until_mark(state: NodeRunner) -> dict[str, Any]:
-    """Return what to save with a node that waits for items; nothing for others."""
-    if not isinstance(state.node, WaitsForItems):
+def active_until_mark(runner: NodeRunner) -> dict[str, Any]:
+    """Return the entry for the `marks` of a snapshot, if the node waits for items; otherwise nothing."""
+    if not isinstance(runner.node, WaitsForItems):
         return {}
-    since = _since(state)
-    return {AWAKE: state.core.clock.wall() if since is None else since}
+    since = _inactive_since(runner)
+    return {AWAKE: runner.core.clock.wall() if since is None else since}
 
 
 def with_active_until_mark(marks: dict[str, Any], node: object, taken_at: float) -> dict[str, Any]:
-    """Return stored marks with the time of their checkpoint as that mark, if an earlier release has saved them."""
-    return {AWAKE: taken_at} | marks if isinstance(node, WaitsForItems) else marks
+    """Return stored `marks` with that entry. Earlier releases saved none, so it defaults to the checkpoint's time."""
+    if not isinstance(node, WaitsForItems):
+        return marks
+    return {AWAKE: taken_at} | marks
 
 
-def go_on(core: Core) -> None:
-    """Have the nodes put their deadlines off. Call this just before the sources open, and before a pause ends."""
+def postpone_deadlines(core: Core) -> None:
+    """Have the nodes postpone their deadlines. Call this just before the sources open, and before a pause ends."""
     now = core.clock.wall()
-    for state in core.runners:
-        if isinstance(state.node, WaitsForItems) and not state.finished:
-            since = _since(state)
+    for runner in core.runners:
+        if isinstance(runner.node, WaitsForItems) and not runner.finished:
+            since = _inactive_since(runner)
             if since is not None and since < now:
-                state.node._put_off(Standstill(since, now))
+                runner.node._put_off(Standstill(since, now))
 
 
-def _since(state: NodeRunner) -> float | None:
-    core = state.core
+def _inactive_since(runner: NodeRunner) -> float | None:
+    """Return the time of day since which the node could not get items; None if it can, or if that is not known."""
+    core = runner.core
     if core.sources_open:
         return core.paused_at
-    kept = core.newest_snapshots.get(state.node.name)
-    return None if kept is None else kept.marks.get(AWAKE)
+    restored = core.newest_snapshots.get(runner.node.name)
+    return None if restored is None else restored.marks.get(AWAKE)

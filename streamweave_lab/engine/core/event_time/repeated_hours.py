@@ -1,4 +1,8 @@
-"""Find event times in the hour that the clocks of a zone repeat. Without an offset, each may mean two instants."""
+"""Find event times in the hour that the clocks of a zone repeat when summer time ends.
+
+A local time in that hour means two instants, and is read as the first. The runner of a source calls `first_repeated`
+for each batch, to warn of this once. Times are seconds since 1970, and a "year" here is a block of 365 days from then.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,11 @@ from typing import Any
 
 _YEAR = 365 * 86_400
 _QUARTER = timedelta(minutes=15)
-_MOST_YEARS, _LAST_YEAR = 100, 8000
+_QUARTERS_IN_A_DAY = 96
+_MOST_YEARS = 100
+"""At most so many years are searched for one batch."""
+_LAST_YEAR = 8000
+"""Later years would soon exceed the range of `datetime`."""
 
 
 def first_repeated(zone: tzinfo, times: Sequence[float]) -> float | None:
@@ -18,12 +26,15 @@ def first_repeated(zone: tzinfo, times: Sequence[float]) -> float | None:
     first, last = (int(min(max(time // _YEAR, 0), _LAST_YEAR)) for time in (earliest, latest))
     for year in range(first, min(last, first + _MOST_YEARS) + 1):
         for start, end in _repeated_in(zone, year):
-            if earliest < end and start <= latest and (found := [time for time in times if start <= time < end]):
-                return found[0]
+            if earliest < end and start <= latest:
+                repeated = [time for time in times if start <= time < end]
+                if repeated:
+                    return repeated[0]
     return None
 
 
 def _span(times: Any) -> tuple[float, float]:
+    """Return the earliest and the latest of the times."""
     if isinstance(times, list):
         return min(times), max(times)
     return times.seconds.min(), times.seconds.max()  # the times of columns
@@ -31,15 +42,16 @@ def _span(times: Any) -> tuple[float, float]:
 
 @lru_cache(maxsize=256)
 def _repeated_in(zone: tzinfo, year: int) -> list[tuple[float, float]]:
-    """Return the stretches before the clocks go back, in the 365 days with this number since 1970."""
+    """Return the start and end of each interval in this year whose local times the clocks show again afterwards."""
     days = [datetime.fromtimestamp(year * _YEAR, UTC) + timedelta(days=day) for day in range(366)]
     offsets = [_offset(day, zone) for day in days]
-    found = []
+    intervals = []
     for day, before, after in zip(days, offsets, offsets[1:], strict=False):
         if after < before:
-            change = next(at for n in range(97) if _offset(at := day + n * _QUARTER, zone) != before)
-            found.append(((change - (before - after)).timestamp(), change.timestamp()))
-    return found
+            quarters = (day + n * _QUARTER for n in range(_QUARTERS_IN_A_DAY + 1))
+            change = next(instant for instant in quarters if _offset(instant, zone) != before)
+            intervals.append(((change - (before - after)).timestamp(), change.timestamp()))
+    return intervals
 
 
 def _offset(instant: datetime, zone: tzinfo) -> timedelta:

@@ -1,4 +1,9 @@
-"""When items are behind the watermark of their source: tell whether they are old, or an earlier one was too new."""
+"""Tell whether late items are really old, or a few wrong times have pushed the source's watermark too far ahead.
+
+The watermark is the newest event time so far, minus the source's `lag`. So one item with a time far in the future makes
+all later items late. The source notes each batch here, and the Status asks two questions to word its diagnosis. Times
+are compared with the real clock, also when the run uses virtual time.
+"""
 
 from __future__ import annotations
 
@@ -9,53 +14,61 @@ from math import inf
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 
-_SKEW = 2.0
+_SKEW_SECONDS = 2.0
 """Seconds by which correct clocks may differ."""
-_LIVE = 600.0
-"""An item that is younger than so many seconds when it comes has the present time."""
+_LIVE_SECONDS = 600.0
+"""An item that is less than so many seconds old when it comes is live, and its time is trusted."""
 _FEW = 16
-"""Fewer items than this are strays, and more are the stream."""
-_REMEMBERED = 60.0
-"""For how many seconds an item with the present time shows that the watermark is wrong to be ahead of it."""
+"""Fewer items than this may be strays. More are the stream itself."""
+_REMEMBERED_SECONDS = 60.0
+"""For so many seconds, an item that is not in the future proves that a watermark in the future is wrong."""
 
 
 class Advances:
-    """The last batches that have advanced a source's event time. As for `ahead=`, the clock is always the real one."""
+    """The last batches that have advanced the event time of one source."""
 
     def __init__(self, lag: float) -> None:
         self._lag = lag
         self._batches: deque[tuple[float, Sequence[float]]] = deque(maxlen=_FEW)
-        """The newest event time before each, and its own times."""
-        self._lead = -inf
+        """For each batch: the newest event time before it, and its own times."""
+        self._newest_ahead_seconds = -inf
         """By how many seconds the newest item was ahead of the clock when it came."""
         self._overtaken_at = -inf
         """When an item that was not ahead of the clock last came behind a watermark that was."""
 
-    def note(self, newest: float, times: Sequence[float], top: float) -> None:
-        """Note a batch whose highest time is `top`, after event time had reached `newest`."""
+    def note(self, newest: float, times: Sequence[float], batch_newest: float) -> None:
+        """Note a batch with these `times`. Before it, event time had reached `newest`."""
         now = SYSTEM_CLOCK.wall()
-        if top > newest:
+        if batch_newest > newest:
             self._batches.append((newest, times))
-            self._lead = top - now
-        if newest - self._lag > now + _SKEW and min(times[:_FEW]) <= now + _SKEW:
+            self._newest_ahead_seconds = batch_newest - now
+        is_watermark_in_future = newest - self._lag > now + _SKEW_SECONDS
+        if is_watermark_in_future and min(times[:_FEW]) <= now + _SKEW_SECONDS:
             self._overtaken_at = now
 
     def has_overtaken_clock(self, newest: float) -> bool:
         """Return whether the watermark is ahead of the clock, and makes items late that are not. From any thread."""
         now = SYSTEM_CLOCK.wall()
-        return newest - self._lag > now + _SKEW and now - self._overtaken_at < _REMEMBERED
+        return newest - self._lag > now + _SKEW_SECONDS and now - self._overtaken_at < _REMEMBERED_SECONDS
 
     def was_stray(self, latest: float) -> bool:
-        """Return whether a few items have leapt ahead of a stream that goes on at `latest`. From any thread."""
-        if -_LIVE < self._lead <= _SKEW:  # the clock says that the newest item was right
+        """Return whether a few stray items have leapt ahead of the stream. From any thread.
+
+        `latest` is the event time of the last item, and so shows where the stream really is.
+        """
+        if (
+            -_LIVE_SECONDS < self._newest_ahead_seconds <= _SKEW_SECONDS
+        ):  # the clock says that the newest item was right
             return False
-        limit, ahead = latest + self._lag, list[float]()
+        limit = latest + self._lag
+        ahead: list[float] = []  # the times that make the stream's items late
         for before, times in reversed(tuple(self._batches)):
             ahead += islice((time for time in times if time > limit), _FEW)
             if len(ahead) >= _FEW:
                 return False
-            if ahead and before <= limit:
-                # Without a leap these are just the last items that a repetition has not reached yet.
-                leap = min(ahead) - max(before, *(time for time in times if time <= limit), -inf)
+            if ahead and before <= limit:  # this batch was the first to pass the limit
+                # Strays lie after a gap. Without one, the source is repeating its input, and has almost caught up.
+                last_normal = max(before, *(time for time in times if time <= limit), -inf)
+                leap = min(ahead) - last_normal
                 return leap > self._lag + (max(ahead) - min(ahead)) / 2
         return False

@@ -1,9 +1,12 @@
-"""Event time: how sources stamp items, and how far the inputs of a node have come.
+"""Watermarks: how a source makes them (`Watermarker`), and how a node combines those of its inputs (`Frontier`).
 
-Whether an item is late must not depend on the size of batches. For any node that is ensured by cutting a batch wherever
-the watermark passes the end of a window, but if items are sparse the pieces hold only a few rows each. A tumbling
-window behind nodes that keep event times unchanged can do without such cuts: each row that was behind the watermark
-when it left the source then carries that watermark with it, as a `BehindTime`.
+A watermark promises that no item with an earlier event time follows. It is the newest time so far, minus the source's
+lag. An item is late if the watermark before it has passed the end of its window.
+
+That must not depend on the size of batches. So a batch is cut wherever the watermark passes a possible end of a window,
+and a watermark is sent there. But with few items in each window, that makes tiny batches. A tumbling window needs no
+cuts if the nodes before it keep event times unchanged. It "judges rows" instead: each item that was behind the
+watermark at the source carries that watermark with it, in a time of the class `BehindTime`.
 """
 
 from __future__ import annotations
@@ -42,6 +45,7 @@ class Frontier(Generic[K]):
 
     def __init__(self, inputs: Iterable[K]) -> None:
         self._promised: dict[K, float | None] = dict.fromkeys(inputs)
+        """By input: its newest watermark; None if it has sent none."""
         self._idle: set[K] = set()
         self.time: float | None = None
         """Seconds of event time; None until every input that counts has promised something."""
@@ -84,10 +88,11 @@ class Frontier(Generic[K]):
 
     def holders(self) -> tuple[K, ...]:
         """Return the inputs that hold the frontier where it is; none if no input counts. From any thread."""
-        counting = {k: t for k, t in self._promised.copy().items() if k not in self._idle}
-        silent = tuple(k for k, t in counting.items() if t is None)
-        lowest = min((t for t in counting.values() if t is not None), default=None)
-        return silent or tuple(k for k, t in counting.items() if t == lowest)
+        counting = {source: time for source, time in self._promised.copy().items() if source not in self._idle}
+        if silent := tuple(source for source, time in counting.items() if time is None):
+            return silent
+        lowest = min((time for time in counting.values() if time is not None), default=None)
+        return tuple(source for source, time in counting.items() if time == lowest)
 
     @property
     def is_idle(self) -> bool:
@@ -101,7 +106,8 @@ class Frontier(Generic[K]):
     def restore(self, state: tuple[dict[K, float | None], list[K], float | None]) -> None:
         """Continue from what `state` returned."""
         promised, idle, self.time = state
-        self._promised, self._idle = dict(promised), set(idle)
+        self._promised = dict(promised)
+        self._idle = set(idle)
 
     def less_than(self, time: float) -> bool:
         """Return whether the frontier is before `time`. Before its first value it is before every time."""
@@ -112,6 +118,7 @@ class Frontier(Generic[K]):
         return self.time is None or self.time <= time
 
     def _move(self) -> bool:
+        """Move the frontier to the least promise of the inputs that count. Return whether it moved."""
         lowest: float | None = None
         for source, time in self._promised.items():
             if source in self._idle:
@@ -159,17 +166,17 @@ class Watermarker:
         if lag == inf:  # the watermark passes nothing
             granularity = row_granularity = None
         self._grid = None if granularity is None else grid_of(granularity)
-        self._next = -inf
-        """The next watermark that passes a multiple is not before this one. Minus infinity if that is not known."""
-        self._rows = None if row_granularity is None else grid_of(row_granularity)
-        self._next_row = -inf
-        """The same as `_next`, for `row_granularity`."""
+        self._next_cut = -inf
+        """No cut is needed until the watermark reaches this time. Minus infinity if that is not known."""
+        self._row_grid = None if row_granularity is None else grid_of(row_granularity)
+        self._next_row_cut = -inf
+        """The same as `_next_cut`, for `row_granularity`."""
         self.rows_behind = False
         """Whether some event times were a `BehindTime`. The caller may reset this."""
         self.newest = -inf
-        """The newest event time seen, in seconds, as far as it counts."""
+        """The newest event time seen, in seconds, but at most `time_cap`."""
         self.time_cap = inf
-        """Later event times count as this one, because a slower split of the source is here."""
+        """Later event times move the watermark only this far, because a slower split of the source is still here."""
         self.advances = Advances(lag)
 
     def stamp(self, items: list[Any], times: list[float] | None = None) -> Iterator[Batch | Watermark]:
@@ -183,37 +190,42 @@ class Watermarker:
             items, times = self._with_times(items, self._time)
         if not items:
             return iter(())
-        top, marks = max(times), times
-        if top > self.time_cap:
-            top = self.time_cap
-            marks = [min(time, top) for time in times]
-        cuts: list[int] = []
-        if (rows := self._rows) is not None and top > -inf and top - self._lag >= self._next_row:
-            self._next_row = self._next_multiple(rows, top)
-            most = 1 + len(times) // _ROWS_PER_CUT
-            cuts = list(islice(self._cuts(rows, marks, top), most + 1))
-            if len(cuts) > most:
+        batch_newest = max(times)
+        capped_times = times
+        if batch_newest > self.time_cap:
+            batch_newest = self.time_cap
+            capped_times = [min(time, batch_newest) for time in times]
+        cuts: list[int] = []  # after how many items a watermark must come
+        if (
+            (row_grid := self._row_grid) is not None
+            and batch_newest > -inf
+            and batch_newest - self._lag >= self._next_row_cut
+        ):
+            self._next_row_cut = self._next_multiple(row_grid, batch_newest)
+            max_cuts = 1 + len(times) // _ROWS_PER_CUT
+            cuts = list(islice(self._cuts(row_grid, capped_times, batch_newest), max_cuts + 1))
+            if len(cuts) > max_cuts:
                 cuts = []
-                self._mark_behind(times, top)
-        if (grid := self._grid) is not None and top > -inf and top - self._lag >= self._next:
-            self._next = self._next_multiple(grid, top)
-            cuts = sorted({*cuts, *self._cuts(grid, marks, top)})
-        return self._in_pieces(items, times, marks, cuts, top)
+                self._mark_behind(times, batch_newest)
+        if (grid := self._grid) is not None and batch_newest > -inf and batch_newest - self._lag >= self._next_cut:
+            self._next_cut = self._next_multiple(grid, batch_newest)
+            cuts = sorted({*cuts, *self._cuts(grid, capped_times, batch_newest)})
+        return self._cut_batch(items, times, capped_times, cuts, batch_newest)
 
-    def _in_pieces(
-        self, items: list[Any], times: list[float], marks: Sequence[float], cuts: list[int], top: float
+    def _cut_batch(
+        self, items: list[Any], times: list[float], capped_times: Sequence[float], cuts: list[int], batch_newest: float
     ) -> Iterator[Batch | Watermark]:
-        """Yield the pieces between `cuts`, each with a watermark. `marks` has the times as far as they count."""
-        self.advances.note(self.newest, times, top)
+        """Yield the parts between `cuts`, each with a watermark. `capped_times` are limited to `time_cap`."""
+        self.advances.note(self.newest, times, batch_newest)
         start = 0
         for cut in cuts:
             yield Batch(items[start:cut], times[start:cut])
-            self.newest = marks[cut - 1]
+            self.newest = capped_times[cut - 1]
             yield Watermark(self.newest - self._lag)
             start = cut
         if start < len(items):
             yield Batch(items[start:], times[start:]) if start else Batch(items, times)
-            self.newest = max(self.newest, top)
+            self.newest = max(self.newest, batch_newest)
             yield Watermark(self.newest - self._lag)
 
     def _with_times(self, items: list[Any], time: Callable[[Any], float]) -> tuple[list[Any], list[float]]:
@@ -225,47 +237,51 @@ class Watermarker:
             if self._refuse is None:
                 raise error
             self._refuse(items[index], error)
-        kept = [index for index in range(len(items)) if index not in errors]
-        return [items[index] for index in kept], [times[index] for index in kept]
+        valid = [index for index in range(len(items)) if index not in errors]
+        return [items[index] for index in valid], [times[index] for index in valid]
 
-    def _mark_behind(self, times: list[float], top: float) -> None:
-        """Replace the event time of each item that was behind the watermark when the item came."""
+    def _mark_behind(self, times: list[float], batch_newest: float) -> None:
+        """Replace the time of each item that came behind the watermark by a `BehindTime`."""
         lag, newest = self._lag, self.newest
-        watermark, rest = newest - lag, iter(times)
-        for time in rest:
+        watermark, remaining = newest - lag, iter(times)
+        for time in remaining:
             if time > newest:
-                newest = time if time < top else max(top, newest)
+                newest = time if time < batch_newest else max(batch_newest, newest)
                 watermark = newest - lag
             elif time < watermark:
-                times[len(times) - length_hint(rest) - 1] = behind = BehindTime(time)
+                # The iterator knows the index, which is faster than `enumerate` for all the items on time.
+                times[len(times) - length_hint(remaining) - 1] = behind = BehindTime(time)
                 behind.watermark = watermark
                 self.rows_behind = True
 
-    def _cuts(self, grid: Grid, times: list[float], top: float) -> Iterator[int]:
-        """Yield after how many items the watermark passes a multiple of the granularity; the newest comes last."""
-        now, highest, rest = self._multiple(grid, self.newest), self._multiple(grid, top), iter(times)
-        if highest <= now:
+    def _cuts(self, grid: Grid, times: list[float], batch_newest: float) -> Iterator[int]:
+        """Yield after how many items the watermark passes a multiple of `grid`."""
+        passed = self._multiples_passed(grid, self.newest)
+        highest = self._multiples_passed(grid, batch_newest)
+        remaining = iter(times)
+        if highest <= passed:
             return
-        about = self._before(grid, now + 1)
-        for time in rest:
-            if time >= about and (reached := self._multiple(grid, time)) > now:
-                yield len(times) - length_hint(rest)
+        threshold = self._just_before(grid, passed + 1)
+        for time in remaining:
+            if time >= threshold and (reached := self._multiples_passed(grid, time)) > passed:
+                yield len(times) - length_hint(remaining)
                 if reached >= highest:
                     return
-                now, about = reached, self._before(grid, reached + 1)
+                passed = reached
+                threshold = self._just_before(grid, reached + 1)
 
-    def _next_multiple(self, grid: Grid, top: float) -> float:
-        """Return the first multiple that the watermark has not reached after a batch whose newest time is `top`."""
-        return grid.at(grid.passed(max(top, self.newest) - self._lag) + 1)
+    def _next_multiple(self, grid: Grid, batch_newest: float) -> float:
+        """Return the first multiple that the watermark has not reached after this batch."""
+        return grid.at(grid.passed(max(batch_newest, self.newest) - self._lag) + 1)
 
-    def _before(self, grid: Grid, multiple: float) -> float:
+    def _just_before(self, grid: Grid, multiple: float) -> float:
         """Return a time a little before the watermark reaches a multiple. Comparing with it is faster than dividing."""
         if multiple == -inf:
             return -inf
-        there = grid.at(int(multiple)) + self._lag
-        return there - 1e-9 * max(1.0, abs(there))
+        time = grid.at(int(multiple)) + self._lag
+        return time - 1e-9 * max(1.0, abs(time))
 
-    def _multiple(self, grid: Grid, newest: float) -> float:
+    def _multiples_passed(self, grid: Grid, newest: float) -> float:
         """Return how many whole granularities fit before the watermark. Minus infinity before the first item."""
         if newest == -inf:
             return -inf
@@ -279,16 +295,17 @@ def without_watermarks(times: Any) -> Any:
 
 def judge_by_row(nodes: Sequence[Node], edges: Sequence[Edge]) -> set[str]:
     """Return the names of the nodes that need no cuts, because each row tells them whether it is late."""
-    into: dict[str, list[Node]] = {}
+    senders_of: dict[str, list[Node]] = {}
     for edge in edges:
-        into.setdefault(edge.target.node.name, []).append(edge.source.node)
+        senders_of.setdefault(edge.target.node.name, []).append(edge.source.node)
     by_name = {node.name: node for node in nodes}
-    return {node.name for node in nodes if node.judges_rows and _gets_times_as_stamped(node, into, by_name)}
+    return {node.name for node in nodes if node.judges_rows and _gets_times_as_stamped(node, senders_of, by_name)}
 
 
-def _gets_times_as_stamped(node: Node, into: Mapping[str, list[Node]], by_name: Mapping[str, Node]) -> bool:
+def _gets_times_as_stamped(node: Node, senders_of: Mapping[str, list[Node]], by_name: Mapping[str, Node]) -> bool:
+    """Return whether a node's items come from one source, by a single path on which no node changes their times."""
     while True:
-        senders = into.get(node.name, [])
+        senders = senders_of.get(node.name, [])
         if len(senders) != 1:
             return False
         node = by_name[senders[0].name]

@@ -1,4 +1,10 @@
-"""End the tasks of nodes so that an `await` in their `finally` or `__aexit__` finishes, within a limit."""
+"""Cancel the asyncio tasks of a node, and give their clean-up a limited time to finish.
+
+A cancelled task may still `await` in a `finally` or an `__aexit__`, for example to close a connection. The node must
+not be closed or restarted before that is over. So a runner cancels its tasks through `CleanUps.end`, and uses
+`postpone` for what has to wait. The end of the run awaits `over`. A clean-up that takes too long is cancelled again,
+and reported.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +33,8 @@ class CleanUps:
         self._error_shown = error_shown
         self.report: Callable[..., object] = lambda *_, **__: None
         """Adds an event. It bypasses the core, because the run may have ended by then."""
-        self._of: dict[str, _CleanUp] = {}
+        self._by_node: dict[str, _CleanUp] = {}
+        """The clean-ups that are under way, by name of node."""
 
     def begin_task(self, node: str) -> None:
         """Call this first in a task of a node, so that the generators which its code leaves open are waited for too."""
@@ -45,28 +52,29 @@ class CleanUps:
             if task is not current_task() and not is_cancelled_already:
                 task.cancel()
             if not task.done() and task.get_loop().is_running():
-                if node not in self._of:
-                    self._of[node] = clean_up = _CleanUp(task.get_loop())
-                    clean_up.loop.call_soon(self._limit, node, clean_up)
+                if node not in self._by_node:
+                    self._by_node[node] = clean_up = _CleanUp(task.get_loop())
+                    clean_up.loop.call_soon(self._start_timer, node, clean_up)
                 self._adopt(node, task)
 
     def _adopt(self, node: str, task: asyncio.Task[Any]) -> None:
         """Wait for one more task, if the node is cleaning up."""
-        if (clean_up := self._of.get(node)) is not None:
+        if (clean_up := self._by_node.get(node)) is not None:
             clean_up.tasks.add(task)
-            task.add_done_callback(partial(self._ended, node, clean_up))
+            task.add_done_callback(partial(self._on_task_done, node, clean_up))
 
     def postpone(self, node: str, call: Callable[[], None]) -> bool:
         """If the node is cleaning up, call `call` afterwards. Return whether it is."""
-        if (clean_up := self._of.get(node)) is not None:
-            clean_up.then.append(call)
+        if (clean_up := self._by_node.get(node)) is not None:
+            clean_up.postponed.append(call)
         return clean_up is not None
 
     @property
     def under_way(self) -> list[Future[None]]:
         """A future for each clean-up that can end while the caller waits. From any thread."""
-        waiting = current_task()
-        return [each.over for each in [*self._of.values()] if each.loop.is_running() and waiting not in each.tasks]
+        caller = current_task()
+        clean_ups = [*self._by_node.values()]  # a copy, because the loop's thread may change the dictionary
+        return [each.over for each in clean_ups if each.loop.is_running() and caller not in each.tasks]
 
     async def over(self) -> None:
         """Wait until the clean-ups have ended or were cut off. On any loop."""
@@ -75,46 +83,51 @@ class CleanUps:
 
     def failed(self, node: str, error: BaseException) -> None:
         """Report an error of a task that was told to end. It does not change how the run ends."""
-        said = self._error_shown(error)
-        self.report("node.close_failed", f"{node}: {said} while cleaning up", level="error", node=node, quotes=said)
+        text = self._error_shown(error)
+        self.report("node.close_failed", f"{node}: {text} while cleaning up", level="error", node=node, quotes=text)
 
-    def _limit(self, node: str, clean_up: _CleanUp) -> None:
-        def ring() -> None:
+    def _start_timer(self, node: str, clean_up: _CleanUp) -> None:
+        """Start the time limit of a clean-up. The timer is a thread, because the loop's clock may be virtual."""
+
+        def on_timer() -> None:
             with suppress(RuntimeError):  # the loop may be closed
                 clean_up.loop.call_soon_threadsafe(self._cut_off, node, clean_up)
 
         if not all(task.done() for task in clean_up.tasks):  # most tasks end in their next turn
-            clean_up.timer = Timer(CLEAN_UP_SECONDS, ring)
+            clean_up.timer = Timer(CLEAN_UP_SECONDS, on_timer)
             clean_up.timer.daemon = True
             clean_up.timer.start()
 
-    def _ended(self, node: str, clean_up: _CleanUp, task: asyncio.Task[Any]) -> None:
+    def _on_task_done(self, node: str, clean_up: _CleanUp, task: asyncio.Task[Any]) -> None:
+        """Note that a task has ended, and finish the clean-up after the last one."""
         if not task.cancelled() and (error := task.exception()) is not None:
             self.failed(node, error)
         clean_up.tasks.discard(task)
         if not clean_up.tasks:
             self._finish(node, clean_up)
         elif clean_up.timer is None:
-            self._limit(node, clean_up)
+            self._start_timer(node, clean_up)
 
     def _cut_off(self, node: str, clean_up: _CleanUp) -> None:
-        if left := [task for task in clean_up.tasks if not task.done()]:
+        """Cancel the tasks that are still cleaning up when the time is over, and go on without them."""
+        if unfinished := [task for task in clean_up.tasks if not task.done()]:
             remedy = "shorten what it awaits after a cancellation, in `finally` or `__aexit__`"
-            said = f"{node}: its clean-up took more than {CLEAN_UP_SECONDS:g} s and was cut off; {remedy}"
-            self.report("node.close_failed", said, level="error", node=node)
-            for task in left:
+            text = f"{node}: its clean-up took more than {CLEAN_UP_SECONDS:g} s and was cut off; {remedy}"
+            self.report("node.close_failed", text, level="error", node=node)
+            for task in unfinished:
                 task.cancel()
             self._finish(node, clean_up)
 
     def _finish(self, node: str, clean_up: _CleanUp) -> None:
-        if self._of.get(node) is not clean_up:
+        """End a clean-up, and make the calls that were postponed."""
+        if self._by_node.get(node) is not clean_up:
             return
         if clean_up.timer is not None:
             clean_up.timer.cancel()
-        del self._of[node]
+        del self._by_node[node]
         try:
-            while clean_up.then:
-                clean_up.then.pop(0)()
+            while clean_up.postponed:
+                clean_up.postponed.pop(0)()
         finally:
             clean_up.over.set_result(None)
 
@@ -125,9 +138,11 @@ class _CleanUp:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
         self.tasks: set[asyncio.Task[Any]] = set()
-        self.then: list[Callable[[], None]] = []
+        self.postponed: list[Callable[[], None]] = []
+        """The calls that were postponed until the tasks have ended."""
         self.timer: Timer | None = None
         self.over: Future[None] = Future()
+        """Is done when the clean-up is."""
 
 
 def current_task() -> asyncio.Task[Any] | None:

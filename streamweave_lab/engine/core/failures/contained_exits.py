@@ -1,7 +1,12 @@
-"""Keep `sys.exit()` and interrupts in the tasks of nodes, and in those that they start, as with `asyncio.gather`.
+"""Keep `sys.exit()` and Ctrl-C inside the asyncio tasks of a node from ending the event loop.
 
-asyncio lets the SystemExit or KeyboardInterrupt of any task out of the event loop. That would end the process, or a
-notebook's kernel. Here an exit is an error of the node's function, and in a kernel an interrupt fails the run.
+asyncio lets the SystemExit or KeyboardInterrupt of any task out of the loop. That would end the process, or a
+notebook's kernel. A node's own tasks catch these errors, but its code may start more tasks, as with `asyncio.gather`.
+
+So `contain_exits` installs a task factory on the loop. Context variables, which new tasks inherit, tell the factory
+which tasks descend from a node. It wraps their coroutines, so that an exit becomes a RuntimeError. In a Jupyter kernel
+the wrapper also runs each step under a `Guard`, which makes an interrupt fail the run. All other tasks are created as
+before.
 """
 
 from __future__ import annotations
@@ -35,13 +40,16 @@ def contain_exits() -> None:
     """Turn SystemExit into RuntimeError in every task that is started from now on in this context."""
     _IS_CONTAINED.set(True)
     loop = asyncio.get_running_loop()
-    earlier = loop.get_task_factory()
-    if not isinstance(earlier, _Factory):
-        loop.set_task_factory(_Factory(earlier))
+    previous_factory = loop.get_task_factory()
+    if not isinstance(previous_factory, _Factory):
+        loop.set_task_factory(_Factory(previous_factory))
 
 
 def adopt_closing_generators(adopt: Callable[[asyncio.Task[Any]], None]) -> None:
-    """After `contain_exits`: give `adopt` each task in which asyncio closes a generator that this context has left."""
+    """Have `adopt` called with each task in which asyncio closes an async generator that this context abandoned.
+
+    The caller can then wait for those tasks. Call `contain_exits` first.
+    """
     _ADOPT.set(adopt)
 
 
@@ -56,16 +64,18 @@ def is_loop_ending() -> bool:
 class _Factory:
     """Creates the tasks of a loop as before, except those of nodes, which are contained."""
 
-    def __init__(self, earlier: Any) -> None:
-        self._earlier = earlier
+    def __init__(self, previous_factory: Any) -> None:
+        self._previous_factory = previous_factory
+        """The task factory that the loop had before; None for asyncio's default."""
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
-        adopt = _ADOPT.get() if type(coroutine).__name__ == "async_generator_athrow" else None
+        closes_generator = type(coroutine).__name__ == "async_generator_athrow"  # the result of `aclose()`
+        adopt = _ADOPT.get() if closes_generator else None
         if _IS_CONTAINED.get() and asyncio.iscoroutine(coroutine) and not isinstance(coroutine, _Guarded):
             guard = _GUARD.get() if lets_interrupts_in() else None
             coroutine = _Contained(coroutine) if guard is None else _Guarded(coroutine, guard)
-        if self._earlier is not None:
-            task = self._earlier(loop, coroutine, **options)
+        if self._previous_factory is not None:
+            task = self._previous_factory(loop, coroutine, **options)
         else:
             task = asyncio.Task(coroutine, loop=loop, **options)
         if adopt is not None:
@@ -84,14 +94,14 @@ class _Contained(Coroutine[Any, Any, Any]):
         try:
             return self._inner.send(value)
         except SystemExit as error:
-            raise _said(error) from error
+            raise _as_runtime_error(error) from error
 
     def throw(self, *error: Any) -> Any:
         """Raise an error at the point where the coroutine waits."""
         try:
             return self._inner.throw(*error)
-        except SystemExit as left:
-            raise _said(left) from left
+        except SystemExit as system_exit:
+            raise _as_runtime_error(system_exit) from system_exit
 
     def close(self) -> None:
         """Close the coroutine."""
@@ -105,7 +115,10 @@ class _Contained(Coroutine[Any, Any, Any]):
 
 
 class _Guarded(_Contained):
-    """A contained coroutine whose steps a Guard calls. After an interrupt it counts as cancelled."""
+    """A contained coroutine that runs each step, from one `await` to the next, under a Guard.
+
+    After an interrupt it counts as cancelled.
+    """
 
     def __init__(self, inner: Coroutine[Any, Any, Any], guard: Guard) -> None:
         super().__init__(inner)
@@ -119,12 +132,12 @@ class _Guarded(_Contained):
         """Raise an error at the point where the coroutine waits."""
         return self._step(super().throw, *error)
 
-    def _step(self, go_on: Callable[..., Any], *args: Any) -> Any:
-        awaited = self._guard.call(go_on, *args)
+    def _step(self, resume: Callable[..., Any], *args: Any) -> Any:
+        awaited = self._guard.call(resume, *args)
         if awaited is Guard.INTERRUPTED:
             raise asyncio.CancelledError
         return awaited
 
 
-def _said(error: SystemExit) -> RuntimeError:
+def _as_runtime_error(error: SystemExit) -> RuntimeError:
     return RuntimeError(f"a task called sys.exit({'' if error.code is None else repr(error.code)})")

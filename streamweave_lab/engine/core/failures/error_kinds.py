@@ -13,13 +13,16 @@ OTHER_ERRORS: ErrorKind = ("other errors", "", 0)
 
 
 def kind_of_error(error: BaseException, known: Collection[ErrorKind]) -> ErrorKind:
-    """Return the kind under which a node counts an error. Its text plays no part, because it may quote the item."""
-    at = error.__traceback__
-    if at is None:
+    """Return the kind under which a node counts an error. `known` has the kinds that the node has counted so far.
+
+    The error's text plays no part, because it may quote the item.
+    """
+    traceback = error.__traceback__
+    if traceback is None:
         kind = type(error).__name__, "", 0
     else:
-        depth = 100  # an error that is raised again for each item has an ever longer traceback
-        while at.tb_next is not None and depth:
-            at, depth = at.tb_next, depth - 1
-        kind = type(error).__name__, at.tb_frame.f_code.co_filename, at.tb_lineno
+        steps_left = 100  # an error that is raised again for each item has an ever longer traceback
+        while traceback.tb_next is not None and steps_left:
+            traceback, steps_left = traceback.tb_next, steps_left - 1
+        kind = type(error).__name__, traceback.tb_frame.f_code.co_filename, traceback.tb_lineno
     return kind if len(known) < MOST_KINDS or kind in known else OTHER_ERRORS

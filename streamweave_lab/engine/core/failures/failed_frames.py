@@ -14,9 +14,10 @@ _MAY_CONTINUE = CO_GENERATOR | CO_COROUTINE | CO_ASYNC_GENERATOR
 
 
 class FailedFrames:
-    """Clears the frames that called a failed function of the user's, once they have returned.
+    """Clears the local variables of the engine's frames that called a failed function, once they have returned.
 
-    The frames of the function itself stay as they are, and all frames still show in a traceback.
+    The frames of the user's function keep theirs for debugging, and all frames still show in a traceback. A frame that
+    is running cannot be cleared, so the frames of an error are cleared with the next error, or by `free`.
     """
 
     def __init__(self) -> None:
@@ -27,7 +28,8 @@ class FailedFrames:
         """Free the frames of the error before this one, and remember those of `error` for the next call."""
         frame = None if error.__traceback__ is None else error.__traceback__.tb_frame
         if frame is not None and frame is not self._last:
-            last, self._last = self._last, frame
+            last = self._last
+            self._last = frame
             _clear(last)
 
     def free(self) -> None:
@@ -36,6 +38,7 @@ class FailedFrames:
 
 
 def _clear(frame: FrameType | None) -> None:
+    """Clear the local variables of a frame and its callers, up to the first that is still running."""
     while frame is not None:
         if not frame.f_code.co_flags & _MAY_CONTINUE:  # clearing these would end them
             try:

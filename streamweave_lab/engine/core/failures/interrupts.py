@@ -1,7 +1,12 @@
-"""Interrupt a run's code when it blocks the event loop of a Jupyter kernel.
+"""Let "Interrupt kernel" stop a node whose code blocks the event loop of a Jupyter kernel, as an endless loop does.
 
-A kernel ignores SIGINT between cells. While a cell awaits, it passes the signal to the loop, which is blocked. So the
-signal's handler is borrowed for as long as code of a run works on that loop: for a slice, or for one step of a task.
+A kernel ignores SIGINT between cells. While a cell awaits, it passes the signal to the event loop, which is blocked. So
+a `Guard` installs its own signal handler for as long as code of a run works on that loop: for a series of turns, or for
+one step of a task.
+
+If a signal comes when the code has run for more than `STALL_SECONDS`, the handler raises KeyboardInterrupt in it, and
+the run fails. Otherwise the signal was meant for a cell. In both cases the kernel's own handler gets it afterwards.
+Outside a kernel no Guard is used.
 """
 
 from __future__ import annotations
@@ -25,21 +30,23 @@ STALL_SECONDS = 1.0
 """An event loop that has not answered for so long counts as blocked."""
 
 _CELL_SECONDS = 0.2
-"""How much later the interrupt of a blocked run reaches the cell. If that awaits the run, it gets the failure first."""
+"""How much later the interrupt of a blocked run reaches the cell. A cell that awaits the run gets its failure first."""
 
 # `signal.signal` wraps this function, and takes 15 times as long, because it looks for each handler in an enum.
 _set_handler: Callable[[int, Any], Any] = import_module("_signal").signal
 
 
 class _Kernel:
+    """The state that guards share with the signal handler. A process has only one kernel."""
+
     loop: asyncio.AbstractEventLoop | None = None
     """The loop on the main thread of a kernel, once a run has lived on it."""
     at_work: Guard | None = None
     """The innermost guard whose call is under way."""
     since = 0.0
-    """When the loop last answered, or was last interrupted."""
+    """When the outermost guarded call began, or was last interrupted."""
     is_signalled = False
-    """Whether a signal has come while the handler was borrowed."""
+    """Whether a signal has come while a Guard's handler was installed."""
     raised: KeyboardInterrupt | None = None
     """The interrupt that was raised because of it, if one was."""
 
@@ -60,18 +67,22 @@ def lets_interrupts_in() -> bool:
 
 
 def callback_failure() -> tuple[type[BaseException], ...]:
-    """Return what `user_failure` does, or KeyboardInterrupt if a Guard has just raised one. That still fails the run.
+    """Return the exception classes to catch around a user's callback at the end of a run, such as `closed`.
 
-    This is for callbacks that the end of a run calls, which must not be left half done.
+    They are those of `user_failure`, or KeyboardInterrupt if a Guard has just raised one. That still fails the run, but
+    must not leave its end half done.
     """
     return (KeyboardInterrupt,) if sys.exception() is _Kernel.raised else user_failure()
 
 
 def node_at_work(core: Turns) -> str | None:
     """Return the node whose turn it is; of fused nodes the one whose function is being called. From any thread."""
-    if (state := core.current) is None:
+    runner = core.current
+    if runner is None:
         return None
-    return str((state if state.chain is None else state.chain.at_work()).node.name)
+    if runner.chain is not None:
+        runner = runner.chain.at_work()
+    return str(runner.node.name)
 
 
 def guarded(core: Turns, node: str, function: Callable[..., object], *args: object) -> None:
@@ -83,40 +94,46 @@ def guarded(core: Turns, node: str, function: Callable[..., object], *args: obje
 
 
 class Guard:
-    """Calls code of a run on the loop of a kernel. `node` is to blame unless the core gives another one a turn."""
+    """Calls code of a run on the loop of a kernel, so that it can be interrupted.
+
+    The failure names the node whose turn it is, or else `node`.
+    """
 
     INTERRUPTED = object()
 
     def __init__(self, core: Turns, node: str) -> None:
-        self._core, self._node = ref(core), node  # tasks that outlive the run may inherit this
+        self._core = ref(core)  # weak, because tasks that outlive the run may inherit this guard
+        self._node = node
         self._raised: KeyboardInterrupt | None = None
+        """The interrupt that was raised in the present call, if any."""
 
     def call(self, function: Callable[..., Any], *args: object) -> Any:
         """Return what `function` returns, or INTERRUPTED. A KeyboardInterrupt fails the run, and is not raised.
 
         A signal interrupts `function` only if the loop is blocked. In any case the kernel gets it afterwards.
         """
-        outer, former = _Kernel.at_work, None
+        outer, kernel_handler = _Kernel.at_work, None
         try:
             _Kernel.at_work = self
-            if outer is None:
+            if outer is None:  # guards may be nested, and only the outermost swaps the handler
                 _Kernel.since = SYSTEM_CLOCK.now()
-                former = _set_handler(signal.SIGINT, _on_signal)
+                kernel_handler = _set_handler(signal.SIGINT, _on_signal)
             return function(*args)
         except KeyboardInterrupt as error:  # asyncio would let it end the loop, and with it the kernel
             self._fail(error)
             return self.INTERRUPTED
         finally:
             _Kernel.at_work = outer  # first, so that nothing is raised before the handler is given back
-            if former is not None:
-                _set_handler(signal.SIGINT, former)
+            if kernel_handler is not None:
+                _set_handler(signal.SIGINT, kernel_handler)
             if _Kernel.is_signalled:
-                self._after_signal(former)
+                self._after_signal(kernel_handler)
 
     def interrupt(self, error: KeyboardInterrupt) -> NoReturn:
         """Raise `error` in the call. The run fails even if the call catches it, or raises another error for it."""
         self._raised = error
-        if (core := self._core()) is not None and (node := node_at_work(core)) is not None:
+        core = self._core()
+        if core is not None and (node := node_at_work(core)) is not None:
             core.fail(node, error)  # during a turn this only ends the turns, which is safe in a signal handler
         raise error
 
@@ -124,23 +141,26 @@ class Guard:
         if (core := self._core()) is not None:
             core.fail(self._node, error)
 
-    def _after_signal(self, former: Any) -> None:
-        if (own := self._raised) is not None:
+    def _after_signal(self, kernel_handler: Any) -> None:
+        """Fail the run if the call was interrupted, and pass the signal on to the kernel's own handler."""
+        if (interrupt := self._raised) is not None:
             self._raised = None
-            self._fail(own)
-        if _Kernel.at_work is not None:
+            self._fail(interrupt)
+        if _Kernel.at_work is not None:  # the outermost guard passes the signal on
             return
         raised = _Kernel.raised
-        _Kernel.is_signalled, _Kernel.raised = False, None
-        if not callable(former):  # no cell is running
+        _Kernel.is_signalled = False
+        _Kernel.raised = None
+        if not callable(kernel_handler):  # no cell is running
             return
         if raised is None:
-            former(signal.SIGINT, None)
-        elif former is not signal.default_int_handler:  # that one would raise in the loop
-            asyncio.get_running_loop().call_later(_CELL_SECONDS, former, signal.SIGINT, None)
+            kernel_handler(signal.SIGINT, None)
+        elif kernel_handler is not signal.default_int_handler:  # that one would raise in the loop
+            asyncio.get_running_loop().call_later(_CELL_SECONDS, kernel_handler, signal.SIGINT, None)
 
 
 def _on_signal(*_: object) -> None:
+    """Handle SIGINT during a guarded call: note it, and interrupt the call if it has blocked the loop."""
     _Kernel.is_signalled = True
     now = SYSTEM_CLOCK.now()
     blocked = now - _Kernel.since

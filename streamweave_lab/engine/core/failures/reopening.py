@@ -1,4 +1,8 @@
-"""Close a failed node and open it again, in as many attempts as that takes."""
+"""Reopening: one restart of a failed node, which closes it and opens it again with its saved state.
+
+Opening may fail too, as when a server is still down. The node's runner (the engine's wrapper around it, here called
+`state`) keeps this object, and calls `attempt` again after each backoff until one succeeds.
+"""
 
 from __future__ import annotations
 
@@ -16,25 +20,33 @@ if TYPE_CHECKING:
 
 
 class Reopening:
-    """One restart of a node. What it restarts from is taken once, while the node is still open."""
+    """One restart of a node from the snapshot `kept`. Create it while the node is still open."""
 
     def __init__(self, state: NodeRunner, kept: NodeSnapshot | None) -> None:
         node = state.node
         self.kept = kept
-        """For a source: what a checkpoint saves of it while it is closed."""
-        is_used = type(node).restart_from is not Sink.restart_from  # most sinks do not look at it
-        self._known = node.restart_from(plain_copy(kept.state) if kept is not None and is_used else None)
-        self._held = node.holds
+        """While a source is closed, a checkpoint saves this snapshot for it."""
+        uses_snapshot = (
+            type(node).restart_from is not Sink.restart_from
+        )  # most sinks ignore the snapshot, so save the copy
+        saved = plain_copy(kept.state) if kept is not None and uses_snapshot else None
+        self._restart_state = node.restart_from(saved)
+        """The state that each attempt restores; None if there is none."""
+        self._items_held = node.holds
+        """How many items the node held when it failed."""
 
     def attempt(self, state: NodeRunner, last_step: Callable[[NodeSnapshot | None], None]) -> None:
-        """Close, open, restore and configure the node. If any of that raises an error, the node is left closed."""
+        """Close, open, restore and configure the node, and then call `last_step`, in which a source seeks its position.
+
+        If any of that raises an error, the node is left closed.
+        """
         node = state.node
         try:
             _close(state)
             node.opened()
             state.open = True
-            if self._known is not None:
-                node.restore(copy_state(self._known))  # a copy, because the node may change it and then fail
+            if self._restart_state is not None:
+                node.restore(copy_state(self._restart_state))  # a copy, because the node may change it and then fail
             if state.config is not None:
                 node.configure(state.config)
             last_step(self.kept)
@@ -45,10 +57,11 @@ class Reopening:
 
     def count_lost(self, state: NodeRunner) -> None:
         """Count the items that the node held before, and does not hold any more."""
-        state.drop("failure", max(0, self._held - state.node.holds))
+        state.drop("failure", max(0, self._items_held - state.node.holds))
 
 
 def _close(state: NodeRunner) -> None:
+    """Close the node if it is open, and discard what it has emitted and not sent."""
     state.node._emitted = {}
     if state.open:
         try:

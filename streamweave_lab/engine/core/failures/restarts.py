@@ -1,4 +1,13 @@
-"""Supervision: decide what happens to a failed node, and carry it out."""
+"""Supervision: decide what happens to a node that has failed, and carry it out.
+
+The graph gives each node a policy: "skip" the item, "restart" the node, "restart_group", "stop" the node and drain the
+run, or "escalate", which fails the run and is the default.
+
+A failure is handled in two steps, because a node cannot be closed in the middle of its own turn. `Restarts.tolerate` is
+called at once, and drops the items. `Restarts.handle_failures` is called after the turn, and asks the `Supervisor` for
+a decision. A node that is to restart gets no turns during a backoff, which doubles with each failure. It is then
+closed, and opened again from its last snapshot.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +21,8 @@ from typing import Any, NamedTuple, Protocol
 from streamweave_lab.engine.core.failures.error_kinds import kind_of_error
 from streamweave_lab.engine.core.failures.interrupts import guarded
 from streamweave_lab.engine.core.interfaces import NO_ITEM, NodeSnapshot, Timer, Turns
-from streamweave_lab.engine.core.runners.node import NodeFailed, NodeRunner
+from streamweave_lab.engine.core.runners.base import NodeFailed
+from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.snapshots.capture import capture
 from streamweave_lab.errors import user_failure
@@ -33,46 +43,50 @@ class Decision:
 class Supervisor:
     """Counts the failures of nodes, and decides what follows."""
 
-    def __init__(self, supervisions: Mapping[str, Supervision], dice: Random) -> None:
-        self._of = supervisions
-        self._dice = dice
+    def __init__(self, supervisions: Mapping[str, Supervision], jitter: Random) -> None:
+        self._supervisions = supervisions
+        self._jitter = jitter
         self._failures: dict[str, tuple[int, float]] = {}
-        """By node or group: failures without a quiet time between them, and when the last one was."""
+        """By node or group: how often it has failed since its last quiet time, and when it last did."""
 
     def policy(self, node: str) -> Policy:
-        """Return the policy that was drawn for `node`."""
-        return self._of.get(node, ESCALATE).policy
+        """Return the policy that the graph has for `node`."""
+        return self._supervisions.get(node, ESCALATE).policy
 
     def decide(self, node: str, now: float, *, is_closed: bool = False) -> Decision:
         """Decide what follows, because a node failed at `now` (seconds).
 
-        With `is_closed` it has failed in its restart, so the wait before that does not count as a quiet time.
+        `is_closed` says that it failed while it was being restarted. The backoff before that is no quiet time, so it
+        does not reset the count of failures.
         """
-        supervision = self._of.get(node, ESCALATE)
+        supervision = self._supervisions.get(node, ESCALATE)
         if supervision.policy not in ("restart", "restart_group"):
             return Decision(supervision.policy, (node,))
-        who = node if supervision.group is None else f"group {supervision.group}"
-        count, last = self._failures.get(who, (0, -inf))
-        count = 1 if now - last > supervision.quiet and not is_closed else count + 1
-        self._failures[who] = count, now
+        subject = node if supervision.group is None else f"group {supervision.group}"
+        count, last = self._failures.get(subject, (0, -inf))
+        was_quiet = now - last > supervision.quiet and not is_closed
+        count = 1 if was_quiet else count + 1
+        self._failures[subject] = count, now
         if count > supervision.max_restarts:
-            return Decision("escalate", (node,), why=_used_up(who, supervision))
-        wait = supervision.backoff * 2 ** (count - 1) * self._dice.uniform(0.75, 1.25)
-        return Decision("restart", self._together(node, supervision), wait, f"restart {count} of {who}")
+            return Decision("escalate", (node,), why=_why_no_restart(subject, supervision))
+        wait = supervision.backoff * 2 ** (count - 1) * self._jitter.uniform(0.75, 1.25)
+        return Decision("restart", self._group_of(node, supervision), wait, f"restart {count} of {subject}")
 
-    def _together(self, node: str, supervision: Supervision) -> tuple[str, ...]:
+    def _group_of(self, node: str, supervision: Supervision) -> tuple[str, ...]:
+        """Return the nodes that restart when this one fails."""
         if supervision.group is None:
             return (node,)
-        return tuple(name for name, each in self._of.items() if each.group == supervision.group)
+        return tuple(name for name, entry in self._supervisions.items() if entry.group == supervision.group)
 
 
-def _used_up(who: str, supervision: Supervision) -> str:
+def _why_no_restart(subject: str, supervision: Supervision) -> str:
+    """Return the reason why a node or group is not restarted again."""
     times = "once" if supervision.max_restarts == 1 else f"{supervision.max_restarts} times"
-    return f"{who} was already restarted {times}; the count resets after {supervision.quiet:g} s without a failure"
+    return f"{subject} was already restarted {times}; the count resets after {supervision.quiet:g} s without a failure"
 
 
 class _Core(Turns, Protocol):
-    """What supervision needs of its core."""
+    """The members of the core, the run's scheduler, that supervision uses."""
 
     failing: list[Failing]
     by_name: dict[str, NodeRunner]
@@ -83,118 +97,137 @@ class _Core(Turns, Protocol):
 
 
 class Restarts:
-    """The nodes of a core that failed and are supervised."""
+    """Carries out supervision in one run."""
 
     def __init__(self, core: _Core, supervisor: Supervisor) -> None:
-        self._core, self._supervisor = core, supervisor
-        self.backoffs: list[_Rest] = []
+        self._core = core
+        self._supervisor = supervisor
+        self.backoffs: list[_Backoff] = []
         self.due: dict[int, float] = {}
         """When each waiting node restarts, by its index, on the core's clock."""
 
-    def tolerate(self, state: NodeRunner, error: BaseException, item: Any = None, items: int = 0) -> bool:
+    def tolerate(self, runner: NodeRunner, error: BaseException, item: Any = None, items: int = 0) -> bool:
         """Drop the `items` on which a node failed and continue, if its supervision says so. Return whether it does.
 
         `items` is 0 if the failure is not about one item; then all items of the turn are lost.
         """
-        core, name = self._core, state.node.name
+        core, name = self._core, runner.node.name
         policy = self._supervisor.policy(name)
-        if state.marking and not items:  # the barrier or watermark is lost, and other nodes would wait for it for ever
+        # After a failure in a barrier or watermark, that is lost, and other nodes would wait for it for ever.
+        if runner.marking and not items:
             return False
         if policy == "escalate" or (policy == "skip" and not items):
             return False
-        lost, state.taken = items or state.taken, 0 if not items else state.taken
-        state.drop("refused" if items else "failure", lost)
-        failure = Failure(name, item, error)
-        if policy != "skip" and not any(failing.state is state for failing in core.failing):
-            core.failing.append(Failing(state, failure, items > 0, lost))
         if items:
-            core.refused(failure, kind_of_error(error, state.error_kinds), dropped=True)
+            lost = items
+            runner.drop("refused", lost)
+        else:
+            lost = runner.taken
+            runner.taken = 0
+            runner.drop("failure", lost)
+        failure = Failure(name, item, error)
+        if policy != "skip" and not any(failing.runner is runner for failing in core.failing):
+            core.failing.append(Failing(runner, failure, items > 0, lost))
+        if items:
+            core.refused(failure, kind_of_error(error, runner.error_kinds), dropped=True)
         return True
 
     def handle_failures(self) -> None:
         """Carry out what supervision decides about the nodes that have failed."""
         core = self._core
-        failing, core.failing = core.failing, []
-        for each in failing:
-            state, error, lost = each.state, each.failure.error, each.lost
-            decision = self._supervisor.decide(state.node.name, core.clock.now())
+        failing = core.failing
+        core.failing = []
+        for entry in failing:
+            runner, error, lost = entry.runner, entry.failure.error, entry.lost
+            decision = self._supervisor.decide(runner.node.name, core.clock.now())
             if decision.policy == "escalate":
-                state.drop("refused" if each.on_item else "failure", -lost)
-                state.taken = lost  # the end of the run counts them instead
-                core.fail(state.node.name, error, each.failure.item if each.on_item else NO_ITEM, decision.why)
+                # Take back what `tolerate` has counted as dropped. The end of the run counts these items instead.
+                runner.drop("refused" if entry.on_item else "failure", -lost)
+                runner.taken = lost
+                core.fail(runner.node.name, error, entry.failure.item if entry.on_item else NO_ITEM, decision.why)
             elif decision.policy == "stop":
-                state.discard = True
-                name, said = state.node.name, core.graph.error_shown(error)
-                core.report("node.stopped", f"{name} is stopped: {said}", level="error", node=name, quotes=said)
+                runner.discard = True
+                name, error_text = runner.node.name, core.graph.error_shown(error)
+                core.report(
+                    "node.stopped", f"{name} is stopped: {error_text}", level="error", node=name, quotes=error_text
+                )
                 core.end_sources()
             else:
-                self._rest(decision, error)
+                self._begin_backoff(decision, error)
 
     def restart_now(self) -> None:
         """Restart the waiting nodes now, because the run is about to end."""
-        for rest in self.backoffs.copy():
-            rest.alarm.cancel()
-            self._over(rest)
+        for waiting in self.backoffs.copy():
+            waiting.alarm.cancel()
+            self._end_backoff(waiting)
 
     def cancel(self) -> None:
         """Restart no node any more."""
-        for rest in self.backoffs:
-            rest.alarm.cancel()
-        self.backoffs, self.due = [], {}
+        for waiting in self.backoffs:
+            waiting.alarm.cancel()
+        self.backoffs = []
+        self.due = {}
 
-    def _rest(self, decision: Decision, error: BaseException) -> None:
-        core, when = self._core, self._core.clock.now() + decision.seconds
-        states = [state for name in decision.nodes if not (state := core.by_name[name]).finished]
-        bits = sum(state.bit for state in states)
+    def _begin_backoff(self, decision: Decision, error: BaseException) -> None:
+        """Take the nodes of a decision out of the schedule, and set the timer for their restart."""
+        core = self._core
+        when = self._core.clock.now() + decision.seconds
+        runners = [core.by_name[name] for name in decision.nodes if not core.by_name[name].finished]
+        bits = sum(runner.bit for runner in runners)
         core.restarting |= bits
         core.runnable &= ~bits
-        self.due = self.due | {state.index: when for state in states}  # a new dictionary, because other threads read it
-        said = core.graph.error_shown(error)
-        for state in states:
-            if isinstance(state, SourceRunner):
-                state.stop_reading()
+        # A new dictionary, because other threads read the old one.
+        self.due = self.due | {runner.index: when for runner in runners}
+        error_text = core.graph.error_shown(error)
+        for runner in runners:
+            if isinstance(runner, SourceRunner):
+                runner.stop_reading()
             core.report(
                 "node.restarting",
-                f"{state.node.name} restarts {_soon(decision.seconds)} ({decision.why}): {said}",
+                f"{runner.node.name} restarts {_in_words(decision.seconds)} ({decision.why}): {error_text}",
                 level="warning",
-                node=state.node.name,
-                quotes=said,
+                node=runner.node.name,
+                quotes=error_text,
             )
-        rest = _Rest(states, bits)
-        rest.alarm = core.host.call_at(when, partial(guarded, core, decision.nodes[0], self._over, rest))
-        self.backoffs.append(rest)
+        waiting = _Backoff(runners, bits)
+        waiting.alarm = core.host.call_at(when, partial(guarded, core, decision.nodes[0], self._end_backoff, waiting))
+        self.backoffs.append(waiting)
 
-    def _over(self, rest: _Rest) -> None:
+    def _end_backoff(self, waiting: _Backoff) -> None:
+        """Restart the nodes whose backoff is over."""
         core = self._core
-        if core.halted or rest not in self.backoffs:
+        if core.halted or waiting not in self.backoffs:
             return
-        again = partial(self._over, rest)
-        if any(core.clean_ups.postpone(state.node.name, again) for state in rest.states if not state.finished):
-            return  # else the old stream could close what the new one has opened
-        self.backoffs.remove(rest)
-        core.restarting &= ~rest.bits
-        rested = {state.index for state in rest.states}
-        self.due = {index: when for index, when in self.due.items() if index not in rested}
-        for state in rest.states:
+        try_again = partial(self._end_backoff, waiting)
+        if any(
+            core.clean_ups.postpone(runner.node.name, try_again) for runner in waiting.runners if not runner.finished
+        ):
+            return  # until the node's old tasks have ended, because they could close what the new ones open
+        self.backoffs.remove(waiting)
+        core.restarting &= ~waiting.bits
+        indexes = {runner.index for runner in waiting.runners}
+        self.due = {index: when for index, when in self.due.items() if index not in indexes}
+        for runner in waiting.runners:
             # A source that was drained need not be restarted. After a failure the whole group waits again.
-            if not state.finished and not self._begin_again(state):
+            if not runner.finished and not self._restart(runner):
                 break
-        core.mark_changed(rest.bits)
+        core.mark_changed(waiting.bits)
 
-    def _begin_again(self, state: NodeRunner) -> bool:
+    def _restart(self, runner: NodeRunner) -> bool:
         """Restart a node, and return whether that has worked. If not, it waits for the next try, or the run fails."""
-        core, name = self._core, state.node.name
+        core, name = self._core, runner.node.name
         try:
             # A source continues where it is: what it has brought in must not come twice.
-            state.begin_again(capture(state) if isinstance(state, SourceRunner) else core.newest_snapshots.get(name))
+            snapshot = capture(runner) if isinstance(runner, SourceRunner) else core.newest_snapshots.get(name)
+            runner.begin_again(snapshot)
         except NodeFailed as failed:
             core.fail(failed.failure.node, failed.failure.error, failed.failure.item)
         except user_failure() as error:
             # No later try helps a node that cannot say what it restarts from, or a source that has no `seek`.
-            if state.reopening is None or isinstance(error, NotImplementedError):
+            if runner.reopening is None or isinstance(error, NotImplementedError):
                 core.fail(name, error)
             elif (decision := self._supervisor.decide(name, core.clock.now(), is_closed=True)).policy == "restart":
-                self._rest(decision, error)
+                self._begin_backoff(decision, error)
             else:
                 core.fail(name, error, NO_ITEM, decision.why)
         else:
@@ -205,7 +238,7 @@ class Restarts:
 class Failing(NamedTuple):
     """A node that failed in this turn."""
 
-    state: NodeRunner
+    runner: NodeRunner
     failure: Failure[Any]
     on_item: bool
     """Whether the failure is about one item. If not, all items of the turn are lost."""
@@ -214,13 +247,14 @@ class Failing(NamedTuple):
 
 
 @dataclass(eq=False)
-class _Rest:
+class _Backoff:
     """Nodes that wait together to be restarted."""
 
-    states: list[NodeRunner]
+    runners: list[NodeRunner]
     bits: int
+    """The same nodes as a bit mask, the form in which the core keeps sets of nodes."""
     alarm: Timer = field(init=False)
 
 
-def _soon(seconds: float) -> str:
+def _in_words(seconds: float) -> str:
     return f"in {seconds:.1f} s" if seconds >= 0.1 else f"in {seconds * 1000:.3g} ms"

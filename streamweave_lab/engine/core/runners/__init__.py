@@ -1,4 +1,4 @@
-"""The runners: each kind of node has one, which takes its turns.
+"""The runners. Each node of a run has one, which feeds it from its channels, and each kind of node has its own class.
 
 Read `node.py` first.
 """

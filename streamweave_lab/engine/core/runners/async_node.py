@@ -1,4 +1,14 @@
-"""Nodes whose work is awaited, and nodes that select which input to read."""
+"""AsyncRunner: runs a node whose `work(item)` is a coroutine, such as a `MapAsync`, on several items at once.
+
+In its turns the runner takes items from its input, and gives each a `_Slot` in the queue `slots`. Worker tasks take
+slots from `todo` and await the calls. Later turns send the finished results, in their order unless the node is
+unordered.
+
+Watermarks (promises about event time) and barriers (checkpoints, configurations, the end) are both called marks. They
+must not overtake items, so they wait in `slots` too. After a barrier nothing is taken in until it has passed. The
+exception is a checkpoint at a node without state: new calls begin meanwhile, so that frequent checkpoints do not leave
+the workers idle, and only their results wait.
+"""
 
 from __future__ import annotations
 
@@ -31,14 +41,21 @@ class _Slot:
     __slots__ = ("began", "came", "done", "error", "is_timed_out", "item", "mark", "result", "time", "worker")
 
     began: float
+    """When its call began."""
 
     def __init__(
         self, item: Any, time: float | None, mark: tuple[Channel, Watermark | Barrier] | None = None, came: float = 0.0
     ) -> None:
-        self.item, self.time, self.mark, self.came = item, time, mark, came
+        self.item = item
+        self.time = time
+        self.mark = mark
+        """The watermark or barrier with the channel that brought it; None for an item."""
+        self.came = came
+        """When the item was taken in."""
         self.result: Any = None
         self.error: BaseException | None = None
-        self.done, self.is_timed_out = mark is not None, False
+        self.done = mark is not None
+        self.is_timed_out = False
         self.worker: asyncio.Task[Any] | None = None
         """The task that awaits its call now."""
 
@@ -47,40 +64,46 @@ class _Slot:
 
 
 class AsyncRunner(NodeRunner):
-    """Runs a node whose `work` is awaited, for at most `concurrency` items at once. As many again wait.
-
-    After a barrier nothing is taken in until everything before it is done. Only at a checkpoint does a node without
-    state begin new calls meanwhile, so that frequent checkpoints do not empty its slots. Their results wait.
-    """
+    """Runs at most `concurrency` calls at once. As many items again may wait for a worker, or to be sent."""
 
     def __init__(self, core: Turns, index: int, node: Node) -> None:
         super().__init__(core, index, node)
         self.slots: deque[_Slot] = deque()
         """In order of arrival: everything that was taken in and has not been sent."""
         self.todo: deque[_Slot] = deque()
+        """The slots whose calls have not begun."""
         self.in_flight = 0
-        self.slot_count, self.bound = node.concurrency, 2 * node.concurrency
-        self.closing = self._cancelled = False
-        self._calls_done = self._light_marks = 0
-        """The latter counts the watermarks in `slots` that take no room."""
+        """How many calls are being awaited."""
+        self.slot_count = node.concurrency
+        self.bound = 2 * node.concurrency
+        """The most entries in `slots`."""
+        self._waits_for_barrier = False
+        """Whether a barrier waits in `slots`, so that nothing more is taken in."""
+        self._cancelled = False
+        self._calls_done = 0
+        self._free_marks = 0
+        """How many watermarks in `slots` do not count towards `bound`."""
         self._before_checkpoint: set[_Slot] | None = None
         """While calls go on behind the barrier of a checkpoint: what was in `slots` when it came."""
         self._finished_early: list[_Slot] = []
         """Unordered results that wait for that barrier."""
         self._received_before = 0
+        """How many items the input had delivered when that barrier came."""
         self._in_use = 0
-        """The slots that count as in use since `_work_since`."""
+        """How many workers count as busy since `_work_since`."""
         self._work_since = 0.0
         self.process = self.hand_out
         self._finished_slots: list[_Slot] = []
+        """Slots whose calls have ended since results were last sent."""
         self._sleeping: deque[asyncio.Future[None]] = deque()
+        """A future for each worker that waits for an item."""
         self.workers: list[asyncio.Task[None]] = []
         self.calls = CallWatch(core, self, self._calls_under_way, self._time_out)
 
     def assess(self) -> Activity:
         """Return BUSY while something is in flight, BLOCKED while results wait for room."""
-        with_workers = bool(self.in_flight or self.todo)
-        if with_workers and not self.finished and not self._can_step():
+        has_calls = bool(self.in_flight or self.todo)
+        if has_calls and not self.finished and not self._can_step():
             activity = BUSY if self.has_room() else BLOCKED
         else:
             activity = super().assess()
@@ -94,7 +117,9 @@ class AsyncRunner(NodeRunner):
     def slots_used(self) -> int:
         """How many slots have an item. All count if results that wait for an earlier one keep new items out."""
         used = self.in_flight + len(self.todo)
-        return self.slot_count if used >= self.slot_count or (used and self.room() <= 0) else used
+        if used >= self.slot_count or (used and self.room() <= 0):
+            return self.slot_count
+        return used
 
     @property
     def unfinished(self) -> int:
@@ -107,36 +132,38 @@ class AsyncRunner(NodeRunner):
         return self._calls_done
 
     def latency(self, each: float | None) -> float | None:
-        """Return how long a call takes."""
+        """Return how long a call takes, if the node finishes an item every `each` seconds."""
         return None if each is None else each * self.slot_count
 
     def under_way(self, since: float) -> int:
-        """Return how many items in `slots` came from `since` on."""
+        """Return how many items in `slots` were taken in at the time `since` or later."""
         overdue = takewhile(lambda slot: slot.came < since, self.slots)
-        return len(self.slots) - self._light_marks - sum(slot.mark is None for slot in overdue)
+        return len(self.slots) - self._free_marks - sum(slot.mark is None for slot in overdue)
 
     def account_work(self, now: float) -> None:
         """Account for the time in which the workers had items, by the share of the slots that were in use.
 
         Time in which the run is paused or results have no room does not count.
         """
-        self.run_seconds, self._work_since = self.run_seconds + self._worked(now), now
+        self.run_seconds = self.run_seconds + self._unaccounted_seconds(now)
+        self._work_since = now
 
     def seconds_run(self, now: float) -> float:
         """Return the seconds in which the node or its workers were busy. From any thread."""
-        return super().seconds_run(now) + self._worked(now)
+        return super().seconds_run(now) + self._unaccounted_seconds(now)
 
-    def _worked(self, now: float) -> float:
+    def _unaccounted_seconds(self, now: float) -> float:
+        """Return the seconds of work that `account_work` has not yet added to `run_seconds`."""
         return 0.0 if self.core.paused else max(0.0, now - self._work_since) * self._in_use / self.slot_count
 
     def can_run(self) -> bool:
         """Return whether a result can leave or an item can be taken in."""
         if any(channel.waiting for channel in self.out_channels):
-            return self._some_wait_can_end()
+            return self._can_flush_waiting()
         return not self.ended and (self.finished or (self._can_step() and self.has_room()))
 
     def _can_step(self) -> bool:
-        return self._can_flush() or (self.room() > 0 and not self.closing and super().has_input())
+        return self._has_results() or (self.room() > 0 and not self._waits_for_barrier and super().has_input())
 
     def has_input(self) -> bool:
         """Return whether a result can leave or an item can be taken in."""
@@ -149,8 +176,10 @@ class AsyncRunner(NodeRunner):
 
     def in_slots(self) -> int:
         """Return how many items were taken in and neither left nor wait for room. From any thread."""
-        sink = "out" not in self.outs
-        return sum(slot.mark is None and not (sink and slot.done and slot.error is None) for slot in tuple(self.slots))
+        items = [slot for slot in tuple(self.slots) if slot.mark is None]
+        if "out" in self.outs:
+            return len(items)
+        return sum(1 for slot in items if not slot.done or slot.error is not None)  # a sink is done with the others
 
     def step(self) -> int:
         """Send the results that are there, or else take in as many items as may be in flight."""
@@ -159,22 +188,24 @@ class AsyncRunner(NodeRunner):
             self._in_use = 0
         if self.finished or any(channel.waiting for channel in self.out_channels):
             return super().step()
-        if self._can_flush():
-            self._flush()
+        if self._has_results():
+            self._send_results()
             return 0
         self.limit = self.room()
         return super().step()
 
     def room(self) -> int:
         """Return how many more items may be taken in."""
-        return self.bound - len(self.slots) + self._light_marks
+        return self.bound - len(self.slots) + self._free_marks
+
+    # Taking in
 
     def hand_out(self, port: str, batch: Batch) -> None:
         """Give the items to the workers."""
         if not self.workers:
             for _ in range(self.node.concurrency):
                 self._start_worker()
-        times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]
+        times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]  # None: no event time
         now = self.core.clock.now()
         slots = [_Slot(item, time, None, now) for item, time in zip(batch.items, times, strict=True)]
         self.slots.extend(slots)
@@ -186,13 +217,15 @@ class AsyncRunner(NodeRunner):
         if not self.slots:
             super().mark(channel, mark)
             return
-        if isinstance(mark, Barrier) and self._may_go_on_behind(mark):
-            self._before_checkpoint, self._received_before = set(self.slots), channel.received
+        if isinstance(mark, Barrier) and self._may_work_past(mark):
+            self._before_checkpoint = set(self.slots)
+            self._received_before = channel.received
         elif isinstance(mark, Barrier):
-            self.closing = True
+            self._waits_for_barrier = True
         self._append_mark(_Slot(None, None, (channel, mark)))
 
-    def _may_go_on_behind(self, barrier: Barrier) -> bool:
+    def _may_work_past(self, barrier: Barrier) -> bool:
+        """Return whether new calls may begin while this barrier waits: a checkpoint at a node without state."""
         if barrier.last or barrier.config is not None or self.core.batch_size is not None:
             return False
         return len(self.ins) == 1 and type(self.node) in (Map, MapAsync, ForEach)  # subclasses may have state
@@ -203,32 +236,37 @@ class AsyncRunner(NodeRunner):
         return 0 if self._before_checkpoint is None else self.ins[0].received - self._received_before
 
     def _append_mark(self, slot: _Slot) -> None:
-        """Add a mark to `slots`, in the place of a watermark that it makes needless."""
-        if self._is_light(slot):
-            if self.slots and self._is_light(last := self.slots[-1]) and last.mark[0] is slot.mark[0]:  # type: ignore[index]  # both are marks
+        """Add a watermark or barrier to `slots`."""
+        if self._is_free_mark(slot):
+            last = self.slots[-1] if self.slots else None
+            # A newer watermark replaces one that came just before it by the same channel.
+            if last is not None and self._is_free_mark(last) and last.mark[0] is slot.mark[0]:  # type: ignore[index]  # both are marks
                 self.slots.pop()
             else:
-                self._light_marks += 1
+                self._free_marks += 1
         self.slots.append(slot)
 
-    def _is_light(self, slot: _Slot) -> bool:
-        """Return whether this is a watermark that takes no room.
+    def _is_free_mark(self, slot: _Slot) -> bool:
+        """Return whether this is a watermark that does not count towards `bound`.
 
-        By a default edge a slow node gets its items one by one, each with a watermark.
+        A slow node may get its items one by one, each with a watermark. Those must not take half of its room.
         """
-        mark = slot.mark and slot.mark[1]
-        return type(mark) is Watermark and mark.time is not None and self._gets_few
+        mark = None if slot.mark is None else slot.mark[1]
+        return type(mark) is Watermark and mark.time is not None and self._has_rationed_input
 
     @cached_property
-    def _gets_few(self) -> bool:
+    def _has_rationed_input(self) -> bool:
+        """Whether admission rations the node's input: batches adapt, and some input has no capacity of its own."""
         return self.core.batch_size is None and not all(channel.is_sized for channel in self.ins)
+
+    # The worker tasks
 
     def wake(self) -> None:
         """Start waiting work again after a pause."""
         self._wake(len(self._sleeping))
 
     def begin_again(self, kept: NodeSnapshot | None) -> None:
-        """Restart the logic, and start the work that has waited while it was closed."""
+        """Restart the node, and start the work that has waited while it was closed."""
         super().begin_again(kept)
         self.wake()
 
@@ -246,6 +284,7 @@ class AsyncRunner(NodeRunner):
         self.workers.append(worker)
 
     async def _work(self) -> None:
+        """Be one worker: await the call for one slot after the other. A worker whose call times out ends."""
         work, todo, calls, now = self.node.work, self.todo, self.calls, self.core.clock.now
         loop = asyncio.get_running_loop()
         worker: Any = asyncio.current_task()
@@ -257,17 +296,19 @@ class AsyncRunner(NodeRunner):
                 await sleeper
             slot = todo.popleft()
             self.in_flight += 1
-            slot.began, slot.worker = now(), worker
+            slot.began = now()
+            slot.worker = worker
             result: Any = None
             failure: BaseException | None = None
             if calls.timer is None:
-                calls.look_later()
+                calls.start_timer()
             try:
                 result = await work(slot.item)
             except asyncio.CancelledError as error:
                 if self._cancelled:
                     raise
-                if worker.cancelling() > slot.is_timed_out and is_loop_ending():
+                own_cancellations = 1 if slot.is_timed_out else 0
+                if worker.cancelling() > own_cancellations and is_loop_ending():
                     self.core.fail_cancelled(self.node.name, error, loop_is_closing=True)
                     raise
                 failure = error if slot.is_timed_out else RuntimeError("the work on this item cancelled itself")
@@ -282,14 +323,16 @@ class AsyncRunner(NodeRunner):
             if slot.is_timed_out:
                 self._leave_after_timeout(slot, worker, failure)
                 return
-            slot.result, slot.error = result, failure
+            slot.result = result
+            slot.error = failure
             result = failure = None  # a sleeping worker must not keep them
             self._end_call(slot)
 
     def _end_call(self, slot: _Slot) -> None:
         self.in_flight -= 1
         self._calls_done += 1
-        slot.done, slot.worker = True, None
+        slot.done = True
+        slot.worker = None
         self._finished_slots.append(slot)
         self.core.mark_changed(self.bit)
         if self.core.clock.now() - slot.began > SLOW_SECONDS:
@@ -332,12 +375,14 @@ class AsyncRunner(NodeRunner):
         if not worker.cancelled() and (error := worker.exception()) is not None:
             self.core.fail(self.node.name, error)
 
-    def _can_flush(self) -> bool:
+    # Sending results
+
+    def _has_results(self) -> bool:
         if not self.slots:
             return False
         return self.slots[0].done or (not self.node.ordered and bool(self._finished_slots))
 
-    def _flush(self) -> None:
+    def _send_results(self) -> None:
         """Send finished results: in order up to the first that is not done, or all of them."""
         ready: list[_Slot] = []
         slots = self.slots
@@ -349,14 +394,15 @@ class AsyncRunner(NodeRunner):
             if (before := self._before_checkpoint) is not None:
                 self._finished_early += [slot for slot in ready if slot not in before]
                 ready = [slot for slot in ready if slot in before]
-            gone = set(map(id, ready))
-            self.slots = slots = deque(slot for slot in slots if id(slot) not in gone)
-            if self._light_marks > 1:
+            ready_ids = set(map(id, ready))
+            self.slots = slots = deque(slot for slot in slots if id(slot) not in ready_ids)
+            if self._free_marks > 1:
                 slots = self._merge_marks()
         self._finished_slots = []
         self._send(ready)
         while slots and (waiting := slots[0].mark) is not None:
-            self._light_marks -= self._is_light(slots.popleft())
+            if self._is_free_mark(slots.popleft()):
+                self._free_marks -= 1
             self.marking = True
             try:
                 super().mark(*waiting)
@@ -366,17 +412,25 @@ class AsyncRunner(NodeRunner):
             self.marking = False
 
     def _barrier_has_passed(self) -> None:
-        self.closing = any(isinstance(slot.mark[1], Barrier) for slot in self.slots if slot.mark)
-        self._before_checkpoint, self._finished_slots, self._finished_early = None, self._finished_early, []
+        self._waits_for_barrier = any(isinstance(slot.mark[1], Barrier) for slot in self.slots if slot.mark)
+        self._before_checkpoint = None
+        self._finished_slots = self._finished_early
+        self._finished_early = []
 
     def _merge_marks(self) -> deque[_Slot]:
         """Merge the watermarks between which no items are left, and return the new `slots`."""
-        before, self.slots, self._light_marks = self.slots, deque(), 0
+        before = self.slots
+        self.slots = deque()
+        self._free_marks = 0
         for slot in before:
-            self.slots.append(slot) if slot.mark is None else self._append_mark(slot)
+            if slot.mark is None:
+                self.slots.append(slot)
+            else:
+                self._append_mark(slot)
         return self.slots
 
     def _send(self, ready: list[_Slot]) -> None:
+        """Send the results of these slots, and reject the items whose calls have failed."""
         refused = [slot for slot in ready if slot.error is not None]
         if "out" in self.outs:
             good = [slot for slot in ready if slot.error is None]
@@ -390,6 +444,7 @@ class AsyncRunner(NodeRunner):
             self.taken -= 1
 
     def _wake(self, workers: int) -> None:
+        """Wake so many sleeping workers."""
         for _ in range(min(workers, len(self._sleeping))):
             sleeper = self._sleeping.popleft()
             if not sleeper.done():
@@ -402,52 +457,3 @@ def _is_running(loop: asyncio.AbstractEventLoop) -> bool:
         return asyncio.get_running_loop() is loop
     except RuntimeError:
         return False
-
-
-class SelectiveRunner(NodeRunner):
-    """Runs a node that selects its input. What it does not accept stays on its edge, and then the sender waits."""
-
-    def wired(self) -> None:
-        """Note that all channels are connected."""
-        super().wired()
-        self._turns = self.ins.copy()
-        self._met = 0
-        """The epoch of the last barrier that the node has met."""
-
-    def has_input(self) -> bool:
-        """Return whether the node would accept an entry now."""
-        return self.wakeup_due or any(map(self._would_take, self.ins))
-
-    def mark(self, channel: Channel, mark: Watermark | Barrier) -> None:
-        """Take a watermark or barrier, and tell the logic when an input has ended."""
-        ends = isinstance(mark, Barrier) and mark.last and not mark.suspend
-        others = (other for other in self.ins if other.port == channel.port and other is not channel)
-        if ends and all(other.ended for other in others):
-            self.node.ended(channel.port)
-            self.node.flush()
-        super().mark(channel, mark)
-
-    def meet(self, barrier: Barrier) -> None:
-        """Pass a barrier on. From now on the node may leave an input waiting again."""
-        self._met = barrier.epoch
-        super().meet(barrier)
-
-    def _choose(self) -> Channel:
-        """Return the acceptable input that was read longest ago, so that none is favoured."""
-        channel = next(filter(self._would_take, self._turns))
-        self._turns.remove(channel)
-        self._turns.append(channel)
-        return channel
-
-    def refuses(self, channel: Channel) -> bool:
-        """Return whether the node leaves the items of an input waiting."""
-        return bool(channel.queue) and not self._must_take() and not self.node.accepts(channel.port)
-
-    def _would_take(self, channel: Channel) -> bool:
-        if not channel.queue or channel.held:
-            return False
-        return not isinstance(channel.queue[0], Batch) or self._must_take() or self.node.accepts(channel.port)
-
-    def _must_take(self) -> bool:
-        """Return whether the node must accept everything, because a barrier has to pass or an input has ended."""
-        return self._met < self.core.epoch or any(channel.ended for channel in self.ins)

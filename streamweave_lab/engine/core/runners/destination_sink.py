@@ -1,4 +1,13 @@
-"""Run a sink whose driver writes in a thread or waits for a database. Barriers wait for it, the event loop does not."""
+"""DestinationRunner: runs a sink that writes to the outside, such as to a file or a database.
+
+Such a sink has a driver, which does the writing, often in a thread of its own. The event loop never waits for it. But a
+barrier, the marker for a checkpoint or for the end of the input, may pass only when the driver agrees, usually once the
+rows before it are written. Until then the runner keeps the barrier and takes no input. The driver wakes the runner when
+it has made progress.
+
+Some drivers write only after a checkpoint was committed. If the input of such a sink has ended, no edge brings it the
+barrier of the next checkpoint, so the runner acts on that barrier by itself.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +18,8 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connector_base.driver.after_commit import AfterCommit
 from streamweave_lab.engine.core.interfaces import BUSY, IDLE, Activity
-from streamweave_lab.engine.core.runners.async_node import SelectiveRunner
 from streamweave_lab.engine.core.runners.pending_calls import CallWatch
+from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.destination_sink import DestinationSink
@@ -21,7 +30,7 @@ if TYPE_CHECKING:
 
 @dataclass
 class _Write:
-    """A call of the destination's `write`."""
+    """A call of the destination's `write`, in the form that `CallWatch` needs."""
 
     began: float
     is_timed_out: bool = False
@@ -38,20 +47,20 @@ class DestinationRunner(SelectiveRunner):
 
     driver: Driver | None = None
     """Set when the sink is open."""
-    _held: Barrier | None = None
+    _waiting_barrier: Barrier | None = None
     """The barrier that waits until the rows before it are written."""
     _calls: CallWatch | None = None
-    """Only with a timeout: the driver itself reports a destination that does not answer."""
+    """Enforces the sink's `timeout=`. Without one, the driver itself reports a destination that does not answer."""
     in_flight = 1
-    """A write may begin at any time, in another thread."""
+    """Always 1, so that `CallWatch` keeps its timer running: another thread may begin a write at any time."""
 
     def attach(self) -> Driver:
         """Note that the sink is open, and return its driver."""
         self.driver = driver = self.node._driver
-        self.slot_count = int(driver.is_apart)
+        self.slot_count = 1 if driver.is_apart else 0
         if self.node._call_timeout is not None and driver.is_apart and self._calls is None:
             self._calls = CallWatch(self.core, self, self._writes, self._time_out)
-            self._calls.look_later()
+            self._calls.start_timer()
         return driver
 
     def _writes(self) -> Iterator[_Write]:
@@ -70,8 +79,10 @@ class DestinationRunner(SelectiveRunner):
     def assess(self) -> Activity:
         """Return BUSY also while rows are being written."""
         activity = super().assess()
-        is_writing = self._held is not None or (self.driver is not None and self.driver.is_busy)
-        return BUSY if activity is IDLE and is_writing and not self.finished else activity
+        is_writing = self._waiting_barrier is not None or (self.driver is not None and self.driver.is_busy)
+        if activity is IDLE and is_writing and not self.finished:
+            return BUSY
+        return activity
 
     def can_run(self) -> bool:
         """Return whether a turn would do something now."""
@@ -79,14 +90,16 @@ class DestinationRunner(SelectiveRunner):
 
     def has_input(self) -> bool:
         """Return whether there is an entry to accept, or a barrier that no edge will bring."""
-        if self._held is not None and self._owes_barrier():
+        if self._waiting_barrier is not None and self._must_join_checkpoint():
             self.wakeup_due = True
         return super().has_input()
 
     @property
     def unfinished(self) -> int:
         """Items whose rows are not written yet."""
-        return max(self.taken, 0 if self.driver is None or self.finished else self.driver.unwritten)
+        if self.driver is None or self.finished:
+            return self.taken
+        return max(self.taken, self.driver.unwritten)
 
     @property
     def slots_used(self) -> int:
@@ -95,7 +108,7 @@ class DestinationRunner(SelectiveRunner):
 
     @property
     def room_needed(self) -> int | None:
-        """The rows of two writes, unless they are written in the node's turns."""
+        """How many rows must be on their way to keep the driver busy; None if it writes in the node's turns."""
         return None if self.driver is None else self.driver.room_needed
 
     def seconds_run(self, now: float) -> float:
@@ -113,35 +126,40 @@ class DestinationRunner(SelectiveRunner):
         if is_left_open and self.driver is not None:
             self.driver.close()
 
-    def _hand_on(self, barrier: Barrier) -> None:
-        must_wait = (barrier.snapshot or barrier.last) and self.driver and not self.driver.lets_pass(ends=barrier.last)
-        self._held = barrier if must_wait else None
-        if not must_wait:
-            super()._hand_on(barrier)
+    def _forward_barrier(self, barrier: Barrier) -> None:
+        """Pass a barrier on, or keep it until the driver has written enough."""
+        needs_written_rows = barrier.snapshot or barrier.last
+        if needs_written_rows and self.driver and not self.driver.lets_pass(ends=barrier.last):
+            self._waiting_barrier = barrier
+        else:
+            self._waiting_barrier = None
+            super()._forward_barrier(barrier)
 
-    def _wake_logic(self) -> None:
-        super()._wake_logic()
-        if self._held is not None and not self.long_work:
-            self._hand_on(self._held)
-        if self._held is not None and not self.long_work and self._owes_barrier():
-            self.marking, barrier = True, self.core.awaited
-            self._met = barrier.epoch
+    def _handle_wakeup(self) -> None:
+        """Try again to pass the waiting barrier on, and take part in a checkpoint that the sink's rows wait for."""
+        super()._handle_wakeup()
+        if self._waiting_barrier is not None and not self.long_work:
+            self._forward_barrier(self._waiting_barrier)
+        if self._waiting_barrier is not None and not self.long_work and self._must_join_checkpoint():
+            self.marking = True
+            barrier = self.core.awaited
+            self._met_epoch = barrier.epoch
             if barrier.config is not None:
                 self.config = barrier.config
                 self.node.configure(barrier.config)
-            super()._hand_on(barrier)
+            super()._forward_barrier(barrier)
             self.marking = False
 
-    def _owes_barrier(self) -> bool:
-        """Return whether the sink must meet a barrier by itself: its inputs have ended, and its rows need a commit."""
-        core, held = self.core, self._held
+    def _must_join_checkpoint(self) -> bool:
+        """Return whether the sink must join a checkpoint by itself: its input has ended, and rows need a commit."""
+        core, waiting = self.core, self._waiting_barrier
         is_after_commit = isinstance(self.driver, AfterCommit) and not self.driver.holds_items
-        waits_for_commit = held is not None and held.last and is_after_commit
-        return waits_for_commit and self.index in core.missing and self._met != core.awaited.epoch
+        waits_for_commit = waiting is not None and waiting.last and is_after_commit
+        return waits_for_commit and self.index in core.missing and self._met_epoch != core.awaited.epoch
 
     def _would_take(self, channel: Channel) -> bool:
-        return self._held is None and super()._would_take(channel)
+        return self._waiting_barrier is None and super()._would_take(channel)
 
     def _must_take(self) -> bool:
-        """Return whether a barrier has to pass. Unlike in a Zip, no input waits for one that has ended."""
-        return self._met < self.core.epoch
+        """Return whether the sink must accept items although it is full, because a barrier is on its way."""
+        return self._met_epoch < self.core.epoch

@@ -1,4 +1,16 @@
-"""One node in a run: a small state machine that takes one entry each turn and never waits."""
+"""NodeRunner: feeds one node of a run from its input channels, one entry in each turn, and never waits.
+
+The core calls `assess` to learn whether the node can work, and `step` to give it a turn. An entry is one of these:
+
+- A batch of items, which goes to the node's `on_batch`.
+- A watermark, the sender's promise that no earlier event time follows. The least of all inputs is the node's frontier.
+  When it moves, the node's `advanced` is called, and the runner makes its own promise downstream.
+- A barrier, which carries a new configuration, a request for a snapshot, or the end of the input (`last`). When all
+  inputs have reached it, the node "meets" it: it acts on it, and passes it on.
+
+A hook may begin "long work" that takes several turns. Watermarks and barriers then wait behind that work. The fields,
+the counters and the sending of items are in the base class.
+"""
 
 from __future__ import annotations
 
@@ -6,12 +18,11 @@ from collections.abc import Callable, Generator
 from contextlib import suppress
 from heapq import heappop, heappush
 from math import inf
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.engine.core.batch_size import TURN_SECONDS, TurnCost
+from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.channel import Alignment, Channel
-from streamweave_lab.engine.core.event_time.watermarks import Frontier, without_watermarks
-from streamweave_lab.engine.core.failures.error_kinds import ErrorKind, kind_of_error
+from streamweave_lab.engine.core.event_time.watermarks import Frontier
 from streamweave_lab.engine.core.failures.interrupts import callback_failure
 from streamweave_lab.engine.core.failures.reopening import Reopening
 from streamweave_lab.engine.core.interfaces import (
@@ -23,173 +34,50 @@ from streamweave_lab.engine.core.interfaces import (
     Timer,
     Turns,
 )
-from streamweave_lab.engine.core.long_work import LongWork, Pieces
-from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
-from streamweave_lab.graph.batch import Barrier, Batch, Failure, Watermark
+from streamweave_lab.engine.core.long_work import Increments
+from streamweave_lab.engine.core.runners.base import RunnerBase
+from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.operators.values.copies import copying_snapshot
-from streamweave_lab.status.losses import (
-    Loss,
-)
 
 if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
-    from streamweave_lab.engine.core.data_warnings import DataWarnings
-    from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge
-    from streamweave_lab.engine.core.runners.gate import TurnGate
+    pass
 
 
-_FIRST_BATCH = 1
 _SMALL = 4
-"""Batches are joined if this many of the same size fit into a turn. With fewer, copying them costs more than it saves.
-"""
+"""Batches are joined if this many of the same size fit into a turn. With fewer, copying costs more than it saves."""
 _TICK = 1e-6
+"""Seconds. The event loop may call a timer up to one tick of the clock too early."""
 
 
-class NodeFailed(BaseException):
-    """A node rejected an item, and its error port is not connected."""
-
-    def __init__(self, failure: Failure[Any]) -> None:
-        self.failure = failure
-
-
-class Fused(Protocol):
-    """Nodes that process a batch together in one turn."""
-
-    members: list[NodeRunner]
-
-    @property
-    def running(self) -> object:
-        """Not None while one of their turns is under way."""
-
-    def take(self, channel: Channel, limit: int) -> int:
-        """Process a batch. Return how many items were taken; 0 while the nodes take their turns one by one."""
-
-    def ran(self, taken: int, seconds: float) -> None:
-        """Account for a turn."""
-
-    def share_out(self, taken: int, seconds: float) -> None:
-        """Divide the time of the last turns among the nodes."""
-
-    def at_work(self) -> NodeRunner:
-        """Return the node whose function is being called."""
-
-
-class NodeRunner:
-    """Runs one node: its channels, counters and clock readings. It is the node's Outbox."""
-
-    # The console reads these of every node for each frame, and slots are faster than a large dict.
-    __slots__ = (
-        "__dict__",
-        "__weakref__",
-        "activity",
-        "dropped",
-        "ended",
-        "errors",
-        "frontier",
-        "late_items",
-        "newest",
-        "run_seconds",
-    )
-
-    is_complete = False
-    """Whether the node has met a last barrier that was not that of a suspend."""
-
-    finished_earlier = False
-    """Whether the node had met such a barrier in the run that has handed over its state."""
-
-    was_cut_short = False
-    """Whether the run resumes from an end or a drain, at which open windows were sent."""
-
-    taken_earlier = 0
-    """The part of `items_in` that a shard had counted before it was taken over."""
-
-    alarms = 0
-    """How often a time that the logic had given to `wake_at` has come."""
-
-    slot_count = 0
-    """How many items the node works on at once, apart from its turns; 0 if it works only in its turns."""
-
-    works_apart = False
-    """Whether a node that awaits nothing can be busy without needing a turn."""
-
-    copied_state: tuple[Any] | None = None
-    """The copy of the node's snapshot, from when it is complete until its barrier passes."""
-
-    state_log: StateLog | None = None
-    """Set if the node's checkpoints may have only what has changed."""
-
-    reopening: Reopening | None = None
-    """The restart that has closed the node, and has not yet succeeded in opening it."""
-
-    gauge: Gauge | None = None
-    """Set if the node can find items late."""
-
-    _doubts: DataWarnings | None = None
-    """Set once an expression of the node has met an ambiguous value or an absent field."""
-
-    reading: Channel
-    """The input of the batch that the logic has got last."""
+class NodeRunner(RunnerBase):
+    """Runs an ordinary step or sink. Sources and nodes that await their work have subclasses."""
 
     def __init__(self, core: Turns, index: int, node: Node) -> None:
-        self.core, self.index, self.bit, self.node, self.kind = core, index, 1 << index, node, node.kind
-        self.ins: list[Channel] = []
-        self.outs: dict[str, list[Channel]] = {port: [] for port in node.outputs}
-        self.out_channels: list[Channel] = []
-        self.items_in = dict.fromkeys(node.inputs, 0)
-        self.items_out = dict.fromkeys(node.outputs, 0)
-        self.errors = self.late_items = self.dropped = self.restarts = 0
-        self.dropped_by: dict[str, int] = {}
-        self.error_kinds: dict[ErrorKind, int] = {}
-        self.frontier = self.promised = self.newest = -inf
-        self.idle = False
-        self.limit = core.batch_size or _FIRST_BATCH
-        self.cost = TurnCost()
-        self.open = self.finished = self.ended = False
-        self.marking = self.needs_no_more = self.discard = False
-        """Drop all items that come, because supervision stopped the node."""
-        self.config: Config | None = None
-        self.ended_at: float | None = None
-        self.rows_behind = False
-        self.activity = IDLE
-        self.since = 0.0
-        self.seconds = [0.0, 0.0, 0.0]
-        self.run_seconds = 0.0
-        self.taken = 0
-        """Items of the turn in progress. They are lost if it fails."""
-        self._next = 0
+        super().__init__(core, index, node)
+        self._next_input = 0
+        """The index in `ins` of the input that is tried first in the next turn."""
         self._wakeups: list[float] = []
+        """A heap of the times that the node has passed to `wake_at`."""
         self._alarm: Timer | None = None
-        self.wakeup_due = False
-        self.long_work = LongWork(self)
-        """Work that the logic has begun and not finished. Until then `wakeup_due` gives the node turns only for that.
-        """
+        """The timer for the earliest of `_wakeups`."""
+        self._ignores_watermarks = isinstance(node, Sink) and type(node).advanced is Node.advanced
         node.clock = core.clock
         node._outbox = self
-        node._emitted = {}  # the copy of a node still has the dictionary of the drawn one
+        node._emitted = {}  # the run's copy of the node still shares this dictionary with the original
         # Bound once, before the node opens. `Node.send` would cost two more calls for each batch.
         node.send = self.send  # type: ignore[method-assign]
-        self.defers_sends = False
-        """Whether `send` queues items behind `long_work`, so that they do not overtake its results."""
-        self.gate: TurnGate | None = None
-        """If set, the core calls its `step` instead of the runner's."""
-        self.joins_batches = True
-        """Whether small batches of an input may be joined. A drill that slows the node down turns this off."""
-        self._ignores_watermarks = isinstance(node, Sink) and type(node).advanced is Node.advanced
-        self.process: Callable[[str, Batch], None] = node.on_batch
-        """Give a batch to the node's logic."""
-        self.chain: Fused | None = None
-        """The chain of which this is the first node."""
 
     def wired(self) -> None:
-        """Note that all channels are connected."""
+        """Finish the set-up, now that all channels are connected."""
         self.out_channels = [channel for channels in self.outs.values() for channel in channels]
         self.alignment = Alignment(self.ins) if len(self.ins) > 1 else None
         self.progress = Frontier(self.ins)
+        """Tracks the watermarks of the inputs. Their minimum becomes `frontier`."""
 
     @property
     def can_defer_watermarks(self) -> bool:
-        """Whether it makes no difference how soon the node gets a watermark after which no item has come."""
+        """Whether this is a sink that need not get a turn at once for a watermark with no item behind it."""
         return (self._ignores_watermarks or self.node.hears_marks) and not self.out_channels
 
     # What it is doing
@@ -199,7 +87,7 @@ class NodeRunner:
         full = False
         for channel in self.out_channels:
             if channel.waiting:
-                return BUSY if self._some_wait_can_end() else BLOCKED
+                return BUSY if self._can_flush_waiting() else BLOCKED
             if channel.queued >= channel.capacity:
                 full = True
         if self.finished:
@@ -213,72 +101,13 @@ class NodeRunner:
         return True
 
     def has_input(self) -> bool:
-        """Return whether an entry is at the head of an input that is not held."""
+        """Return whether a wake-up is due, or an input has an entry and does not wait for the others at a barrier."""
         for channel in self.ins:
             if channel.queue and not channel.held:
                 return True
         return self.wakeup_due
 
-    def has_room(self) -> bool:
-        """Return whether every output has room for an item."""
-        return all(channel.queued < channel.capacity for channel in self.out_channels)
-
-    @property
-    def holds(self) -> int:
-        """Items taken in and not yet sent on: kept by the logic, or waiting for room on a full channel."""
-        held = self.node.holds
-        for channel in self.out_channels:
-            if channel.waiting:
-                held += channel.left - channel.queued
-        return held
-
-    def seconds_run(self, now: float) -> float:
-        """Return the seconds in which the node itself was working, including the turn in progress. From any thread."""
-        seconds, core = self.run_seconds, self.core
-        if core.current is not self or (self.chain is not None and self.chain.running):
-            return seconds
-        return seconds + max(0.0, now - core.turn_began)
-
-    @property
-    def taken_behind_barrier(self) -> int:
-        """Items that came after the barrier which the node is passing, and that it has taken already."""
-        return 0
-
-    # What admission asks
-
-    @property
-    def unfinished(self) -> int:
-        """Items that were taken in, and whose work is not done."""
-        return self.taken
-
-    @property
-    def done(self) -> int:
-        """Items whose work was done in this run; 0 for a source. Another thread may see a batch too few."""
-        return max(0, sum(self.items_in.values()) - self.unfinished - self.taken_earlier)
-
-    @property
-    def slots_used(self) -> int:
-        """How many of the node's slots have work."""
-        return 0
-
-    @property
-    def room_needed(self) -> int | None:
-        """How many items must be in and before the node to keep it busy, if it knows that better than admission."""
-        return None
-
-    def latency(self, each: float | None) -> float | None:
-        """Return the seconds until an item leaves, if the node needs `each` for one; None if that is not known yet."""
-        return 0.0
-
-    def under_way(self, since: float) -> int:
-        """Return how many items are about to leave. Calls that began before `since` may hang, and do not count."""
-        return 0
-
-    def needs_for(self, port: str, items: float, gain: float) -> float:
-        """Return how many items the node must take to send `items` on a port, which has this gain."""
-        return items / gain
-
-    # Its turn
+    # Taking a turn
 
     def step(self) -> int:
         """Take one entry, or send what was waiting for room. Return the number of items taken."""
@@ -294,9 +123,9 @@ class NodeRunner:
             self._end()
             return 0
         if self.wakeup_due:
-            self._wake_logic()
+            self._handle_wakeup()
             return 0
-        channel = self.ins[0] if len(self.ins) == 1 else self._choose()
+        channel = self.ins[0] if len(self.ins) == 1 else self._choose_input()
         entry = channel.queue[0]
         if not isinstance(entry, Batch):
             channel.queue.popleft()
@@ -307,7 +136,7 @@ class NodeRunner:
         if len(channel.queue) > 1 and self._should_join(len(entry.items), limit):
             channel.gather(limit, over_watermarks=self._ignores_watermarks)
         if self.chain is not None and not self.discard and (n := self.chain.take(channel, limit)):
-            return n
+            return n  # the fused nodes have processed the batch together
         batch = channel.take(limit)
         core = self.core
         if core.runners[channel.sender].activity is BLOCKED:
@@ -326,6 +155,8 @@ class NodeRunner:
         self.taken = 0
         return n
 
+    # Watermarks and barriers
+
     def mark(self, channel: Channel, mark: Watermark | Barrier) -> None:
         """Take a watermark or a barrier."""
         if self.wakeup_due and self.long_work:
@@ -339,22 +170,25 @@ class NodeRunner:
                 self.progress.promise(channel, mark.time)
             self.advance()
         else:
-            met: Barrier | None = mark
-            if self.alignment is not None:
-                met = self.alignment.arrive(channel, mark)
-            channel.ended = mark.last
-            if mark.last and not mark.suspend and (met is None or not met.last):
+            self._take_barrier(channel, mark)
+
+    def _take_barrier(self, channel: Channel, barrier: Barrier) -> None:
+        """Take a barrier from one input, and act on it if all inputs have reached it."""
+        aligned = barrier if self.alignment is None else self.alignment.arrive(channel, barrier)
+        channel.ended = barrier.last
+        if barrier.last and not barrier.suspend:
+            if aligned is None or not aligned.last:  # other inputs go on, and this one holds them back no longer
                 self.progress.end(channel)
                 self.advance()
-            elif mark.last and not mark.suspend and met is not None and not met.suspend and len(self.ins) > 1:
+            elif not aligned.suspend and len(self.ins) > 1:
                 # Event time ends with the newest of all inputs, whichever of them has ended last.
                 self.progress.promise(channel, max(each.watermark for each in self.ins))
                 self.advance()
-            if met is not None:
-                self._after_work(self.meet, met)
+        if aligned is not None:
+            self._after_work(self.meet, aligned)
 
     def advance(self) -> None:
-        """Tell the logic that the frontier has moved, and promise the receivers as much of it as possible."""
+        """Call the node's `advanced` if the frontier has moved, and pass a watermark on."""
         frontier = self.progress.time
         if frontier is not None and frontier > self.frontier:
             self.frontier = self.node._item_time = frontier
@@ -364,13 +198,13 @@ class NodeRunner:
             self._after_work(self.promise, all(channel.idle for channel in self.ins if not channel.ended))
 
     def promise(self, idle: bool) -> None:
-        """Send the receivers a watermark if the frontier that they may rely on has moved."""
+        """Send the receivers a watermark if there is a new one, and tell them when all inputs have become `idle`."""
         promised = self.node.frontier_out(self.frontier) if self.frontier > -inf else -inf
         if promised > self.promised or (self.idle and not idle):
             self.promised = max(promised, self.promised)
             self._mark_all(Watermark(self.promised))
         if idle and not self.idle:
-            self._mark_all(Watermark(None))
+            self._mark_all(Watermark(None))  # no time means "idle"
         self.idle = idle
 
     @property
@@ -389,9 +223,10 @@ class NodeRunner:
             self.node.configure(barrier.config)
         if self.node._emitted:
             self.node.flush()
-        self._hand_on(barrier)
+        self._forward_barrier(barrier)
 
-    def _hand_on(self, barrier: Barrier) -> None:
+    def _forward_barrier(self, barrier: Barrier) -> None:
+        """Pass a barrier on, after the snapshot that it asks for."""
         if barrier.snapshot or (barrier.last and self.core.needs_final_snapshots):
             self._prepare_snapshot()
         self._after_work(self._pass_last if barrier.last else self._pass, barrier)
@@ -402,20 +237,22 @@ class NodeRunner:
             self.do_in_turns(prepare(self.node))
         self.do_in_turns(self._copying_snapshot())
 
-    def _copying_snapshot(self) -> Pieces:
+    def _copying_snapshot(self) -> Increments:
+        """Copy the node's state into `copied_state`, and yield after each increment of the work."""
         self.copied_state = ((yield from self.taking_snapshot()),)
 
     def taking_snapshot(self) -> Generator[None, None, Any]:
-        """Return the node's state for a NodeSnapshot, and yield after each piece of the work."""
+        """Return the node's state for a NodeSnapshot, and yield after each increment of the work."""
         return copying_snapshot(self.node) if self.state_log is None else self.state_log.taking()
 
     def stay_ended(self) -> None:
-        """End in the first turn, without `finished`: the node had ended before its shard was taken over."""
+        """End in the first turn, without calling `finished`: the node had ended on the worker that ran it before."""
         for channel in self.ins:
             channel.ended = True
         self._pass_last(Barrier(self.core.epoch, last=True), ends=False)
 
     def _pass_last(self, barrier: Barrier, *, ends: bool = True) -> None:
+        """Pass the last barrier on. With `ends`, close the node too, unless items still wait for room."""
         if self._doubts is not None:
             self._doubts.input_ended()
         if not barrier.suspend:
@@ -429,6 +266,7 @@ class NodeRunner:
             self._end()
 
     def _pass(self, barrier: Barrier) -> None:
+        """Pass on a barrier that is not the last one."""
         if barrier.snapshot:
             self.core.take_snapshot(self)
         self._mark_all(barrier)
@@ -440,87 +278,28 @@ class NodeRunner:
             self.promised = self.frontier
             self._mark_all(Watermark(self.frontier))
 
+    # Restarting after a failure
+
     def begin_again(self, kept: NodeSnapshot | None) -> None:
-        """Close the logic and open it again with its restored state. Items that it held are dropped and counted.
+        """Close the node, and open it again with the state in `kept`. Items that it held are dropped and counted.
 
         If an error leaves `reopening` set, the node is closed, and this can be called again. `kept` is ignored then.
         """
         self.reopening = reopening = self.reopening or Reopening(self, kept)
         NodeRunner.cancel(self)
-        reopening.attempt(self, self._go_to)
+        reopening.attempt(self, self._seek_after_restart)
         self.reopening = None
         self.restarts += 1
         reopening.count_lost(self)
         self.core.report("node.restarted", f"{self.node.name} was restarted", node=self.node.name)
 
     def before_closing_for_restart(self) -> None:
-        """Note that `closed` is called next, and that the run goes on."""
+        """A hook for subclasses: the node's `closed` is called next, but the run goes on."""
 
-    def _go_to(self, kept: NodeSnapshot | None) -> None:
-        """Do the last step of a restart."""
+    def _seek_after_restart(self, kept: NodeSnapshot | None) -> None:
+        """A hook for subclasses: the last step of a restart, in which a source seeks its position."""
 
-    # Outbox
-
-    def send(self, port: str, items: list[Any], times: list[float] | None = None, may_defer: bool = True) -> None:
-        """Put items on every edge of an output port; after the unfinished long work, unless `may_defer` is False."""
-        if self.defers_sends and may_defer:
-            self.long_work.then(self.send, port, items, times, False)
-        elif items:
-            self.items_out[port] += len(items)
-            batch = Batch(items, times)
-            core = self.core
-            for channel in self.outs[port]:
-                channel.put(batch)
-                core.changed |= channel.receiver_bit
-
-    def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
-        """Count a failure, and send the item to the error port. If that is not connected, the run fails."""
-        self.errors += 1
-        self.core.failed_frames.free_with_next(error)
-        if isinstance(error, StopIteration):  # loops in C would take it for the end of the items
-            error = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
-        if time is not None:
-            time = float(time)  # not a BehindTime, which is only for windows
-        failure, kinds = Failure(self.node.name, item, error, time), self.error_kinds
-        kind = kind_of_error(error, kinds)
-        kinds[kind] = kinds.get(kind, 0) + 1
-        if not self.outs.get("error"):
-            if self.core.restarts.tolerate(self, error, item, 1):
-                return
-            raise NodeFailed(failure)
-        self.core.refused(failure, kind)
-        self.send("error", [failure], None if time is None else [time], may_defer=False)
-
-    def late(self, items: list[Any], times: list[float]) -> None:
-        """Count late items and send them to the port `late`. If that is not connected, drop them and count that too."""
-        self.late_items += len(items)
-        if self.gauge is not None and items:
-            self.gauge.late(items, times)
-        if self.outs.get("late"):
-            if self.rows_behind:
-                times = without_watermarks(times)
-            self.send("late", items, times, may_defer=False)
-        else:
-            self.drop("late", len(items))
-
-    def drop(self, cause: str, items: int) -> None:
-        """Count dropped items under one of the causes of `Loss`, and warn of the first ones."""
-        if not items:
-            return
-        if cause not in self.dropped_by and cause not in ("end", "pipe"):  # the run's last event tells of these
-            event = "node.late_dropped" if cause == "late" else "node.items_dropped"
-            self.tell(event, Loss(self.node.name, cause, items).advice, "warning")
-        # A new dictionary, because Statuses and other threads have the old one.
-        self.dropped_by = self.dropped_by | {cause: self.dropped_by.get(cause, 0) + items}
-        self.dropped += items
-
-    def left_in_pipe(self, items: int) -> None:
-        """Count what the node has not sent when it is closed: for a restart, or because the run ends."""
-        self.drop("failure" if self.open else "pipe", items)
-
-    def tell(self, event: str, message: str, level: str) -> None:
-        """Report that something happened at the node."""
-        self.core.report(event, message, level=level, node=self.node.name)
+    # What the node may call, besides the methods of the base class
 
     def wake_at(self, when: float) -> None:
         """Give the node a turn at `when`."""
@@ -528,23 +307,22 @@ class NodeRunner:
         if self._wakeups[0] == when:
             self._set_alarm()
 
-    def stop_input(self) -> None:
-        """End the sources that only this node, or others that need no more, would still need."""
-        if not self.needs_no_more:
-            self.needs_no_more = True
-            self.core.end_unneeded_sources()
-
     def release_frontier(self, time: float, send_before: Callable[[], None]) -> None:
-        """Promise the receivers the frontier up to `time` now, if it passes a multiple of the granularity."""
+        """Send a watermark in the middle of the node's work, if `time` may close a window downstream.
+
+        `send_before` is called first, to send the items that must come before that watermark.
+        """
         grid = self.core.grid
         promised = self.promised
         if grid and time > promised and (promised == -inf or grid.passed(time) > grid.passed(promised)):
             send_before()
             self.promise(self.idle)
 
-    def do_in_turns(self, work: Pieces) -> None:
-        """Do `work` piece by piece, in this turn and the node's next ones."""
+    def do_in_turns(self, work: Increments) -> None:
+        """Do `work` in increments, in this turn and the node's next ones."""
         self.long_work.begin(work)
+
+    # Closing
 
     def cancel(self) -> None:
         """Cancel the timer and the unfinished work."""
@@ -569,22 +347,25 @@ class NodeRunner:
             return
         self.open = False
         if not self.core.clean_ups.postpone(self.node.name, self._close_after_clean_up):
-            self._close_logic(self.core.report)
+            self._close_node(self.core.report)
 
     def _close_after_clean_up(self) -> None:
-        self._close_logic(self.core.clean_ups.report)
+        self._close_node(self.core.clean_ups.report)
 
-    def _close_logic(self, report: Callable[..., object]) -> None:
+    def _close_node(self, report: Callable[..., object]) -> None:
         try:
             self.node.closed()
         except callback_failure() as error:
-            name, said = self.node.name, self.core.graph.error_shown(error)
-            report("node.close_failed", f"{name}: {said} while closing", level="error", node=name, quotes=said)
+            name = self.node.name
+            error_text = self.core.graph.error_shown(error)
+            report(
+                "node.close_failed", f"{name}: {error_text} while closing", level="error", node=name, quotes=error_text
+            )
 
-    # Inside
+    # Helpers
 
     def _after_work(self, call: Callable[..., None], *args: object) -> None:
-        """Call `call` now, or after the long work that the logic has begun."""
+        """Call `call` now, or after the long work that the node has begun."""
         if self.wakeup_due and self.long_work:
             self.long_work.then(call, *args)
         else:
@@ -606,14 +387,15 @@ class NodeRunner:
         self.wakeup_due = not self.finished
         self.core.mark_changed(self.bit, at_once=True)
 
-    def _wake_logic(self) -> None:
+    def _handle_wakeup(self) -> None:
+        """Use a turn to continue the long work, or else to call the node's `woken`."""
         if self.long_work:
-            self.long_work.go_on()
-            self.wakeup_due = bool(self.long_work) or (bool(self._wakeups) and self._alarm is None)
+            self.long_work.resume()
+            has_alarm_rung = bool(self._wakeups) and self._alarm is None
+            self.wakeup_due = bool(self.long_work) or has_alarm_rung
             return
         self.wakeup_due = False
         now = self.core.clock.now()
-        # The event loop may call up to one tick of the clock too early.
         while self._wakeups and self._wakeups[0] <= now + _TICK:
             now = max(now, heappop(self._wakeups))
         self.node._item_time = self.frontier if self.frontier > -inf else None
@@ -621,7 +403,7 @@ class NodeRunner:
         self.node.flush()
         if self._wakeups:
             self._set_alarm()
-        self._after_work(self.promise, self.idle)  # the logic may have sent what held the frontier back
+        self._after_work(self.promise, self.idle)  # the node may have sent what held the frontier back
 
     def _should_join(self, items: int, limit: int) -> bool:
         """Return whether to join a batch of so many items with those behind it."""
@@ -631,20 +413,20 @@ class NodeRunner:
         is_worth_it = limit < _SMALL or self.cost.fixed > TURN_SECONDS
         return items * _SMALL <= limit or (items < limit and is_worth_it)
 
-    def _choose(self) -> Channel:
+    def _choose_input(self) -> Channel:
         """Return the input to read. The inputs take turns, so that none starves."""
         ins = self.ins
         if len(ins) == 1:
             return ins[0]
         for offset in range(len(ins)):
-            at = (self._next + offset) % len(ins)
+            at = (self._next_input + offset) % len(ins)
             channel = ins[at]
             if channel.queue and not channel.held:
-                self._next = at + 1
+                self._next_input = at + 1
                 return channel
         raise AssertionError(f"{self.node.name} was given a turn without input")
 
-    def _some_wait_can_end(self) -> bool:
+    def _can_flush_waiting(self) -> bool:
         return any(c.waiting and c.queued < c.capacity for c in self.out_channels)
 
     def _flush_waiting(self) -> None:
@@ -654,6 +436,7 @@ class NodeRunner:
                 self.core.changed |= channel.receiver_bit
 
     def _mark_all(self, mark: Watermark | Barrier) -> None:
+        """Send a watermark or barrier on all outputs. A sink reports it to the frontier of the whole run."""
         if isinstance(self.node, Sink):
             self.core.progress.mark(self.index, mark)
         core = self.core
@@ -666,6 +449,7 @@ class NodeRunner:
                 core.changed |= channel.receiver_bit
 
     def _end(self) -> None:
+        """Close the node, and tell the core that it has ended."""
         if not self.ended:
             self.ended = True
             self.ended_at = self.core.clock.now()

@@ -1,4 +1,8 @@
-"""A source in a run whose items are both awaited and paced."""
+"""PacedAsyncRunner: runs a `Replay` of an async iterable that sends its items at a set pace (`every=` or `speed=`).
+
+An asyncio task reads one item ahead, and then waits. The source is polled for that item like a synchronous source, and
+gives it when it is due. So pauses, single steps and checkpoints work as for any paced source.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +17,7 @@ from streamweave_lab.operators.replay.replay import PacedAsyncReplay
 
 
 class PacedAsyncRunner(AsyncSourceRunner):
-    """Runs a paced replay of an async iterable.
-
-    The task only reads ahead. Items come in by polls, so pauses, steps and barriers work as for any paced source.
-    """
+    """Reads like an AsyncSourceRunner, and sends like a SourceRunner."""
 
     source: PacedAsyncReplay[Any]
 
@@ -35,12 +36,13 @@ class PacedAsyncRunner(AsyncSourceRunner):
             self._ask_for_more()
         return sent
 
-    async def _bring_all(self, stream: AsyncIterator[list[Any]]) -> None:
+    async def _read_stream(self, stream: AsyncIterator[list[Any]]) -> None:
+        """Read ahead, and wait after each item until it was sent. The source's usual `stream` is not used."""
         async with aclosing(self.source.read_ahead()) as reads:
             async for _ in reads:
-                while self.source.has_item and not self._is_over():  # barriers wake the task too
-                    self._asked = asyncio.get_running_loop().create_future()
+                while self.source.has_item and not self._is_task_obsolete():  # barriers wake the task too
+                    self._may_read = asyncio.get_running_loop().create_future()
                     self.core.mark_changed(self.bit)
-                    await self._asked
-                if self._is_over():
+                    await self._may_read
+                if self._is_task_obsolete():
                     return

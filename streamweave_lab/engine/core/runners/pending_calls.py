@@ -1,4 +1,9 @@
-"""Watch the calls that a node waits for: end those that pass its `timeout=`, and report those that hang."""
+"""Watch the calls that a node is waiting for: end those that pass its `timeout=`, and report those that hang.
+
+A runner that awaits calls, or has threads or processes make them, owns one `CallWatch`. A call hangs when it has taken
+much longer than is usual for its node, or goes on long after its timeout. That is only reported; the call is left
+alone. To know what is usual, the watch remembers the recent periods of slow calls.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +24,11 @@ _TIMES_USUAL = 3
 """A call hangs if it takes so many times as long as the slow calls that are usual for its node."""
 SLOW_SECONDS = HANGS_SECONDS / _TIMES_USUAL
 """Quicker calls say nothing about when a call hangs."""
-_FORGET_CALLS, _FORGET_SECONDS = 1000, 3600.0
-"""A slow call is forgotten when so many calls and so much time have passed."""
+_FORGET_CALLS = 1000
+_FORGET_SECONDS = 3600.0
+"""A slow call is forgotten when both so many calls and so many seconds have passed."""
 MOST_ABANDONED = 100
-"""So many calls of a node may go on after their timeout. Then each further one keeps its slot, and hangs."""
+"""So many calls of a node may go on after their timeout. A further one is not replaced, and counts as hanging."""
 _TICK = 1e-6
 """The event loop may call up to one tick of the clock too early."""
 
@@ -34,7 +40,7 @@ class Call(Protocol):
     is_timed_out: bool
 
     def suspects(self) -> list[Any]:
-        """Return the item of the call, or the items of which it has one."""
+        """Return the item that the call is working on, or all that it may be if that is not known."""
 
 
 class Hang(NamedTuple):
@@ -42,37 +48,48 @@ class Hang(NamedTuple):
 
     sentence: str
     item: str
-    """As far as the graph's `redact` allows."""
+    """The text of its item, as far as the graph's `redact` allows."""
 
     def __str__(self) -> str:
         return f"{self.sentence}{ITS_ITEM}{self.item}"
 
 
-class _Spell(NamedTuple):
+class _SlowPeriod(NamedTuple):
     """Slow calls that were under way at the same time, as when a server has frozen once."""
 
     seconds: float
+    """How long the longest of them took."""
     ended: float
+    """When the first of them ended."""
     calls_before: int
+    """How many calls the node had finished by then."""
 
 
 class CallWatch:
-    """Has one timer for all calls of a node. `under_way` yields them, the oldest first, and works from any thread."""
+    """Watches all calls of one node with a single timer.
+
+    `under_way` yields the calls, the oldest first, and works from any thread. `time_out` ends a call that is overdue.
+    """
 
     def __init__(
         self, core: Turns, runner: Any, under_way: Callable[[], Iterable[Call]], time_out: Callable[[Any], None]
     ) -> None:
-        self._core, self._runner, self._under_way, self._time_out = core, runner, under_way, time_out
+        self._core = core
+        self._runner = runner
+        self._under_way = under_way
+        self._time_out = time_out
         self._name: str = runner.node.name
         self.timeout: float | None = runner.node._call_timeout
         self.hang: Hang | None = None
+        """Set while a call hangs."""
         self.timer: Timer | None = None
-        """If this is None when a call begins, call `look_later`."""
+        """If this is None when a call begins, call `start_timer`."""
         self.report: Callable[..., object] = lambda *_, **__: None
+        """Reports an event. The run sets it."""
         self.write: Callable[[str, Any, int], str] = lambda *_: ""
-        """Writes an item of a port in so many characters."""
-        self._hung: Call | None = None
-        self._spells: deque[_Spell] = deque(maxlen=8)
+        """Returns the redacted text of an item, given a port, the item and a maximum length. The run sets it."""
+        self._hanging_call: Call | None = None
+        self._slow_periods: deque[_SlowPeriod] = deque(maxlen=8)
         self._slow_calls = 0
 
     def oldest(self, now: float) -> float | None:
@@ -80,64 +97,69 @@ class CallWatch:
         return next((max(0.0, now - call.began) for call in self._under_way()), None)
 
     def patience(self, now: float) -> float:
-        """Return after how many seconds a call hangs. From any thread."""
+        """Return after how many seconds a call counts as hanging. From any thread."""
         if self.timeout is not None:
             return self.timeout + HANGS_SECONDS
         calls = self._runner.done
         recent = sorted(
-            spell.seconds
-            for spell in tuple(self._spells)
-            if calls - spell.calls_before < _FORGET_CALLS or now - spell.ended < _FORGET_SECONDS
+            period.seconds
+            for period in tuple(self._slow_periods)
+            if calls - period.calls_before < _FORGET_CALLS or now - period.ended < _FORGET_SECONDS
         )
-        # One spell among quick calls may have been a hang, and must not hide the next.
-        usual = recent if 2 * self._slow_calls > calls else recent[:-1]
+        # Among mostly quick calls, the longest period may itself have been a hang, and must not hide the next.
+        are_most_slow = 2 * self._slow_calls > calls
+        usual = recent if are_most_slow else recent[:-1]
         return max(HANGS_SECONDS, _TIMES_USUAL * max(usual, default=0.0))
 
-    def look_later(self) -> None:
-        """Note that a call begins."""
-        self._look_at(self._core.clock.now() + (self.timeout or HANGS_SECONDS))
+    def start_timer(self) -> None:
+        """Set the timer, because a call begins."""
+        self._check_at(self._core.clock.now() + (self.timeout or HANGS_SECONDS))
 
     def slow_call_ended(self, began: float, items: int = 1) -> None:
         """Learn from a call that took more than SLOW_SECONDS, and is no longer under way."""
-        now, spells = self._core.clock.now(), self._spells
+        now, periods = self._core.clock.now(), self._slow_periods
         self._slow_calls += items
-        if not spells or began >= spells[-1].ended:
-            spells.append(_Spell(now - began, now, self._runner.done))
-        elif now - began > spells[-1].seconds:
-            spells[-1] = spells[-1]._replace(seconds=now - began)
+        if not periods or began >= periods[-1].ended:
+            periods.append(_SlowPeriod(now - began, now, self._runner.done))
+        elif now - began > periods[-1].seconds:
+            periods[-1] = periods[-1]._replace(seconds=now - began)
         if self.hang is not None:
-            self._look()
+            self._check()
 
     def stop(self) -> None:
         """Stop watching, because the node has ended."""
         if self.timer is not None:
             self.timer.cancel()
-        self.timer = self.hang = self._hung = None
+        self.timer = self.hang = self._hanging_call = None
 
-    def _look_at(self, when: float, *, is_second_try: bool = False) -> None:
-        def ring() -> None:
+    def _check_at(self, when: float, *, is_second_try: bool = False) -> None:
+        """Check the calls at `when`, instead of at the time that was set before."""
+
+        def on_timer() -> None:
             now = self._core.clock.now()
             if now - when > STALL_SECONDS and not is_second_try:
                 # The loop was blocked, so the answers may be there and not yet read.
-                self._look_at(now + STALL_SECONDS, is_second_try=True)
+                self._check_at(now + STALL_SECONDS, is_second_try=True)
             else:
-                self._look()
+                self._check()
 
         if self.timer is not None:
             self.timer.cancel()
-        self.timer = self._core.host.call_at(when, ring)
+        self.timer = self._core.host.call_at(when, on_timer)
 
-    def _look(self) -> None:
+    def _check(self) -> None:
+        """Time out overdue calls, update `hang`, and set the timer for the next check."""
         if self.timer is not None:
             self.timer.cancel()
-        self.timer, now = None, self._core.clock.now()
+        self.timer = None
+        now = self._core.clock.now()
         if self._core.halted:
             return
         due = [when for when in (self._end_overdue(now), self._find_hang(now)) if when is not None]
         if self.hang is None and self._runner.in_flight:
             due.append(inf)  # a call may begin in another thread, which cannot set the timer
         if due:
-            self._look_at(min(*due, now + (self.timeout or HANGS_SECONDS)))
+            self._check_at(min(*due, now + (self.timeout or HANGS_SECONDS)))
 
     def _end_overdue(self, now: float) -> float | None:
         """Time out the calls that are overdue. Return when the next one will be."""
@@ -153,22 +175,26 @@ class CallWatch:
 
     def _find_hang(self, now: float) -> float | None:
         """Bring `hang` up to date. Return when the oldest call will hang, if it does not yet."""
-        oldest, patience = next(iter(self._under_way()), None), self.patience(now)
+        oldest = next(iter(self._under_way()), None)
+        patience = self.patience(now)
         if oldest is not None and now + _TICK >= oldest.began + patience:
             self._note_hang(oldest, patience)
             return None
         if self.hang is not None:
-            self.hang = self._hung = None
+            self.hang = self._hanging_call = None
             self.report("node.continued", f"{self._name} no longer has a call that hangs", node=self._name)
         return None if oldest is None else oldest.began + patience
 
     def _note_hang(self, call: Call, patience: float) -> None:
-        if call is self._hung or self._core.halted:
+        """Record that `call` hangs, and report it unless another one was hanging already."""
+        if call is self._hanging_call or self._core.halted:
             return
-        name, items, is_news = self._name, call.suspects(), self.hang is None
+        name = self._name
+        items = call.suspects()
+        is_first = self.hang is None
         remedy = "give it timeout=" if self.timeout is None else "its function must end when it is cancelled"
         sentence = f"{name} hangs: a call has not returned for more than {duration(patience)}; {remedy}"
-        others = f" or one of the {len(items) - 1:,} after it" if items[1:] else ""
-        self._hung, self.hang = call, Hang(sentence, self.write(f"{name}.in", items[0], 80) + others)
-        if is_news:
+        others = f" or one of the {len(items) - 1:,} after it" if len(items) > 1 else ""
+        self._hanging_call, self.hang = call, Hang(sentence, self.write(f"{name}.in", items[0], 80) + others)
+        if is_first:
             self.report("node.hanging", sentence, level="warning", node=name, item=items[0])

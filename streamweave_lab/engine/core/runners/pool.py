@@ -1,4 +1,9 @@
-"""The workers of one node: threads that call the function themselves, or have a process of their own call it."""
+"""The workers of a `Map` with `workers=`: threads that call the function themselves, or have a process call it.
+
+The node's runner, on the event loop, gives each worker `WorkBatch`es through a queue. The worker fills in the results,
+and reports to its `Owner`. If a process dies or something cannot be pickled, the batch is tried again one item at a
+time, so that only the guilty item fails.
+"""
 
 from __future__ import annotations
 
@@ -19,53 +24,75 @@ from streamweave_lab.operators.map_process import call_each
 from streamweave_lab.showing import how_many
 
 BATCHES_PER_WORKER = 2
-"""So that a worker need not wait for the next batch."""
+"""A worker gets so many batches at once, so that it need not wait for the next."""
 _IDLE_SECONDS = 0.5
+"""How often an idle worker checks that its process and the event loop are still alive."""
 _STOP_SECONDS = 1.0
 
 
 class WorkBatch:
     """Items on their way through a worker, and their results."""
 
-    __slots__ = ("began", "failed", "is_timed_out", "items", "left", "out", "program", "seconds", "slots", "suspect")
+    __slots__ = (
+        "began",
+        "failed",
+        "is_timed_out",
+        "items",
+        "out",
+        "program",
+        "seconds",
+        "slots",
+        "suspect",
+        "unstarted",
+    )
 
     def __init__(self, program: Program, slots: list[Any], items: list[Any]) -> None:
-        self.program, self.slots, self.items = program, slots, items
+        self.program = program
+        self.slots = slots
+        """The runner's records of the input batches that make up `items`."""
+        self.items = items
         self.out: list[Any] = []
+        """The results of the items that did not fail."""
         self.failed: list[tuple[int, BaseException]] = []
+        """The index and the error of each item that failed."""
         self.seconds: float | None = None
         """How long the work took; None if that says nothing about other batches."""
         self.suspect = False
-        """Whether a worker died on this batch. From then on its items are sent one at a time."""
-        self.began, self.is_timed_out = inf, False
-        self.left: Iterator[Any] | None = None
-        """The items that have not begun, if the worker knows them."""
+        """Whether a process died on this batch, or could not read it. Its items are then sent one at a time."""
+        self.began = inf
+        """When the present call began; infinity before the first."""
+        self.is_timed_out = False
+        self.unstarted: Iterator[Any] | None = None
+        """An iterator over the items that have not begun, if the worker knows them."""
 
     def suspects(self) -> list[Any]:
         """Return the item that the worker has now; all items if only its process knows which."""
-        return self.items if self.left is None else [self.items[max(0, len(self.items) - length_hint(self.left) - 1)]]
+        if self.unstarted is None:
+            return self.items
+        begun = len(self.items) - length_hint(self.unstarted)
+        return [self.items[max(0, begun - 1)]]
 
 
-_NO_MORE = WorkBatch(Program(repr, travels=False), [], [])
-"""Follows the last batch."""
+_NO_MORE = WorkBatch(Program(repr, for_process=False), [], [])
+"""Tells a worker to end."""
 
 
 class Owner(Protocol):
-    """What a worker reports to, in the worker's thread. The methods must not wait."""
+    """Gets the reports of a worker, in the worker's thread. The methods must not wait."""
 
-    def deaf(self) -> bool:
+    def is_loop_closed(self) -> bool:
         """Return whether nothing more can be reported, because the event loop was closed with the run still on it."""
 
-    def came_back(self, queue: WorkerQueue, work: WorkBatch) -> None:
+    def on_batch_done(self, queue: WorkerQueue, work: WorkBatch) -> None:
         """A batch is done."""
 
-    def lost(self, message: str) -> None:
+    def on_process_lost(self, message: str) -> None:
         """A worker process has died."""
 
-    def unfit(self, error: BaseException) -> None:
+    def on_worker_failed(self, error: BaseException) -> None:
         """The worker cannot do the work at all."""
 
-    def gone(self, queue: WorkerQueue) -> None:
+    def on_worker_ended(self, queue: WorkerQueue) -> None:
         """The worker's thread is about to end."""
 
 
@@ -74,8 +101,9 @@ class WorkerQueue(threading.Thread):
 
     def __init__(self, name: str, owner: Owner) -> None:
         super().__init__(name=f"worker of {name}", daemon=True)
-        self.node, self.owner = name, owner
-        self.given = 0
+        self.node = name
+        self.owner = owner
+        self.batch_count = 0
         """How many batches the worker has now. The owner counts them."""
         self.current: WorkBatch | None = None
         """The batch on which the function is being called."""
@@ -98,7 +126,7 @@ class WorkerQueue(threading.Thread):
         self._todo.put(_NO_MORE)
 
     def await_death(self) -> None:
-        """Wait a moment for the end that `kill` asked for."""
+        """Wait a moment for the end that `kill` asked for. A plain thread is not waited for."""
 
     def run(self) -> None:
         """Work until `close` or `kill`."""
@@ -106,42 +134,44 @@ class WorkerQueue(threading.Thread):
             self._work()
         except BaseException as error:
             if not self._stopped:
-                self.owner.unfit(error)
+                self.owner.on_worker_failed(error)
         finally:
-            self._leave()
-            self.owner.gone(self)
+            self._release()
+            self.owner.on_worker_ended(self)
 
     def _work(self) -> None:
-        while (work := self._next(wait=True)) is not _NO_MORE:
+        while (work := self._next_batch(wait=True)) is not _NO_MORE:
             if work is None:
                 continue
             if (prepare := self.before_call) is not None:
                 prepare()
-            work.left = iter(work.items)
+            work.unstarted = iter(work.items)
             with self._calling(work):
-                work.out, work.failed = call_each(work.program.watched, work.left)
+                work.out, work.failed = call_each(work.program.checked_function, work.unstarted)
             work.seconds = SYSTEM_CLOCK.now() - work.began
-            self.owner.came_back(self, work)
+            self.owner.on_batch_done(self, work)
 
     @contextmanager
     def _calling(self, work: WorkBatch) -> Iterator[None]:
-        work.began, self.current = SYSTEM_CLOCK.now(), work
+        """Show `work` as the current batch during this block, so that its time can be watched."""
+        work.began = SYSTEM_CLOCK.now()
+        self.current = work
         try:
             yield
         finally:
             self.current = None
 
-    def _next(self, *, wait: bool) -> WorkBatch | None:
+    def _next_batch(self, *, wait: bool) -> WorkBatch | None:
         """Return the next batch; None if none has come for a while, or if there is none now and `wait` is False."""
-        if self._stopped or self.owner.deaf():
+        if self._stopped or self.owner.is_loop_closed():
             return _NO_MORE
         try:
             return self._todo.get(block=wait, timeout=_IDLE_SECONDS)
         except Empty:
             return None
 
-    def _leave(self) -> None:
-        pass
+    def _release(self) -> None:
+        """Release what the worker holds, just before its thread ends."""
 
 
 class ProcessQueue(WorkerQueue):
@@ -154,9 +184,9 @@ class ProcessQueue(WorkerQueue):
     def __init__(self, name: str, owner: Owner) -> None:
         super().__init__(name, owner)
         self._process = WorkerProcess()
-        self._had: deque[WorkBatch] = deque()
+        self._pending: deque[WorkBatch] = deque()
         """Batches taken from the queue and not done, the oldest first."""
-        self._sent = 0
+        self._sent_count = 0
         """How many of them were sent to the present process."""
 
     def kill(self) -> None:
@@ -169,52 +199,57 @@ class ProcessQueue(WorkerQueue):
         self.join(_STOP_SECONDS)
 
     def _work(self) -> None:
-        while self._take_on():
-            if not self._had:
-                self._process.replace_if_dead(self._lost)
+        while self._fetch_batches():
+            if not self._pending:
+                self._process.replace_if_dead(self._report_lost)
                 continue
-            work = self._had[0]
+            work = self._pending[0]
             try:
                 if work.suspect:
-                    self._one_by_one(work)
+                    self._process_one_by_one(work)
                 else:
-                    self._whole(work)
+                    self._process_whole(work)
             except WorkerGoneError as gone:
                 if self._stopped:
                     return
-                self._lost(gone, f"it had {how_many(len(work.items), 'item')}, which are tried again one at a time")
-                self._sent, work.suspect = 0, True
+                self._report_lost(
+                    gone, f"it had {how_many(len(work.items), 'item')}, which are tried again one at a time"
+                )
+                self._sent_count = 0
+                work.suspect = True
                 continue
             except UnreadableError:
                 # Something cannot be pickled. Sending one item at a time to an idle process shows which.
-                if self._sent > 1:
+                if self._sent_count > 1:
                     self._process.discard()
-                self._sent, work.suspect = 0, True
+                self._sent_count = 0
+                work.suspect = True
                 continue
-            self._had.popleft()
-            self.owner.came_back(self, work)
+            self._pending.popleft()
+            self.owner.on_batch_done(self, work)
 
-    def _take_on(self) -> bool:
+    def _fetch_batches(self) -> bool:
         """Take the batches that are there, and wait only if there is nothing else to do. Return False at the end."""
-        while len(self._had) < BATCHES_PER_WORKER:
-            work = self._next(wait=not self._had)
+        while len(self._pending) < BATCHES_PER_WORKER:
+            work = self._next_batch(wait=not self._pending)
             if work is _NO_MORE:
                 return False
             if work is None:
                 break
-            self._had.append(work)
+            self._pending.append(work)
         return True
 
-    def _whole(self, work: WorkBatch) -> None:
-        for each in islice(tuple(self._had), self._sent, None):
+    def _process_whole(self, work: WorkBatch) -> None:
+        """Send the pending batches ahead to the process, and wait for the results of `work`, the oldest."""
+        for each in islice(tuple(self._pending), self._sent_count, None):
             if each.suspect or each.program is not work.program:
                 break
             if not self._dispatch(each):
                 break
-            self._sent += 1
+            self._sent_count += 1
         with self._calling(work):
             work.out, work.failed, work.seconds = self._process.outcome()
-        self._sent -= 1
+        self._sent_count -= 1
 
     def _dispatch(self, work: WorkBatch) -> bool:
         """Send a batch. Return False if an item cannot be pickled and an earlier batch is not done yet."""
@@ -222,32 +257,36 @@ class ProcessQueue(WorkerQueue):
             self._process.send(work.program, work.items)
         except UnreadableError:
             work.suspect = True
-            if self._had[0] is work:
+            if self._pending[0] is work:
                 raise
             return False
         return True
 
-    def _one_by_one(self, work: WorkBatch) -> None:
-        work.out, work.failed, work.seconds = [], [], None
-        work.left = iter(work.items)
-        for place, item in enumerate(work.left):
+    def _process_one_by_one(self, work: WorkBatch) -> None:
+        """Send each item alone, so that a failure belongs to one item."""
+        work.out = []
+        work.failed = []
+        work.seconds = None
+        work.unstarted = iter(work.items)
+        for index, item in enumerate(work.unstarted):
             try:
                 self._process.send(work.program, [item])
                 with self._calling(work):
                     out, failed, _ = self._process.outcome()
                 work.out += out
-                work.failed += [(place, error) for _, error in failed]
+                work.failed += [(index, error) for _, error in failed]
             except UnreadableError as unreadable:
-                work.failed.append((place, unreadable.error))
+                work.failed.append((index, unreadable.error))
             except WorkerGoneError as gone:
                 if self._stopped:
                     raise
-                self._lost(gone, "the item it had is rejected")
-                work.failed.append((place, WorkerLostError(self.node, gone.how)))
+                self._report_lost(gone, "the item it had is rejected")
+                work.failed.append((index, WorkerLostError(self.node, gone.how)))
 
-    def _lost(self, gone: WorkerGoneError, had: str = "it had no items, and was replaced") -> None:
-        self.owner.lost(f"{self.node}: a worker process (pid {gone.pid}) {gone.how}; {had}")
+    def _report_lost(self, gone: WorkerGoneError, consequence: str = "it had no items, and was replaced") -> None:
+        """Report the death of the process. `consequence` ends the message."""
+        self.owner.on_process_lost(f"{self.node}: a worker process (pid {gone.pid}) {gone.how}; {consequence}")
 
-    def _leave(self) -> None:
+    def _release(self) -> None:
         with suppress(WorkerGoneError):
-            self._process.end(at_once=self._stopped or self.owner.deaf())
+            self._process.end(at_once=self._stopped or self.owner.is_loop_closed())

@@ -1,4 +1,10 @@
-"""A Map with workers: batches go to threads or processes, and leave in the order in which they came."""
+"""WorkersRunner: runs a `Map` with `workers=`, whose function is called in threads or processes.
+
+The runner lives on the event loop. Each batch that it takes in gets a `_Slot`. Waiting slots are packed into a
+`WorkBatch` of about `BATCH_SECONDS` of work for the least busy worker. The results are unpacked into the slots again,
+and the base class sends them on in order. It also makes watermarks and barriers (checkpoints, the end) wait for the
+slots before them.
+"""
 
 from __future__ import annotations
 
@@ -20,58 +26,69 @@ BATCH_SECONDS = 0.01
 """Seconds of work in a batch: much more than the cost of sending one, and soon done."""
 LARGEST_WORK_BATCH = 1024
 _MOST_SLOTS = 4096
+"""The most batches and watermarks that may be inside the node."""
 _SECONDS_BETWEEN_LOSSES = 1.0
+"""The least time between two reports of lost processes."""
 
 
 class _Slot:
-    """A batch in flight. Small ones are sent to a worker together."""
+    """A batch that was taken in, and its results. Several small ones are sent to a worker together."""
 
     __slots__ = ("batch", "came", "done", "error", "failed", "mark", "out")
 
     def __init__(self, batch: Batch, came: float) -> None:
-        self.batch, self.came = batch, came
+        self.batch = batch
+        self.came = came
+        """When the batch was taken in."""
         self.done = False
-        self.mark = self.error = None
+        self.mark = self.error = None  # the base class reads these of every slot
         self.out: list[Any] = []
         self.failed: list[tuple[int, BaseException]] = []
+        """The index and the error of each item that failed."""
 
 
 class WorkersRunner(AsyncRunner):
     """Sends the batches of a node to workers.
 
     Each worker has at most `BATCHES_PER_WORKER` batches, and as many again wait, are done, or have no room to leave.
-    Watermarks and barriers pass when everything before them has left, as for any node whose work is awaited.
     """
 
     def __init__(self, core: Turns, index: int, node: Map[Any, Any]) -> None:
         super().__init__(core, index, node)
         node.awaits = True  # the run's copy only: run_to_end() of the drawn node needs no event loop
-        assert node.workers is not None  # noqa: S101 - or this would be a plain NodeState
-        self.map, self.count, self.slot_count = node, node.workers, node.workers
-        node.concurrency = BATCHES_PER_WORKER * self.count * LARGEST_WORK_BATCH
+        assert node.workers is not None  # noqa: S101 - `create_runner` has checked it
+        self.map = node
+        self.worker_count = node.workers
+        self.slot_count = node.workers
+        node.concurrency = BATCHES_PER_WORKER * self.worker_count * LARGEST_WORK_BATCH
         self.queues: list[WorkerQueue] = []
-        self.size = 1
+        self.work_batch_size = 1
         """Items in a batch: as many as take BATCH_SECONDS."""
-        self.inside = 0
+        self.items_inside = 0
         """Items taken in and not sent on."""
-        self._depth = BATCHES_PER_WORKER if self.calls.timeout is None else 1
+        self._batches_at_once = BATCHES_PER_WORKER if self.calls.timeout is None else 1
         """How many batches a worker gets at once. One that times out must have no other item."""
         self._abandoned: set[WorkerQueue] = set()
         """Workers that have timed out, and have not ended."""
         self._handed_out = 0
+        """How many items were taken in so far."""
         self._program: Program | None = None
-        self._told_at: float | None = None
-        self._leaving = False
+        self._loss_reported_at: float | None = None
+        """When a lost process was last reported."""
+        self._is_closing = False
+        """Whether the workers were told to end."""
 
     def room(self) -> int:
         """Return how many more items may be taken in."""
         if len(self.slots) >= _MOST_SLOTS:
             return 0
-        return min(self.size, 2 * BATCHES_PER_WORKER * self.count * self.size - self.inside)
+        return min(
+            self.work_batch_size, 2 * BATCHES_PER_WORKER * self.worker_count * self.work_batch_size - self.items_inside
+        )
 
     def in_slots(self) -> int:
         """Return how many items were taken in and neither left nor wait for room. From any thread."""
-        return self.inside
+        return self.items_inside
 
     @property
     def unfinished(self) -> int:
@@ -80,25 +97,25 @@ class WorkersRunner(AsyncRunner):
 
     def under_way(self, since: float) -> int:
         """Return how many items were taken in and have not left. Workers never wait for later items."""
-        return self.inside
+        return self.items_inside
 
     def can_run(self) -> bool:
         """Return whether a result can leave, an item can be taken in, or the last worker has ended."""
-        if self._leaving and self.queues:
+        if self._is_closing and self.queues:
             return False
         return super().can_run()
 
     def hand_out(self, port: str, batch: Batch) -> None:
         """Give the items to the workers."""
         if not self.queues:
-            for _ in range(self.count):
+            for _ in range(self.worker_count):
                 self._start_worker()
-        if self._program is None or self._program.logic is not self.map.logic:
+        if self._program is None or self._program.function is not self.map.logic:
             self._program = Program(self.map.logic, self.map.on == "processes")
         slot: Any = _Slot(batch, self.core.clock.now())
         self.slots.append(slot)
         self.todo.append(slot)
-        self.inside += len(batch.items)
+        self.items_inside += len(batch.items)
         self._handed_out += len(batch.items)
         self._dispatch()
 
@@ -117,30 +134,30 @@ class WorkersRunner(AsyncRunner):
 
     # --- Called for the workers, on the event loop ---
 
-    def came_back(self, queue: WorkerQueue, work: WorkBatch) -> None:
+    def on_batch_done(self, queue: WorkerQueue, work: WorkBatch) -> None:
         """Take the results of a batch."""
         if queue in self._abandoned:
             return
-        queue.given -= 1
+        queue.batch_count -= 1
         if work.seconds is not None and self.calls.timeout is None:
             fits = int(BATCH_SECONDS * len(work.items) / work.seconds) if work.seconds > 0 else LARGEST_WORK_BATCH
-            self.size = max(1, min(LARGEST_WORK_BATCH, fits, self.size * 2))
+            self.work_batch_size = max(1, min(LARGEST_WORK_BATCH, fits, self.work_batch_size * 2))
         self._end_batch(work)
 
-    def lost(self, message: str) -> None:
+    def on_process_lost(self, message: str) -> None:
         """Count a worker process that died and was replaced, and report at most one each second."""
         self.map.workers_lost += 1
         now = self.core.clock.now()
-        if self._told_at is None or now - self._told_at >= _SECONDS_BETWEEN_LOSSES:
-            self._told_at = now
-            said = f"{message} ({self.map.workers_lost} lost so far)"
-            self.core.report("node.worker_lost", said, level="warning", node=self.node.name)
+        if self._loss_reported_at is None or now - self._loss_reported_at >= _SECONDS_BETWEEN_LOSSES:
+            self._loss_reported_at = now
+            text = f"{message} ({self.map.workers_lost} lost so far)"
+            self.core.report("node.worker_lost", text, level="warning", node=self.node.name)
 
-    def unfit(self, error: BaseException) -> None:
+    def on_worker_failed(self, error: BaseException) -> None:
         """Fail the run, because a worker cannot do the work at all."""
         self.core.fail(self.node.name, error)
 
-    def gone(self, queue: WorkerQueue) -> None:
+    def on_worker_ended(self, queue: WorkerQueue) -> None:
         """Note that a worker has ended."""
         self._abandoned.discard(queue)
         if queue in self.queues:
@@ -150,12 +167,13 @@ class WorkersRunner(AsyncRunner):
     # Inside
 
     def _start_worker(self) -> None:
-        kind = ProcessQueue if self.map.on == "processes" else WorkerQueue
-        queue = kind(self.node.name, _OnLoop(self, asyncio.get_running_loop()))
+        worker_class = ProcessQueue if self.map.on == "processes" else WorkerQueue
+        queue = worker_class(self.node.name, _OnLoop(self, asyncio.get_running_loop()))
         self.queues.append(queue)
         queue.start()
 
     def _end_batch(self, work: WorkBatch) -> None:
+        """Put the results of a batch into its slots, and give the workers new work."""
         self.in_flight -= 1
         self._calls_done += len(work.items)
         _unpack(work)
@@ -178,50 +196,54 @@ class WorkersRunner(AsyncRunner):
         self._abandoned.add(queue)
         self._start_worker()
         failed = WorkBatch(work.program, work.slots, work.items)  # the thread may still write to the other
-        failed.began, failed.failed = work.began, [(0, self.node._timeout_error())]
+        failed.began = work.began
+        failed.failed = [(0, self.node._timeout_error())]
         self._end_batch(failed)
 
     def _dispatch(self) -> None:
+        """Give waiting slots to the workers that have room for a batch."""
         while self.todo and not self.core.paused and not self._cancelled:
-            queue = min(self.queues, key=lambda queue: queue.given)
-            if queue.given >= self._depth:
+            queue = min(self.queues, key=lambda queue: queue.batch_count)
+            if queue.batch_count >= self._batches_at_once:
                 return
-            queue.given += 1
+            queue.batch_count += 1
             self.in_flight += 1
-            queue.give(self._packed())
+            queue.give(self._pack_batch())
             if self.calls.timer is None:
-                self.calls.look_later()
+                self.calls.start_timer()
 
-    def _packed(self) -> WorkBatch:
+    def _pack_batch(self) -> WorkBatch:
+        """Take as many waiting slots as fit into one batch for a worker."""
         assert self._program is not None  # noqa: S101 - made before there was anything to do
         todo: deque[Any] = self.todo
         slots = [todo.popleft()]
         items = slots[0].batch.items
-        while todo and len(items) + len(todo[0].batch.items) <= self.size:
+        while todo and len(items) + len(todo[0].batch.items) <= self.work_batch_size:
             slots.append(todo.popleft())
             items = items + slots[-1].batch.items
         return WorkBatch(self._program, slots, items)
 
     def _send(self, ready: list[Any]) -> None:
+        """Send the results of these slots, and reject the items that have failed."""
         self.taken = sum(len(slot.batch.items) for slot in ready)
-        self.inside -= self.taken
+        self.items_inside -= self.taken
         for slot in ready:
             batch, times = slot.batch, slot.batch.times
             if times is not None and slot.failed:
-                gone = {place for place, _ in slot.failed}
-                times = [time for place, time in enumerate(times) if place not in gone]
+                failed_indexes = {index for index, _ in slot.failed}
+                times = [time for index, time in enumerate(times) if index not in failed_indexes]
             self.send("out", slot.out, times)
             self.taken -= len(slot.out)
-            for place, error in slot.failed:
-                self.reject(batch.items[place], error, None if batch.times is None else batch.times[place])
+            for index, error in slot.failed:
+                self.reject(batch.items[index], error, None if batch.times is None else batch.times[index])
                 self.taken -= 1
 
     def _end(self) -> None:
         """End the node when its last worker has ended."""
         if not self.queues:
             super()._end()
-        elif not self._leaving:
-            self._leaving = True
+        elif not self._is_closing:
+            self._is_closing = True
             for queue in self.queues:
                 queue.close()
 
@@ -229,23 +251,24 @@ class WorkersRunner(AsyncRunner):
 class _OnLoop:
     """Passes what workers report in their threads to the event loop."""
 
-    def __init__(self, state: WorkersRunner, loop: asyncio.AbstractEventLoop) -> None:
-        self._state, self._loop = state, loop
+    def __init__(self, runner: WorkersRunner, loop: asyncio.AbstractEventLoop) -> None:
+        self._runner = runner
+        self._loop = loop
 
-    def deaf(self) -> bool:
+    def is_loop_closed(self) -> bool:
         return self._loop.is_closed()
 
-    def came_back(self, queue: WorkerQueue, work: WorkBatch) -> None:
-        self._call(self._state.came_back, queue, work)
+    def on_batch_done(self, queue: WorkerQueue, work: WorkBatch) -> None:
+        self._call(self._runner.on_batch_done, queue, work)
 
-    def lost(self, message: str) -> None:
-        self._call(self._state.lost, message)
+    def on_process_lost(self, message: str) -> None:
+        self._call(self._runner.on_process_lost, message)
 
-    def unfit(self, error: BaseException) -> None:
-        self._call(self._state.unfit, error)
+    def on_worker_failed(self, error: BaseException) -> None:
+        self._call(self._runner.on_worker_failed, error)
 
-    def gone(self, queue: WorkerQueue) -> None:
-        self._call(self._state.gone, queue)
+    def on_worker_ended(self, queue: WorkerQueue) -> None:
+        self._call(self._runner.on_worker_ended, queue)
 
     def _call(self, callback: Callable[..., None], *args: Any) -> None:
         with suppress(RuntimeError):  # the loop is closed: the run is over
@@ -254,11 +277,14 @@ class _OnLoop:
 
 def _unpack(work: WorkBatch) -> None:
     """Divide the results among the slots of the batch."""
-    results, failed, begin = iter(work.out), deque(work.failed), 0
+    results = iter(work.out)
+    failed = deque(work.failed)
+    begin = 0
     for slot in work.slots:
         end = begin + len(slot.batch.items)
         while failed and failed[0][0] < end:
-            place, error = failed.popleft()
-            slot.failed.append((place - begin, error))
+            index, error = failed.popleft()
+            slot.failed.append((index - begin, error))
         slot.out = [next(results) for _ in range(end - begin - len(slot.failed))]
-        slot.done, begin = True, end
+        slot.done = True
+        begin = end

@@ -1,4 +1,9 @@
-"""One worker process: start it, talk to it, end it, and find out why it died."""
+"""WorkerProcess: one child process of a `Map` with `on="processes"`. Start it, talk to it, and find out why it died.
+
+A worker thread owns the process, and talks to it through its stdin and stdout. Each message is one byte for its kind,
+followed by pickled data. The parent sends `sys.path`, then the function, and then lists of items. The child, which runs
+`map_process.py`, answers each list with its results, in order.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +24,10 @@ from streamweave_lab.operators.map import as_bytes
 from streamweave_lab.showing import show_error, show_text
 
 _END_SECONDS = 2.0
+"""How long a process may take to end before it is killed."""
 _PIPE_BYTES = 2**20
-"""Each system call releases the GIL, and a busy event loop may keep it for a while. So use few large calls."""
-_STARTS = 3
+"""Pipes are large, because each system call releases the GIL, and a busy event loop may keep it for a while."""
+_MOST_STARTS = 3
 """Give up if this many processes in a row die while they load the function."""
 
 
@@ -29,7 +35,8 @@ class WorkerGoneError(Exception):
     """The process has ended. `how` continues a sentence that begins with "it"."""
 
     def __init__(self, pid: int, how: str) -> None:
-        self.pid, self.how = pid, how
+        self.pid = pid
+        self.how = how
         super().__init__(f"worker process {pid} {how}")
 
 
@@ -46,12 +53,13 @@ class UnfitError(RuntimeError):
 
 
 class Program:
-    """A function, also as bytes if it is sent to a process."""
+    """The user's function, and its pickled form if it is sent to a process."""
 
-    def __init__(self, logic: Callable[[Any], Any], travels: bool) -> None:
-        self.logic = logic
-        self.watched = refusing_coroutines("Map", logic)
-        self.body = as_bytes(logic) if travels else b""
+    def __init__(self, function: Callable[[Any], Any], for_process: bool) -> None:
+        self.function = function
+        self.checked_function = refusing_coroutines("Map", function)
+        """The function, wrapped to raise an error if it returns a coroutine."""
+        self.body = as_bytes(function) if for_process else b""
 
 
 class WorkerProcess:
@@ -63,7 +71,8 @@ class WorkerProcess:
 
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
-        self._has: Program | None = None
+        self._loaded: Program | None = None
+        """The function that the present process has loaded."""
         self._lock = threading.Lock()
         self._killed = False
 
@@ -75,13 +84,13 @@ class WorkerProcess:
         try:
             body = as_bytes(items)
         except user_failure() as error:
-            raise UnreadableError(_explained(error)) from error
-        if self._has is not program:
-            self._prepare(program)
+            raise UnreadableError(_pickling_error(error)) from error
+        if self._loaded is not program:
+            self._load(program)
         self._write(worker.ITEMS, body)
 
     def outcome(self) -> tuple[list[Any], list[tuple[int, BaseException]], float]:
-        """Return the results of the items that were sent first, their errors, and the seconds that took.
+        """Wait for the answer to the oldest list of items: results, errors with their indexes, and seconds of work.
 
         Raises: WorkerGoneError, UnreadableError.
         """
@@ -89,21 +98,21 @@ class WorkerProcess:
         try:
             content = pickle.loads(memoryview(frame)[1:])  # noqa: S301 - from the process that was started here
         except user_failure() as error:
-            raise UnreadableError(_explained(error)) from error
+            raise UnreadableError(_pickling_error(error)) from error
         if frame[0] == worker.UNREADABLE:
             raise UnreadableError(content)
         out, failed, seconds = content
         return out, failed, seconds
 
-    def replace_if_dead(self, tell: Callable[[WorkerGoneError], None]) -> None:
-        """Start another process if this one died while it had nothing to do."""
-        program = self._has
+    def replace_if_dead(self, report: Callable[[WorkerGoneError], None]) -> None:
+        """Start another process if this one died while it had nothing to do, and `report` that."""
+        program = self._loaded
         if program is not None and self._process is not None and self._process.poll() is not None:
-            gone = self.bury()
+            gone = self.reap()
             if gone is not None and not self._killed:
-                tell(gone)
+                report(gone)
                 with suppress(WorkerGoneError):
-                    self._prepare(program)
+                    self._load(program)
 
     def kill(self) -> None:
         """End the process and everything it has started. From any thread."""
@@ -115,7 +124,7 @@ class WorkerProcess:
         """End this process. The next `send` starts another."""
         with self._lock:
             self._kill()
-        self.bury()
+        self.reap()
 
     def end(self, at_once: bool) -> None:
         """End the process, and let it finish first unless `at_once`."""
@@ -126,11 +135,13 @@ class WorkerProcess:
             with suppress(subprocess.TimeoutExpired):
                 self._process.wait(_END_SECONDS)
         self._kill()
-        self.bury()
+        self.reap()
 
-    def bury(self) -> WorkerGoneError | None:
+    def reap(self) -> WorkerGoneError | None:
         """Clean up after a process that has ended or is about to. Return why it ended."""
-        process, self._process, self._has = self._process, None, None
+        process = self._process
+        self._process = None
+        self._loaded = None
         if process is None:
             return None
         try:
@@ -142,12 +153,13 @@ class WorkerProcess:
             assert stream is not None  # noqa: S101 - both are pipes
             with suppress(OSError):
                 stream.close()
-        return WorkerGoneError(process.pid, _how(process.returncode))
+        return WorkerGoneError(process.pid, _describe_exit(process.returncode))
 
     # Inside
 
-    def _prepare(self, program: Program) -> None:
-        for _ in range(_STARTS):
+    def _load(self, program: Program) -> None:
+        """Have a process load the function, and start one if there is none. Raises: UnfitError."""
+        for _ in range(_MOST_STARTS):
             if self._process is None:
                 self._start()
             try:
@@ -163,9 +175,11 @@ class WorkerProcess:
                 raise UnfitError(
                     f"a worker process cannot load the function: {show_error(error_there)}"
                 ) from error_there
-            self._has = program
+            self._loaded = program
             return
-        raise UnfitError(f"{_STARTS} worker processes in a row died while loading the function; the last {gone.how}")
+        raise UnfitError(
+            f"{_MOST_STARTS} worker processes in a row died while loading the function; the last {gone.how}"
+        )
 
     def _start(self) -> None:
         with self._lock:
@@ -186,21 +200,21 @@ class WorkerProcess:
         if process is None or process.stdin is None:
             raise WorkerGoneError(0, "had ended before")
         try:
-            worker.write(process.stdin, kind, body)  # type: ignore[arg-type]
+            worker.write(process.stdin, kind, body)  # type: ignore[arg-type]  # the pipe is a buffered stream
         except OSError:
-            raise self._gone() from None
+            raise self._gone_error() from None
 
     def _read(self) -> bytes:
         process = self._process
         if process is None or process.stdout is None:
             raise WorkerGoneError(0, "had ended before")
         try:
-            return worker.read(process.stdout)  # type: ignore[arg-type]
+            return worker.read(process.stdout)  # type: ignore[arg-type]  # the pipe is a buffered stream
         except (EOFError, OSError):
-            raise self._gone() from None
+            raise self._gone_error() from None
 
-    def _gone(self) -> WorkerGoneError:
-        return self.bury() or WorkerGoneError(0, "had ended before")
+    def _gone_error(self) -> WorkerGoneError:
+        return self.reap() or WorkerGoneError(0, "had ended before")
 
     def _kill(self) -> None:
         process = self._process
@@ -212,7 +226,8 @@ class WorkerProcess:
                     process.kill()
 
 
-def _how(code: int | None) -> str:
+def _describe_exit(code: int | None) -> str:
+    """Return how a process ended, in words. A negative exit code is the number of a signal."""
     if code is None or code >= 0:
         return f"ended with exit code {code}"
     try:
@@ -221,5 +236,5 @@ def _how(code: int | None) -> str:
         return f"was ended by signal {-code}"
 
 
-def _explained(error: BaseException) -> Exception:
+def _pickling_error(error: BaseException) -> Exception:
     return TypeError(f"cannot be sent to or from a worker process: {show_text(error)}")

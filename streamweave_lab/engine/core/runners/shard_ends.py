@@ -1,4 +1,9 @@
-"""Sources that give watermarks themselves, and sinks that hear them: the ends of an edge between two shards."""
+"""The runners for the two ends of an edge between shards, the copies of a graph that share the work of a cluster.
+
+On the sending shard the edge ends in a sink, and on the receiving shard it begins with a source. Batches keep their
+event times on the way, and watermarks (promises that no earlier item follows) travel with them. So this sink must get
+every watermark, and this source makes none of its own.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class SendingEndRunner(NodeRunner):
-    """A sink whose `hear_mark` gets each watermark. Its `room` limits what the sources bring in."""
+    """Runs the sink that sends to other shards, and gives it each watermark to forward."""
 
     node: Any
 
@@ -27,11 +32,11 @@ class SendingEndRunner(NodeRunner):
     def _mark_all(self, mark: Watermark | Barrier) -> None:
         super()._mark_all(mark)
         if isinstance(mark, Watermark):
-            self.node.hear_mark(mark)
+            self.node.forward_watermark(mark)
 
 
 class ReceivingEndRunner(SourceRunner):
-    """A source whose items have their event times already."""
+    """Runs the source that receives from other shards. Its polls return batches and watermarks, not items."""
 
     source: Any
 
@@ -42,10 +47,10 @@ class ReceivingEndRunner(SourceRunner):
         return self.items_out["out"] - before
 
     def opened(self) -> None:
-        """Wait for the first watermark of the source."""
+        """Do nothing. An ordinary source without `time=` would declare itself idle here."""
 
     def _wait(self, seconds: float) -> None:
-        if seconds == inf:  # until `ask_again`
+        if seconds == inf:  # no timer: the source calls `ask_again` when something arrives
             self.wait_until = inf
         else:
             super()._wait(seconds)

@@ -1,4 +1,12 @@
-"""A source in splits in a run: its watermark follows the slowest split, not the newest item."""
+"""SplitsRunner: runs a source that has several splits, such as the files of a folder or the partitions of a topic.
+
+Each split has its own event time. The source's watermark, its promise that no earlier item follows, must therefore
+follow the slowest split (`splits.low`) and not the newest item (`splits.high`). It can also move without an item: when
+the slowest split ends or falls idle. In a cluster the splits are divided among shards (copies of the graph), which tell
+each other how far they have come.
+
+The runner also describes the splits for the Status.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +32,11 @@ if TYPE_CHECKING:
 _QUIET_AFTER = 2.0
 """For how many seconds after its last item a split is shown as being read."""
 _WATCH_EVERY = 0.25
-_ALWAYS_FRESH, _SECONDS_FOR_EACH = 200, 0.0001
-"""Describing many splits takes long, so it is done less often: 10,000 once a second."""
+"""Seconds between two checks of the source's server."""
+_ALWAYS_FRESH = 200
+"""Up to so many splits are described anew for each Status."""
+_SECONDS_FOR_EACH = 0.0001
+"""For each further split a description is reused so much longer: 10,000 are described once a second."""
 
 
 class SplitsRunner(SourceRunner):
@@ -36,19 +47,20 @@ class SplitsRunner(SourceRunner):
 
     def __init__(self, core: Turns, index: int, node: InSplits[Any]) -> None:
         super().__init__(core, index, node)
-        self._senders: deque[tuple[float, list[Split]]] = deque()
-        """When which splits have sent items, in the last seconds."""
-        self._seen: tuple[float, SplitsSeen] | None = None
-        """The last description of the splits, and until when it is used."""
+        self._recent_sends: deque[tuple[float, list[Split]]] = deque()
+        """For the last seconds: when items were sent, and from which splits."""
+        self._description: SplitsSeen | None = None
+        """The last description of the splits."""
+        self._description_expires = -inf
 
     @property
-    def _merging(self) -> Splits | None:
-        """The splits, if they have event times of their own."""
+    def _timed_splits(self) -> Splits | None:
+        """The splits, if they have event times of their own; otherwise None."""
         splits = self.source._splits
         return splits if splits is not None and splits.timing is not None else None
 
     def opened(self) -> None:
-        """Begin, and watch the source's server also while nobody polls."""
+        """Start, and check the source's server regularly, also while the source is not polled."""
         super().opened()
         if self.source._is_watched:
             self._watch()
@@ -61,90 +73,99 @@ class SplitsRunner(SourceRunner):
                 self._trend.note(now)
 
     def reach(self) -> Reach:
-        """Return what the other shards need to know. From any thread."""
+        """Return how far this shard's splits have come, for the other shards. From any thread."""
         reach = self.source._reach()
         return reach._replace(low=inf, has_ended=True) if self.finished else reach
 
     @property
     def newest_sent(self) -> float:
         """The newest event time of all splits; `newest` stays with the slowest. From any thread."""
-        splits = self._merging
+        splits = self._timed_splits
         return self.newest if splits is None else max(self.newest, splits.high)
 
     def splits_seen(self) -> SplitsSeen | None:
         """Return the splits for the Status; None for a single file. From any thread."""
         if (splits := self.source._splits) is None or not self.source._has_several:
             return None
-        now, is_over = self.core.clock.now(), self.finished or self.core.halted
-        if self._seen is None or now >= self._seen[0] or is_over:
+        now = self.core.clock.now()
+        is_over = self.finished or self.core.halted
+        if self._description is None or now >= self._description_expires or is_over:
             since = self.core.held_clock.now() - _QUIET_AFTER
-            lately = chain.from_iterable(senders for at, senders in tuple(self._senders) if at > since)
+            recent_senders = chain.from_iterable(group for at, group in tuple(self._recent_sends) if at > since)
             until = now + _SECONDS_FOR_EACH * max(0, len(splits.all) - _ALWAYS_FRESH)
             wall = self.core.clock.wall() if isinstance(self.source, SplitSource) and not is_over else None
-            self._seen = until, seen(splits, self.source.lag, lately, is_over=is_over, wall=wall)
-        return self._seen[1]
+            self._description = seen(splits, self.source.lag, recent_senders, is_over=is_over, wall=wall)
+            self._description_expires = until
+        return self._description
 
     def backlog_growth(self, backlog: int | None) -> float | None:
-        """Return None while the server is away, because the backlog is then the last known one."""
+        """Return the growth of the backlog; None while the server is unreachable, because the figure is stale then."""
         return None if self.source._is_away else super().backlog_growth(backlog)
 
     def deliver(self, items: list[Any]) -> None:
         """Send items, and note from which splits they are."""
         if (splits := self.source._splits) is not None and self.source._has_several:
-            now, senders = self.core.held_clock.now(), self._senders
-            if senders and senders[-1][1] is splits.merge.splits:
-                senders.pop()
-            senders.append((now, splits.merge.splits))
-            while senders[0][0] < now - _QUIET_AFTER:
-                senders.popleft()
+            now, sends = self.core.held_clock.now(), self._recent_sends
+            if sends and sends[-1][1] is splits.merge.splits:  # the same splits again: only the time is new
+                sends.pop()
+            sends.append((now, splits.merge.splits))
+            while sends[0][0] < now - _QUIET_AFTER:
+                sends.popleft()
         super().deliver(items)
 
     def wake_now(self) -> None:
-        """Poll the source soon, because its thread has something."""
+        """Poll the source soon, because its reading thread has items."""
         self.ask_again()
         self.core.mark_changed(self.bit)
 
     def inject(self, barrier: Barrier) -> None:
         """Send a barrier. At the end, event time goes to the newest item of all splits."""
-        if barrier.last and (splits := self._merging):
+        if barrier.last and (splits := self._timed_splits):
             self.newest = max(self.newest, splits.high)
         super().inject(barrier)
 
     def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
-        splits = self._merging
+        splits = self._timed_splits
         self.watermarker.time_cap = inf if splits is None else splits.low
-        has_times = splits is not None and not self._copies and type(items) is list
-        super()._deliver_stamped(items, splits.merge.last_times() if splits and has_times else None)
-        self._catch_up()
+        known_times = None
+        if splits and not self._copies_lists and type(items) is list:  # merging the splits has calculated them already
+            known_times = splits.merge.last_times()
+        super()._deliver_stamped(items, known_times)
+        self._advance_without_items()
 
-    def _look_for_idleness(self) -> None:
-        splits = self._merging
-        if splits is not None and not self.finished and not self.core.paused and self.reopening is None:
-            self._catch_up()
+    def _check_idleness(self) -> None:
+        """Declare the source idle only if its server is reachable, and no split has anything to read."""
+        splits = self._timed_splits
+        is_reading = not self.finished and not self.core.paused and self.reopening is None
+        if splits is not None and is_reading:
+            self._advance_without_items()
         if self.source._is_away:
             self._cease_idling()
         elif splits is None or (splits.has_nothing and not self.source._has_backlog()):
-            super()._look_for_idleness()
+            super()._check_idleness()
 
     def _count_silence(self, silence: Silence) -> None:
-        splits = self._merging
+        """Count silence only while nothing waits to be read."""
+        splits = self._timed_splits
         if splits is None or not self.source._has_backlog():
             super()._count_silence(silence)
         else:
             silence.begin(self.core.clock.now())
 
-    def _move_on(self, seconds: float) -> None:
-        if splits := self._merging:
+    def _advance_by_silence(self, seconds: float) -> None:
+        if splits := self._timed_splits:
             self.watermarker.newest = max(self.watermarker.newest, splits.high)
-        super()._move_on(seconds)
+        super()._advance_by_silence(seconds)
 
-    def _catch_up(self) -> None:
-        """Promise what follows without an item: a slow split has ended or is idle, or other shards have gone on."""
-        splits = self._merging
+    def _advance_without_items(self) -> None:
+        """Send a watermark without an item if a slow split has ended or is idle, or other shards have advanced."""
+        splits = self._timed_splits
         if splits is None or (reached := splits.progress) <= self.watermarker.newest:
             return
-        self.advanced_at, self.sent_when_advanced = self.core.clock.now(), self.items_out["out"]
+        self.advanced_at = self.core.clock.now()
+        self.sent_when_advanced = self.items_out["out"]
         if reached > splits.high:  # the source has items, though not on this shard
-            self.quiet_since, self.idle = self.advanced_at, False
+            self.quiet_since = self.advanced_at
+            self.idle = False
         self.newest = max(self.newest, reached)
         self._promise(reached)

@@ -1,11 +1,20 @@
-"""Nodes whose items wait for the clock: Delay, Batches and Retry."""
+"""The runners of nodes that keep items until a time on the clock: Delay, Batches and Retry.
+
+While such a node holds items, its runner holds back what would overtake them:
+
+- the watermark, the promise that no earlier event time follows, and the signal that the inputs are idle;
+- the last barrier, which ends the input, unless the node may send its items early at the end (`cut_short_at_end`).
+
+After each turn the runner checks whether these can go on now.
+"""
 
 from __future__ import annotations
 
 from math import ceil, inf
 from typing import Any
 
-from streamweave_lab.engine.core.runners.async_node import AsyncRunner, SelectiveRunner, _Slot
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner, _Slot
+from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.graph.batch import Barrier, Batch
 from streamweave_lab.operators.clocked.batches import Batches
 from streamweave_lab.operators.clocked.delay import Delay
@@ -13,63 +22,80 @@ from streamweave_lab.operators.clocked.retry import Retry
 
 
 class WaitingRunner(SelectiveRunner):
-    """Runs a node whose items wait. Meanwhile it is not idle, and ends only if it may cut the wait short."""
+    """Runs a node whose items wait for the clock."""
 
-    _last: Barrier | None = None
-    """The end of the input, while it waits for the items."""
+    _pending_end: Barrier | None = None
+    """The last barrier, while it waits for the items to leave."""
 
     def step(self) -> int:
-        """Take a turn, and pass on the marks that the sent items had held back."""
+        """Take a turn, and pass on the watermark or the end that the sent items had held back."""
         taken = super().step()
-        self._catch_up()
+        self._release_marks()
         return taken
 
     def promise(self, idle: bool) -> None:
-        """Promise the frontier. Receivers go on without an idle sender, so its waiting items would be late."""
-        inputs = [channel.idle for channel in self.ins if not channel.ended]
-        super().promise(bool(inputs) and all(inputs) and not self._has_items())
+        """Send a watermark. The node counts as idle only if its inputs are, and no item waits; `idle` is ignored.
+
+        Receivers do not wait for an idle sender, so its waiting items would be late.
+        """
+        idle_flags = [channel.idle for channel in self.ins if not channel.ended]
+        are_inputs_idle = bool(idle_flags) and all(idle_flags)
+        super().promise(are_inputs_idle and not self._has_items())
 
     def meet(self, barrier: Barrier) -> None:
         """Pass a barrier on; the end of the input only after the waiting items."""
-        if barrier.last and not barrier.suspend and not self.node.cut_short_at_end and self._has_items():
-            self._last = barrier
+        is_end = barrier.last and not barrier.suspend
+        if is_end and not self.node.cut_short_at_end and self._has_items():
+            self._pending_end = barrier
         else:
             super().meet(barrier)
 
+    # What admission asks, to decide how many items the sources may bring in
+
     def latency(self, each: float | None) -> float | None:
-        """Return the seconds of a Delay."""
+        """Return how long an item stays in the node: the longest wait of a Delay, and otherwise 0."""
         return self.node._longest if isinstance(self.node, Delay) else 0.0
 
     def under_way(self, since: float) -> int:
-        """Return the items in a Delay."""
+        """Return how many items will leave without further input: those in a Delay."""
         return self.node.holds if isinstance(self.node, Delay) else 0
 
     def needs_for(self, port: str, items: float, gain: float) -> float:
-        """Return as many items as make whole lists. If the source waited before, the clock would cut a list short."""
+        """Return how many items the node must take to send `items`.
+
+        Batches needs whole lists. If the source had to wait in the middle of one, the clock would cut that list short.
+        """
         node = self.node
-        if isinstance(node, Batches) and port == "out" and 0 < items < inf and (size := node._list_size):
-            return ceil(items) * size - node.holds
+        if isinstance(node, Batches) and port == "out" and 0 < items < inf:
+            size = node._list_size
+            if size:
+                return ceil(items) * size - node.holds
         return items / gain
+
+    # Waiting items
 
     def _has_items(self) -> bool:
         return self.node.holds > 0
 
-    def _catch_up(self) -> None:
+    def _release_marks(self) -> None:
+        """Pass on the watermark and the last barrier, as far as no waiting item holds them back."""
         if self.finished or self.long_work:
             return
         self.promise(self.idle)
-        if self._last is not None and not self._has_items():
-            last, self._last = self._last, None
+        if self._pending_end is not None and not self._has_items():
+            last = self._pending_end
+            self._pending_end = None
             self.meet(last)
 
     def has_input(self) -> bool:
         """Return whether there is an entry to accept, or an end that waited for items which supervision dropped."""
-        if self._last is not None and not self._has_items():
+        if self._pending_end is not None and not self._has_items():
             self.wakeup_due = True
         return super().has_input()
 
     def _must_take(self) -> bool:
-        return self.discard or self._met < self.core.epoch
+        """Return whether the node must accept items although it is full: it was stopped, or a barrier is on its way."""
+        return self.discard or self._met_epoch < self.core.epoch
 
 
 class AsyncRetryRunner(AsyncRunner, WaitingRunner):
@@ -85,9 +111,15 @@ class AsyncRetryRunner(AsyncRunner, WaitingRunner):
     def _has_items(self) -> bool:
         return bool(self.node._in_flight) or super()._has_items()
 
-    def _flush(self) -> None:
-        super()._flush()
-        self._catch_up()
+    def _send_results(self) -> None:
+        super()._send_results()
+        self._release_marks()
 
     def _send(self, ready: list[_Slot]) -> None:
-        super()._send([slot for slot in ready if not self.node._end_attempt(slot, slot.item, slot.time, slot.error)])
+        """Send the results of these attempts, except for failures that the node will try again."""
+        settled = []
+        for slot in ready:
+            will_retry = self.node._end_attempt(slot, slot.item, slot.time, slot.error)
+            if not will_retry:
+                settled.append(slot)
+        super()._send(settled)

@@ -1,4 +1,12 @@
-"""Capture what one node needs to continue later, and restore it: the state of its logic, and its event time."""
+"""Take the snapshot of one node for a checkpoint, and restore a node from it.
+
+A `NodeSnapshot` has two parts. `runner` is a copy of what the node's own `snapshot()` returns. `marks` is a dictionary
+of what the engine knows about the node: its event times (`frontier` is how far its inputs have come, and `promised` is
+the last watermark that it has sent), a fingerprint of its code, and more. The keys of `marks` are stored, so they must
+not change.
+
+The functions take the node's runner, which is the engine's wrapper around it.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +37,14 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.node import NodeRunner
 
 UNREAD = "unread"
-"""The mark with what was on its way to a node that was moved: by input, `[items, times]` and `[watermark]`."""
+"""The key of what was on its way to a node when it moved to another shard of a cluster.
+
+The value has a list for each input, whose entries are `[items, times]` or `[watermark]`.
+"""
 UNSAVED = "unsaved"
-"""The mark with the attributes that a node has changed and no snapshot has."""
+"""The key of the names of attributes that the node has changed, and that its snapshot leaves out."""
 FINISHED = "finished"
-"""The mark of a node whose inputs had ended before its run handed over its state. No store has it."""
+"""The key that says that the node's inputs had ended before its run passed its state to a newer one in memory."""
 
 
 class Restorable(Protocol):
@@ -44,86 +55,103 @@ class Restorable(Protocol):
     progress: Frontier[int]
 
 
-def capture(state: NodeRunner) -> NodeSnapshot:
+def capture(runner: NodeRunner) -> NodeSnapshot:
     """Return a copy of what the node has now. Encoding is slow, so that is done later, off the event loop."""
-    if isinstance(state, SourceRunner) and state.reopening is not None and state.reopening.kept is not None:
-        return with_marks(state, None)
-    (copied,) = state.copied_state or (at_once(state.taking_snapshot()),)
-    state.copied_state = None
-    warn_of_mixed_classes(state, copied)
-    return with_marks(state, copied)
+    if isinstance(runner, SourceRunner) and runner.reopening is not None and runner.reopening.kept is not None:
+        return with_marks(runner, None)  # the source is closed for a restart, and its earlier snapshot still holds
+    if runner.copied_state is not None:  # the runner has made the copy already, over several turns
+        (copied,) = runner.copied_state
+    else:
+        copied = at_once(runner.taking_snapshot())
+    runner.copied_state = None
+    warn_of_mixed_classes(runner, copied)
+    return with_marks(runner, copied)
 
 
-def with_marks(state: NodeRunner, copied: Any) -> NodeSnapshot:
-    """Return a snapshot of `copied`, the state of a node's logic, and of what the engine knows about the node."""
-    node = state.node
+def with_marks(runner: NodeRunner, copied: Any) -> NodeSnapshot:
+    """Return a snapshot of `copied`, the node's own state, and of what the engine knows about the node."""
+    node = runner.node
     marks: dict[str, Any] = {
         "kind": node.kind,
-        "frontier": state.frontier,
-        "promised": state.promised,
-        "idle": state.idle,
-        "inputs": {channel.name: [channel.watermark, channel.idle] for channel in state.ins},
-        CODE: code_at_the_start(state.core)[node.name],
+        "frontier": runner.frontier,
+        "promised": runner.promised,
+        "idle": runner.idle,
+        "inputs": {channel.name: [channel.watermark, channel.idle] for channel in runner.ins},
+        CODE: code_at_the_start(runner.core)[node.name],
         **marks_of(node),
-        **active_until_mark(state),
+        **active_until_mark(runner),
     }
-    if unsaved := unsaved_attributes(state.core.graph[node.name], node):
+    if unsaved := unsaved_attributes(runner.core.graph[node.name], node):
         marks[UNSAVED] = unsaved
-    if state.core.graph.continues_counts:
-        marks["counts"] = counts_of(state)
-    if state.is_complete and state.core.graph.cluster_run is not None:
-        marks["ended_in"] = state.core.graph.cluster_run
+    if runner.core.graph.continues_counts:
+        marks["counts"] = counts_of(runner)
+    if runner.is_complete and runner.core.graph.cluster_run is not None:
+        marks["ended_in"] = runner.core.graph.cluster_run
     position = None
-    if isinstance(state, SourceRunner):
-        position, marks["newest"] = state.source.position, state.watermarker.newest
-        if state.reopening is not None and state.reopening.kept is not None:  # a closed source cannot say where it is
-            return replace(state.reopening.kept, marks=marks)
+    if isinstance(runner, SourceRunner):
+        position = runner.source.position
+        marks["newest"] = runner.watermarker.newest
+        if runner.reopening is not None and runner.reopening.kept is not None:  # a closed source cannot say where it is
+            return replace(runner.reopening.kept, marks=marks)
     return NodeSnapshot(node.state_version, copied, marks, position, node.pickled_state)
 
 
-def log_changes(state: NodeRunner, is_taken: Callable[[], bool]) -> None:
-    """Have the node's snapshots hold only what has changed, if that can be known."""
-    if StateLog.suits(state.node):
-        is_asked = type(state.node).restart_from is not Sink.restart_from  # most sinks restart from their present state
-        state.state_log = StateLog(state.node, may_restart=is_asked and _may_restart(state), is_taken=is_taken)
+def log_changes(runner: NodeRunner, is_taken: Callable[[], bool]) -> None:
+    """Have the node's snapshots hold only what has changed, if that can be known.
+
+    `is_taken()` says whether the store still accepts such incremental snapshots.
+    """
+    if StateLog.suits(runner.node):
+        restarts_from_snapshot = (
+            type(runner.node).restart_from is not Sink.restart_from
+        )  # most sinks restart from their present state
+        runner.state_log = StateLog(
+            runner.node, may_restart=restarts_from_snapshot and _may_restart(runner), is_taken=is_taken
+        )
 
 
-def _may_restart(state: NodeRunner) -> bool:
-    return state.core.graph.supervise.get(state.node.name, ESCALATE).policy in ("restart", "restart_group")
+def _may_restart(runner: NodeRunner) -> bool:
+    """Return whether supervision would restart the node after a failure."""
+    return runner.core.graph.supervise.get(runner.node.name, ESCALATE).policy in ("restart", "restart_group")
 
 
-def restore(core: Restorable, state: NodeRunner, kept: NodeSnapshot) -> None:
-    """Restore a node that has just been opened. Raises: StateError."""
-    node, known = state.node, kept.state
-    if known is not None:
-        known = fitted_to_the_items(state, migrated(node, kept))
-        restore_logic(node, copy_state(known) if _may_restart(state) else known, kept)
+def restore(core: Restorable, runner: NodeRunner, kept: NodeSnapshot) -> None:
+    """Restore a node that has just been opened from the snapshot `kept`. Raises: StateError."""
+    node, saved_state = runner.node, kept.state
+    if saved_state is not None:
+        saved_state = fitted_to_the_items(runner, migrated(node, kept))
+        # The node may change what it gets, and a restart needs the original.
+        restore_logic(node, copy_state(saved_state) if _may_restart(runner) else saved_state, kept)
     # If the node fails before the next checkpoint, it restarts from here.
-    core.newest_snapshots[node.name] = replace(kept, version=node.state_version, state=known)
+    core.newest_snapshots[node.name] = replace(kept, version=node.state_version, state=saved_state)
     marks = kept.marks
-    if state.core.graph.continues_counts and "counts" in marks:
-        continue_counts(state, marks["counts"])
-    state.is_complete = "ended_in" in marks and marks["ended_in"] == state.core.graph.cluster_run
-    state.finished_earlier = marks.get(FINISHED, False)
-    state.frontier, state.promised, state.idle = marks["frontier"], marks["promised"], marks["idle"]
-    for channel in state.ins:
+    if runner.core.graph.continues_counts and "counts" in marks:
+        continue_counts(runner, marks["counts"])
+    runner.is_complete = "ended_in" in marks and marks["ended_in"] == runner.core.graph.cluster_run
+    runner.finished_earlier = marks.get(FINISHED, False)
+    runner.frontier = marks["frontier"]
+    runner.promised = marks["promised"]
+    runner.idle = marks["idle"]
+    for channel in runner.ins:
         watermark, idle = marks["inputs"].get(channel.name, (-inf, False))
-        channel.watermark, channel.idle = watermark, idle
+        channel.watermark = watermark
+        channel.idle = idle
         if watermark > -inf:
-            state.progress.promise(channel, watermark)
+            runner.progress.promise(channel, watermark)
         if idle:
-            state.progress.idle(channel)
+            runner.progress.idle(channel)
         for entry in marks.get(UNREAD, {}).get(channel.name, ()):
-            channel.put(Batch(*copy_state(entry)) if entry[1:] else Watermark(entry[0]))
-    _tell_new_edges(state)
-    if isinstance(state, SourceRunner):
-        state.watermarker.newest = state.newest = marks["newest"]
-        seek_source(state.source, kept)
-    elif state.index in core.sinks:
-        if state.frontier > -inf:
-            core.progress.promise(state.index, state.frontier)
-        if state.idle:
-            core.progress.idle(state.index)
+            is_batch = len(entry) > 1
+            channel.put(Batch(*copy_state(entry)) if is_batch else Watermark(entry[0]))
+    _update_new_edges(runner)
+    if isinstance(runner, SourceRunner):
+        runner.watermarker.newest = runner.newest = marks["newest"]
+        seek_source(runner.source, kept)
+    elif runner.index in core.sinks:
+        if runner.frontier > -inf:
+            core.progress.promise(runner.index, runner.frontier)
+        if runner.idle:
+            core.progress.idle(runner.index)
 
 
 def migrated(node: Node, kept: NodeSnapshot) -> Any:
@@ -139,11 +167,11 @@ def migrated(node: Node, kept: NodeSnapshot) -> Any:
         ) from error
 
 
-def restore_logic(node: Node, state: Any, kept: NodeSnapshot) -> None:
-    """Give an open node `state`, the migrated state of `kept`. Raises: StateError."""
+def restore_logic(node: Node, value: Any, kept: NodeSnapshot) -> None:
+    """Give an open node `value`, the migrated state of `kept`. Raises: StateError."""
     kind = kept.marks.get("kind", node.kind)
     try:
-        node.restore(state)
+        node.restore(value)
     except StateError:
         raise
     except NotImplementedError as error:
@@ -156,12 +184,12 @@ def restore_logic(node: Node, state: Any, kept: NodeSnapshot) -> None:
         ) from error
 
 
-def _tell_new_edges(state: NodeRunner) -> None:
-    """Send what the node had promised before the graph was changed. Else an edge drawn since would wait for it."""
-    for channel in state.out_channels:  # the receiver has been restored already
-        if state.promised > channel.watermark:
-            channel.put(Watermark(state.promised))
-        if state.idle and not channel.idle:
+def _update_new_edges(runner: NodeRunner) -> None:
+    """Send the node's last watermark on edges that were added since the snapshot, which would else wait for one."""
+    for channel in runner.out_channels:  # the receiver has been restored already
+        if runner.promised > channel.watermark:
+            channel.put(Watermark(runner.promised))
+        if runner.idle and not channel.idle:
             channel.put(Watermark(None))
 
 

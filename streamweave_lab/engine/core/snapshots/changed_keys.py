@@ -1,6 +1,13 @@
-"""Write only what has changed in a node's tables: a base with all keys, and at each checkpoint the keys used since.
+"""Incremental snapshots: save only the keys of a node's tables that have changed since the last checkpoint.
 
-The changes are encoded at the barrier, in turns. The bytes are the copy, so no large structure is built or freed.
+A table is the keyed state of a node, like a large dictionary that notes which keys were used. Its stored form is a log:
+first a base with all keys, and then the changes of each checkpoint. When the changes outweigh the base, a new log
+begins.
+
+At a checkpoint `StateLog.taking` encodes the changes into frames, each a few keys with their values. It does so on the
+event loop, over several turns; the bytes are the copy, so no large structure is built or freed. The thread that writes
+the checkpoint then packs the frames into pieces, the chunks of bytes that a store keeps as files or rows. The "weight"
+of a value is an estimate of the work of copying or encoding it.
 """
 
 from __future__ import annotations
@@ -41,39 +48,56 @@ class _Log:
     def __init__(self, keys: int, *, remembers: bool) -> None:
         self.pieces = Pieces()
         self.tables = 0
+        """How many table numbers were given out."""
         self.unpacked: deque[LoggedState] = deque()
+        """The snapshots whose frames are not in `pieces` yet, the oldest first."""
         self.remembered: list[Frame] | None = [] if remembers else None
         """All frames, for a node that supervision may restart from its last checkpoint."""
         self.is_broken = False
-        self._base_keys, self._base_bytes = keys, 0
+        """Whether some changes could not be saved, so that later ones are useless."""
+        self._base_keys = keys
+        self._base_bytes = 0
+        """The size of the base; 0 until it is packed."""
 
-    def is_worn(self, tables: Sequence[Table]) -> bool:
+    def should_be_replaced(self, tables: Sequence[Table]) -> bool:
         """Return whether to begin a new log: the changes outweigh the base, or most keys are gone or new."""
-        keys, noted = sum(map(len, tables)), sum(len(table) for table in tables if table.notes_changes)
-        has_grown = self.pieces.size + _PIECE_COST * self.pieces.count > 2 * self._base_bytes > 0
-        return self.is_broken or has_grown or 2 * keys < self._base_keys or 2 * noted < keys
+        keys = sum(map(len, tables))
+        tracked_keys = sum(len(table) for table in tables if table.notes_changes)
+        has_grown = self._base_bytes > 0 and self._cost() > 2 * self._base_bytes
+        are_most_gone = 2 * keys < self._base_keys
+        are_most_new = 2 * tracked_keys < keys
+        return self.is_broken or has_grown or are_most_gone or are_most_new
+
+    def _cost(self) -> int:
+        """Return the bytes that the log takes in the store."""
+        return self.pieces.size + _PIECE_COST * self.pieces.count
 
     def pack_next(self) -> None:
+        """Pack the frames of the oldest unpacked snapshot into pieces."""
         state = self.unpacked[0]
-        self.pieces = self.pieces.followed_by(_packed(state.frames))
-        self._base_bytes = self._base_bytes or self.pieces.size + _PIECE_COST * self.pieces.count
+        self.pieces = self.pieces.followed_by(_pack(state.frames))
+        if not self._base_bytes:
+            self._base_bytes = self._cost()
         state.pieces = self.pieces
         self.unpacked.popleft()
 
 
 @dataclass(eq=False)
 class LoggedState:
-    """Stands for the state in a NodeSnapshot whose tables are in a log."""
+    """The `state` of a NodeSnapshot whose tables are in a log."""
 
     log: _Log
     snapshot: Any
-    """A copy, with a mark in the place of each table."""
+    """A copy of the node's snapshot, with a `TableMark` as the placeholder for each table."""
     frames: deque[Frame]
     """The frames that this state adds to the log. Packing takes them away."""
     pieces: Pieces | None = None
 
     def encoded(self, whole: dict[str, Any], version: int) -> EncodedState:
-        """Return `whole` with this as its "state". Called in the thread that writes. Raises: StateError."""
+        """Return the node's checkpoint entry `whole` for the store, with this as its "state".
+
+        It is called in the thread that writes. Raises: StateError.
+        """
         try:
             while self.pieces is None and not self.log.is_broken:
                 self.log.pack_next()
@@ -88,15 +112,16 @@ class LoggedState:
         """Forget the pieces, now that the store has them. Until then each checkpoint brings them again."""
         if self.pieces is not None:
             later = self.log.pieces.count - self.pieces.count
-            self.log.pieces = replace(self.log.pieces, new=self.log.pieces.new[-later:] if later else ())
+            unsaved = self.log.pieces.new[-later:] if later else ()  # those of later checkpoints
+            self.log.pieces = replace(self.log.pieces, new=unsaved)
             self.pieces = replace(self.pieces, new=())
 
     def lost(self) -> None:
-        """Have the next checkpoint begin a new log."""
+        """Note that this state was not saved, so that the next checkpoint begins a new log."""
         self.log.is_broken = True
 
     def value(self) -> Any:
-        """Return the plain snapshot. This must be the node's newest state, in a log that remembers."""
+        """Return the plain snapshot. This must be the node's newest state, in a log that remembers its frames."""
         assert self.log.remembered is not None  # noqa: S101 - only a node that supervision restarts is asked
         return with_tables(self.snapshot, self.log.remembered)
 
@@ -105,9 +130,11 @@ class StateLog:
     """Takes the snapshots of one node, whose store can keep state in pieces."""
 
     def __init__(self, node: Node, *, may_restart: bool, is_taken: Callable[[], bool] = lambda: True) -> None:
-        self._node, self._may_restart = node, may_restart
-        self._is_taken = is_taken
-        """Whether the store still takes pieces. That a database refuses them is known only when it has answered."""
+        self._node = node
+        self._may_restart = may_restart
+        self._store_takes_pieces = is_taken
+        """Says whether the store still accepts pieces. That a database refuses them is known only when it has answered.
+        """
         self._log: _Log | None = None
 
     @staticmethod
@@ -115,33 +142,38 @@ class StateLog:
         """Return whether every change in a node's tables is known, and nobody else needs its whole snapshots."""
         if not isinstance(node, HasTables) or node.pickled_state:
             return False
-        hears_of_commits = isinstance(node, Committing) or hasattr(node, "after_commit")
-        return not hears_of_commits and users_hook(node, ("snapshot", *node._hooks_that_touch)) is None
+        follows_commits = isinstance(node, Committing) or hasattr(node, "after_commit")
+        return not follows_commits and users_hook(node, ("snapshot", *node._hooks_that_touch)) is None
 
     def taking(self) -> Generator[None, None, Any]:
-        """Return a LoggedState, or a copy of a small snapshot. Yield after each piece of the work."""
+        """Return a LoggedState, or a plain copy if the state is small. Yield often, so that the caller can pause."""
         assert isinstance(self._node, HasTables)  # noqa: S101 - see `suits`
         tables = self._node._state_tables()
         log, self._log = self._log, None  # if this work is dropped halfway, some changes are in no log
-        if self._is_taken() and not is_lighter((part for table in tables for part in table.parts()), SMALL_STATE):
-            if log is None or log.is_worn(tables):
+        parts = (part for table in tables for part in table.parts())
+        if self._store_takes_pieces() and not is_lighter(parts, SMALL_STATE):
+            if log is None or log.should_be_replaced(tables):
                 log = _Log(sum(map(len, tables)), remembers=self._may_restart)
             try:
-                return (yield from self._logging(log, tables))
+                return (yield from self._log_tables(log, tables))
             except (StateError, RuntimeError, LookupError):
-                # A value cannot be stored, and the whole snapshot says where it is. Or a cell has changed `items`.
+                # Fall back to a whole snapshot. If a value cannot be stored, its error then says where that is.
+                # The other errors mean that a notebook's cell has changed the table meanwhile.
                 pass
         for table in tables:
             table.forget_changes()
         return (yield from copying_snapshot(self._node))
 
-    def _logging(self, log: _Log, tables: Sequence[Table]) -> Generator[None, None, LoggedState]:
+    def _log_tables(self, log: _Log, tables: Sequence[Table]) -> Generator[None, None, LoggedState]:
+        """Add the changes of all tables to `log`, and return the snapshot that refers to them."""
         frames: deque[Frame] = deque()
-        marks = {}
+        placeholders = {}
         for table in tables:
-            marks[id(table)] = TableMark((yield from _adding(log, table, frames)), table.form)
+            number = yield from _add_table(log, table, frames)
+            placeholders[id(table)] = TableMark(number, table.form)
             yield
-        state = LoggedState(log, (yield from copying_snapshot(self._node, marks)), frames)
+        snapshot = yield from copying_snapshot(self._node, placeholders)
+        state = LoggedState(log, snapshot, frames)
         if log.remembered is not None:
             log.remembered += frames
         log.unpacked.append(state)
@@ -149,55 +181,58 @@ class StateLog:
         return state
 
 
-def _adding(log: _Log, table: Table, frames: deque[Frame]) -> Generator[None, None, int]:
+def _add_table(log: _Log, table: Table, frames: deque[Frame]) -> Generator[None, None, int]:
     """Add the frames for what has changed in a table, and return its number in the log."""
     name, number = table.stored_as or ("", 0)
     if name == log.pieces.log and (changes := table.changes()) is not None:
         try:
-            yield from _encoding(table, number, _checked(changes), frames)
+            yield from _encode_changes(table, number, _checked(changes), frames)
             return number
         except _UnequalKeyError:
             pass
+    # The table is new to this log, or its changes are of no use: write all of it under a new number.
     log.tables += 1
     table.stored_as = log.pieces.log, log.tables
-    yield from _encoding(table, log.tables, table.everything(), frames)
+    yield from _encode_changes(table, log.tables, table.everything(), frames)
     return log.tables
 
 
 def _checked(changes: Iterable[Change]) -> Iterator[Change]:
+    """Yield the changes. Raises: _UnequalKeyError."""
     for kind, keys in changes:
         if not _PLAIN_KEYS.issuperset(map(type, keys)) and decode(encode(keys)) != keys:
             raise _UnequalKeyError
         yield kind, keys
 
 
-def _encoding(table: Table, number: int, changes: Iterable[Change], frames: deque[Frame]) -> Generator[None]:
-    most = 64
+def _encode_changes(table: Table, number: int, changes: Iterable[Change], frames: deque[Frame]) -> Generator[None]:
+    """Encode the changes of the table with this number into `frames`, and yield after each frame."""
+    keys_per_frame = 64  # adapts, so that each frame stays just below _FRAME_WEIGHT
     for kind, keys in changes:
         done = 0
         while done < len(keys):
-            some = [*keys[done : done + most]]
-            values = [] if kind == "remove" else table.values_of(some)
+            frame_keys = [*keys[done : done + keys_per_frame]]
+            values = [] if kind == "remove" else table.values_of(frame_keys)
             if table.save is not None:
                 for at in range(0, len(values), SAVED_AT_ONCE):  # a user's `save` may be slow, also for light values
                     values[at : at + SAVED_AT_ONCE] = map(table.save, values[at : at + SAVED_AT_ONCE])
                     yield
-            if is_lighter((some, values), _FRAME_WEIGHT):
-                frames.append(Frame(kind, number, encode([some, values])))
-                most = max(most, len(some) + 1 + len(some) // 4)
-            elif len(some) > 1:
-                most = len(some) // 2
+            if is_lighter((frame_keys, values), _FRAME_WEIGHT):
+                frames.append(Frame(kind, number, encode([frame_keys, values])))
+                keys_per_frame = max(keys_per_frame, len(frame_keys) + 1 + len(frame_keys) // 4)
+            elif len(frame_keys) > 1:  # too heavy, so try again with fewer keys
+                keys_per_frame = len(frame_keys) // 2
                 yield
                 continue
             else:  # one large value: it is copied in turns, and encoded in the thread that writes
-                frames.append(Frame(kind, number, (yield from copying_state([some, values]))))
-            done += len(some)
+                frames.append(Frame(kind, number, (yield from copying_state([frame_keys, values]))))
+            done += len(frame_keys)
             yield
         yield
 
 
-def _packed(frames: deque[Frame]) -> Iterator[bytes]:
-    """Take the frames away, and yield them in pieces."""
+def _pack(frames: deque[Frame]) -> Iterator[bytes]:
+    """Empty `frames`, and yield their bytes in pieces of at most `PIECE_BYTES`."""
     piece = bytearray()
     while frames:
         piece += frames.popleft().encoded()

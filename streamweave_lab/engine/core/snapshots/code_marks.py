@@ -1,4 +1,9 @@
-"""Keep the mark of each node's code as it was when the run began, and compare it when a run resumes."""
+"""Notice which nodes have other code than when their checkpoint was taken.
+
+Each snapshot of a node saves a fingerprint of the node's code in its `marks`, a dictionary of metadata. The
+fingerprints are made once, when the run begins, because a notebook may redefine a function while the run still uses the
+old one. A fingerprint begins with the version of Python, and can only be compared within that version.
+"""
 
 from __future__ import annotations
 
@@ -14,23 +19,24 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
 
 CODE = "code"
-"""The key of the mark of its code among the marks of a node in a checkpoint."""
+"""The key of the fingerprint in a snapshot's `marks`."""
 
 _AT_THE_START: WeakKeyDictionary[Turns, dict[str, str]] = WeakKeyDictionary()
 
 
 def code_at_the_start(core: Turns) -> Mapping[str, str]:
-    """Return the marks of a run's code by node. They are made at the first call, which is when the run begins."""
+    """Return the fingerprint of each node's code. They are made at the first call, which is when the run begins."""
     if core not in _AT_THE_START:
         _AT_THE_START[core] = Definitions(core.graph).marks()
     return _AT_THE_START[core]
 
 
 def nodes_with_new_code(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> list[str]:
-    """Return the nodes whose code differs from that of the run which saved `kept`, in the order of the graph.
+    """Return the nodes whose code differs from that of the run which saved the snapshots `kept`.
 
     A node is left out if that is not known: it is new, or an older release or another version of Python saved it.
     """
-    before = {name: each.marks.get(CODE, "") for name, each in kept.items()}
-    known = {name: mark for name, mark in before.items() if mark.startswith(f"{PYTHON}:")}
-    return [name for name, mark in Definitions(graph).marks().items() if known.get(name, mark) != mark]
+    before = {name: snapshot.marks.get(CODE, "") for name, snapshot in kept.items()}
+    comparable = {name: fingerprint for name, fingerprint in before.items() if fingerprint.startswith(f"{PYTHON}:")}
+    today = Definitions(graph).marks()
+    return [name for name, fingerprint in today.items() if name in comparable and comparable[name] != fingerprint]

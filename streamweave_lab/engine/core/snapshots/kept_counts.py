@@ -1,4 +1,8 @@
-"""Let a shard that another worker continues count on, so that the sums of a cluster are exact whichever worker died."""
+"""Save a node's counters with its snapshot, so that the totals of a cluster stay exact when a worker dies.
+
+A cluster runs several copies of a graph, called shards. When another worker continues a shard from its checkpoint, the
+counters go on from there instead of from zero. The keys of the dictionaries here are stored in checkpoints.
+"""
 
 from __future__ import annotations
 
@@ -10,47 +14,50 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.node import NodeRunner
 
 _NUMBERS = ("errors", "late_items", "dropped", "restarts")
+"""The counters that are plain attributes of a node's runner, and are saved under their names."""
 
 
-def counts_of(state: NodeRunner) -> dict[str, Any]:
-    """Return what a node has counted before the barrier that it is passing."""
-    later = state.taken_behind_barrier  # only a node with a single input has any
+def counts_of(runner: NodeRunner) -> dict[str, Any]:
+    """Return the counters of a node at the checkpoint that it is taking."""
+    # An async node with a single input may already have taken items that belong after the checkpoint.
+    later = runner.taken_behind_barrier
     return {
-        "in": {port: items - later for port, items in state.items_in.items()},
-        "out": state.items_out.copy(),
-        "edges": {channel.name: channel.received - later for channel in state.ins},
-        "dropped_by": state.dropped_by,
-        "error_kinds": [[*kind, count] for kind, count in state.error_kinds.items()],
-        "partly_late": state.gauge.partly_late_items if state.gauge else 0,
-        **{name: getattr(state, name) for name in _NUMBERS},
+        "in": {port: items - later for port, items in runner.items_in.items()},
+        "out": runner.items_out.copy(),
+        "edges": {channel.name: channel.received - later for channel in runner.ins},
+        "dropped_by": runner.dropped_by,
+        "error_kinds": [[*kind, count] for kind, count in runner.error_kinds.items()],
+        "partly_late": runner.gauge.partly_late_items if runner.gauge else 0,
+        **{name: getattr(runner, name) for name in _NUMBERS},
     }
 
 
 def summed_counts(parts: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     """Return what a node has counted on several shards together, in the form of `counts_of`."""
-    whole: dict[str, Any] = {name: sum(part.get(name, 0) for part in parts) for name in (*_NUMBERS, "partly_late")}
+    total: dict[str, Any] = {name: sum(part.get(name, 0) for part in parts) for name in (*_NUMBERS, "partly_late")}
     for name in ("in", "out", "edges", "dropped_by"):
         sums = Counter[str]()
         for part in parts:
             sums.update(part.get(name, {}))
-        whole[name] = dict(sums)
+        total[name] = dict(sums)
     kinds = Counter[tuple[Any, ...]]()
-    for *kind, count in (each for part in parts for each in part.get("error_kinds", ())):
-        kinds[tuple(kind)] += count
-    return whole | {"error_kinds": [[*kind, count] for kind, count in kinds.items()]}
+    for part in parts:
+        for *kind, count in part.get("error_kinds", ()):
+            kinds[tuple(kind)] += count
+    return total | {"error_kinds": [[*kind, count] for kind, count in kinds.items()]}
 
 
-def continue_counts(state: NodeRunner, counts: Mapping[str, Any]) -> None:
-    """Continue from what `counts_of` has returned."""
-    state.items_in.update(counts["in"])
-    state.taken_earlier = sum(state.items_in.values())
-    state.items_out.update(counts["out"])
+def continue_counts(runner: NodeRunner, counts: Mapping[str, Any]) -> None:
+    """Set a node's counters to those that `counts_of` has returned."""
+    runner.items_in.update(counts["in"])
+    runner.taken_earlier = sum(runner.items_in.values())
+    runner.items_out.update(counts["out"])
     for name in _NUMBERS:
-        setattr(state, name, counts[name])
-    state.dropped_by = {**counts.get("dropped_by", {}), **state.dropped_by}
-    state.error_kinds = {(name, file, line): count for name, file, line, count in counts.get("error_kinds", ())}
-    for channel in state.ins:
+        setattr(runner, name, counts[name])
+    runner.dropped_by = {**counts.get("dropped_by", {}), **runner.dropped_by}
+    runner.error_kinds = {(name, file, line): count for name, file, line, count in counts.get("error_kinds", ())}
+    for channel in runner.ins:
         channel.sent = channel.received = counts["edges"].get(channel.name, 0)
-    if state.gauge is not None:
-        state.gauge.count_from_here()
-        state.gauge.partly_late_earlier = counts.get("partly_late", 0)
+    if runner.gauge is not None:
+        runner.gauge.count_from_here()
+        runner.gauge.partly_late_earlier = counts.get("partly_late", 0)

@@ -1,10 +1,11 @@
-"""Compare the arguments with which a node's state was made: a sum must not continue as a count.
+"""Refuse to resume state that was made with other arguments: a sum must not continue as a count.
 
-A node that keeps state returns from `made_with()` the arguments that give the state its meaning. Their descriptions are
-saved with the state and compared when a run resumes. State that was saved without them is accepted.
+A node that keeps state returns from `made_with()` the arguments that give the state its meaning, such as its key and
+its aggregate (a `Fold`). `marks_of` describes them as text for the snapshot's `marks`, its dictionary of metadata. At a
+resume, `changes` compares the saved descriptions with those of today. State that was saved without any is accepted.
 
-Functions are compared by the marks of their code. Their descriptions are for people, and for earlier releases, which
-save no such marks and must still read ours: so do not change how anything is described.
+For a function, a fingerprint of its code is saved too, and shows whether it was edited. Earlier releases know only the
+descriptions and must still read ours, so do not change how anything is described.
 """
 
 from __future__ import annotations
@@ -32,20 +33,25 @@ if TYPE_CHECKING:
 
 
 MARK = "made_with"
-"""The key of the descriptions among the marks of a node in a checkpoint."""
+"""The key of the descriptions in a snapshot's `marks`, and the name of the node's method."""
 
 _CODE = "marks of code"
-"""The key of the marks of functions among the descriptions. No argument has this name."""
+"""The key of the functions' fingerprints among the descriptions. No argument has this name."""
 
 _LAMBDA = "lambda"
 _OPERATORS = frozenset(("BINARY_OP", "COMPARE_OP", "UNARY_INVERT", "UNARY_NEGATIVE", "UNARY_NOT"))
 _NUMBER = re.compile(r"(?<![\w.])\d+(\.\d+)?(e[+-]?\d+)?(?![\w.])")
+"""A number that is not part of a name."""
 _TEXT = r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*\""""
+"""A string literal."""
 _WORD = re.compile(rf"{_TEXT}|[\w.+-]+|[^\s,]")
+"""A string literal, a name or number, or a single other character."""
 _SET = re.compile(rf"{_TEXT}|\{{(?P<members>(?:{_TEXT}|[^{{}}:'\"])*)\}}")
+"""A set literal, with its members as a group; or a string literal, so that braces in it are skipped."""
 _CUT_SET = re.compile(rf"\{{(?!(?:{_TEXT}|\w+): )[^{{}}]*?(?:…|, \.\.\.\}})\)*")
-_NOT_TOLD = re.compile(r"\blambda\b|…|\.\.\.")
-"""Parts of a description that stand for more than they say."""
+"""A set literal that was shortened with an ellipsis."""
+_INCOMPLETE = re.compile(r"\blambda\b|…|\.\.\.")
+"""A lambda or an ellipsis. A description with one can stay the same although the function has changed."""
 
 
 @dataclass(frozen=True)
@@ -62,10 +68,12 @@ class Change:
     def __str__(self) -> str:
         now = "whose code has changed" if self.now == self.was else f"which is now {self.now}"
         change = f"{self.node}: its state was made with {self.argument}={self.was}, {now}"
-        begin = "give the node another name and pass allow_changed=True to start it without state"
+        start_anew = "give the node another name and pass allow_changed=True to start it without state"
         if self.may_fit:
-            return f"{change}; if both give the same results, pass allow_changed=True to continue; otherwise {begin}"
-        return f"{change}; restore the old argument to continue, or {begin}"
+            return (
+                f"{change}; if both give the same results, pass allow_changed=True to continue; otherwise {start_anew}"
+            )
+        return f"{change}; restore the old argument to continue, or {start_anew}"
 
 
 def marks_of(node: Node) -> dict[str, Any]:
@@ -74,13 +82,13 @@ def marks_of(node: Node) -> dict[str, Any]:
     arguments = made_with() if callable(made_with) else {}
     if not arguments or not isinstance(arguments, Mapping):  # a method of this name may be for something else
         return {}
-    arguments = {**arguments, **dict(_parts_of(arguments))}
-    described = {name: list(_described(value)) for name, value in arguments.items()}
+    arguments = {**arguments, **dict(_fold_parts(arguments))}
+    described = {name: list(_describe(value)) for name, value in arguments.items()}
     code = {name: mark_of_function(f) for name, value in arguments.items() if (f := _function_in(value)) is not None}
     return {MARK: {"python": PYTHON, **described, _CODE: code}}
 
 
-def _parts_of(arguments: Mapping[str, object]) -> Iterator[tuple[str, object]]:
+def _fold_parts(arguments: Mapping[str, object]) -> Iterator[tuple[str, object]]:
     """Yield each of several aggregates as an argument of its own, so that their functions are compared one by one."""
     for argument, value in arguments.items():
         if isinstance(value, Fold) and value.parts:
@@ -89,18 +97,19 @@ def _parts_of(arguments: Mapping[str, object]) -> Iterator[tuple[str, object]]:
 
 def changes(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> Iterator[Change]:
     """Yield each argument in `graph` that differs from the one with which the state in `kept` was made."""
-    for name, each in kept.items():
-        before: dict[str, Any] = each.marks.get(MARK, {})
-        if not before or each.state is None:
+    for name, entry in kept.items():
+        before: dict[str, Any] = entry.marks.get(MARK, {})
+        if not before or entry.state is None:
             continue
         now = marks_of(graph[name]).get(MARK, {})
-        one_python = before["python"] == PYTHON
-        code = before.get(_CODE, {}) if one_python else {}
+        same_python = before["python"] == PYTHON
+        code = before.get(_CODE, {}) if same_python else {}
         for argument in sorted(before.keys() & now.keys() - {"python", _CODE}):
-            was, is_now = _Described(*before[argument]), _Described(*now[argument])
-            is_same_kind = _in_order(was.kind) == _in_order(is_now.kind)
+            was = _Described(*before[argument])
+            is_now = _Described(*now[argument])
+            is_same_kind = _with_sorted_sets(was.kind) == _with_sorted_sets(is_now.kind)
             is_edited = argument in code and code[argument] != now[_CODE].get(argument)
-            if not is_same_kind or not was.is_same_function(is_now, one_python=one_python, is_edited=is_edited):
+            if not is_same_kind or not was.is_same_function(is_now, same_python=same_python, is_edited=is_edited):
                 yield Change(name, argument, str(was), str(is_now), is_same_kind)
 
 
@@ -124,67 +133,86 @@ class _Described(NamedTuple):
     code: str | None = None
     """The names, constants and operators that a function uses; None if that is not known."""
 
-    def is_same_function(self, other: _Described, *, one_python: bool, is_edited: bool) -> bool:
+    def is_same_function(self, other: _Described, *, same_python: bool, is_edited: bool) -> bool:
         """Return whether both may be the same function, with corrected code or another name.
 
-        `is_edited` says that the marks of their code differ. The code of a lambda looks different in each version of
-        Python, so it can only be compared within one version.
+        `is_edited` says that the fingerprints of their code differ. The code of a lambda looks different in each
+        version of Python, so it can only be compared within one version.
         """
-        has_same_name = _in_order(self.function) == _in_order(other.function)
+        has_same_name = _with_sorted_sets(self.function) == _with_sorted_sets(other.function)
         if self.code is None or other.code is None:
-            return has_same_name and not (is_edited and _NOT_TOLD.search(self.function))
+            hides_an_edit = is_edited and _INCOMPLETE.search(self.function)
+            return has_same_name and not hides_an_edit
         if has_same_name and not self.function.startswith(_LAMBDA):
             return True
-        return not one_python or (not is_edited and _words(self.code) == _words(other.code))
+        if not same_python:
+            return True
+        return not is_edited and _words(self.code) == _words(other.code)
 
     def __str__(self) -> str:
         function = f"{self.function}({self.code})" if self.function == _LAMBDA and self.code else self.function
-        return f"{self.kind}({function})" if self.kind and function else self.kind or function
+        if self.kind and function:
+            return f"{self.kind}({function})"
+        return self.kind or function
 
 
-def _in_order(described: str) -> str:
-    """Sort the sets in a description, because each process orders them in another way, and so cuts off others."""
+def _with_sorted_sets(described: str) -> str:
+    """Return a description in which the order of sets plays no part, because it differs from process to process.
 
-    def sort(found: re.Match[str]) -> str:
-        return found[0] if found["members"] is None else f"{{{' '.join(sorted(_WORD.findall(found['members'])))}}}"
+    A set that was shortened for display loses all its members, because each process cuts off other ones.
+    """
+
+    def sort(match: re.Match[str]) -> str:
+        if match["members"] is None:  # a quoted text, which stays as it is
+            return match[0]
+        members = sorted(_WORD.findall(match["members"]))
+        return "{" + " ".join(members) + "}"
 
     return _SET.sub(sort, _CUT_SET.sub("{…}", described))
 
 
 def _words(code: str) -> list[str]:
-    """Return the parts of described code. Their order depends on that within their sets."""
-    return sorted(_WORD.findall(_in_order(code)))
+    """Return the words of described code, sorted, because their order depends on that within its sets."""
+    return sorted(_WORD.findall(_with_sorted_sets(code)))
 
 
 def _function_in(value: object) -> object:
     """Return the user's function that an argument is, or that its fold has; None if there is none."""
     if isinstance(value, Fold):
-        return None if value.parts else value.of if value.name else value.step
+        if value.parts:
+            return None
+        return value.of if value.name else value.step  # only built-in folds have a name
     return value if callable(value) else None
 
 
-def _described(value: object) -> _Described:
+def _describe(value: object) -> _Described:
+    """Return the description of one argument."""
     if isinstance(value, Fold):
         if value.parts:
-            kinds = (f"{name!r}: {_described(part).kind}" for name, part in value.parts.items())
+            kinds = (f"{name!r}: {_describe(part).kind}" for name, part in value.parts.items())
             return _Described(f"{{{', '.join(kinds)}}}")
+        if value.name and value.of:
+            return _Described(f"sw.{value.name}", *_describe_function(value.of))
         if value.name:
-            return _Described(f"sw.{value.name}", *(_function(value.of) if value.of else ()))
-        return _Described("sw.Fold", *_function(value.step))
+            return _Described(f"sw.{value.name}")
+        return _Described("sw.Fold", *_describe_function(value.step))
     if callable(value):
-        return _Described("", *_function(value))
+        return _Described("", *_describe_function(value))
     if isinstance(value, str):
         return _Described(value)
     return _Described(_NUMBER.sub(lambda number: f"{float(number[0]):.15g}", _shown(value)))  # 60 is the same as 60.0
 
 
-def _function(f: Any) -> tuple[str, str | None]:
-    """Return the name of a function, and its code if that can be seen."""
+def _describe_function(f: Any) -> tuple[str, str | None]:
+    """Return the name of a function, and a summary of its code if that can be seen."""
     if (expression := expression_of(f)) is not None:
         return repr(expression), None
     if isinstance(f, partial):
-        given = [_function(value)[0] if callable(value) else _shown(value) for value in (*f.args, *f.keywords.values())]
-        return f"{_function(f.func)[0]}({', '.join(given)})", None
+        bound = [
+            _describe_function(value)[0] if callable(value) else _shown(value)
+            for value in (*f.args, *f.keywords.values())
+        ]
+        return f"{_describe_function(f.func)[0]}({', '.join(bound)})", None
     if isinstance(f, MethodType):
         return f"{type(f.__self__).__name__}.{f.__name__}", None
     if not isinstance(f, FunctionType):
@@ -192,13 +220,15 @@ def _function(f: Any) -> tuple[str, str | None]:
         if isinstance(name, str):
             return name, None
         # Such as operator.itemgetter("city"). The `repr` of other objects contains their address.
-        return show(f) if type(f).__module__ == "operator" else type(f).__name__, None
-    cells = [cell.cell_contents for cell in f.__closure__ or () if _is_full(cell)]
+        if type(f).__module__ == "operator":
+            return show(f), None
+        return type(f).__name__, None
+    cells = [cell.cell_contents for cell in f.__closure__ or () if _has_value(cell)]
     texts = {show(value) for value in (*cells, *(f.__defaults__ or ())) if isinstance(value, str)}
     name = _LAMBDA if f.__name__ == "<lambda>" else f.__name__
     if texts and name != _LAMBDA:
         name += f"({', '.join(sorted(texts))})"
-    return name, ", ".join(sorted({*texts, *_parts(f.__code__)} - {show(f.__doc__)}))
+    return name, ", ".join(sorted({*texts, *_code_words(f.__code__)} - {show(f.__doc__)}))
 
 
 def _shown(value: object) -> str:
@@ -206,17 +236,18 @@ def _shown(value: object) -> str:
     return with_first_names(show(value))
 
 
-def _parts(outer: CodeType) -> Iterator[str]:
+def _code_words(outer: CodeType) -> Iterator[str]:
     """Yield the names, constants and operators that the code uses."""
     for code in with_inner(outer):
         yield from code.co_names
         for step in get_instructions(code):
             if step.opname in _OPERATORS:
                 yield step.argrepr or step.opname.partition("_")[2].lower()
-        yield from (show(each) for each in code.co_consts if each is not None and not isinstance(each, CodeType))
+        yield from (show(entry) for entry in code.co_consts if entry is not None and not isinstance(entry, CodeType))
 
 
-def _is_full(cell: Any) -> bool:
+def _has_value(cell: Any) -> bool:
+    """Return whether a closure's cell has a value."""
     try:
         cell.cell_contents  # noqa: B018 - raises where nothing was assigned yet
     except ValueError:

@@ -1,7 +1,12 @@
-"""Resume with objects of the class that the items have, although a notebook has defined that class again.
+"""Deal with saved state whose class a notebook has defined again, by running its cell a second time.
 
-Each time the cell of a class runs, it makes another class of the same name, and their objects are never equal. Saved
-state gets the newest class, but a list that was made earlier keeps the older one. Each key would then count twice.
+Each run of the cell makes a new version: another class of the same name. Objects of two versions are never equal, so as
+keys they count apart, and one key gets two totals. That can happen in three ways, and each has its function here:
+
+- A resume decodes state with the newest version, while the items, from a list that was made earlier, have an older one.
+  `fitted_to_the_items` converts the state if it can, and otherwise watches the items to warn.
+- The cell runs while the run works. `warn_of_replaced_classes` is called after that cell.
+- A snapshot has objects of both versions already. `warn_of_mixed_classes` is called for each snapshot.
 """
 
 from __future__ import annotations
@@ -30,8 +35,8 @@ if TYPE_CHECKING:
 _EQUAL_ANYWAY = (tuple, str, int, float)
 """Named tuples and enums of texts or numbers are compared by their values."""
 
-_NAMED: WeakKeyDictionary[Turns, set[tuple[str, str]]] = WeakKeyDictionary()
-"""The classes of which a run has warned."""
+_REPORTED: WeakKeyDictionary[Turns, set[tuple[str, str]]] = WeakKeyDictionary()
+"""By run: the module and name of each class of which it has warned."""
 
 
 def fitted_to_the_items(runner: NodeRunner, state: Any) -> Any:
@@ -45,22 +50,30 @@ def fitted_to_the_items(runner: NodeRunner, state: Any) -> Any:
         return state
     core = runner.core
     used = classes_used_by(core.graph[each.node.name] for each in with_senders(core.runners, runner))
-    versions = {cls: [each for each in used if name_of(each) == name_of(cls)] for cls in saved}
-    fitting = {found[0] if len(found) == 1 else cls for cls, found in versions.items()}
+    fitting = {_only_version(cls, used) for cls in saved}
     if fitting != saved and not runner.node.pickled_state:
         with suppress(StateError):  # the versions have other fields, or the state cannot be encoded
-            state, saved = decode(encode(state, any_class=True), classes=fitting), fitting
-    if _may_compare(runner.node):
-        _watch(runner, [cls for cls in saved if not issubclass(cls, _EQUAL_ANYWAY)])
+            state = decode(encode(state, any_class=True), classes=fitting)
+            saved = fitting
+    if _may_have_keys(runner.node):
+        watched = [cls for cls in saved if not issubclass(cls, _EQUAL_ANYWAY)]
+        if watched:
+            runner.process = _VersionCheck(runner, watched).process
     return state
+
+
+def _only_version(cls: type, used: Iterable[type]) -> type:
+    """Return the version of `cls` among the `used` classes; `cls` itself if there is none, or more than one."""
+    versions = [each for each in used if name_of(each) == name_of(cls)]
+    return versions[0] if len(versions) == 1 else cls
 
 
 def warn_of_mixed_classes(runner: NodeRunner, state: Any) -> None:
     """Warn if a snapshot has two versions of a class, because a cell has run again while the node worked."""
-    if state is None or running_shell() is None or not _may_compare(runner.node):
+    if state is None or running_shell() is None or not _may_have_keys(runner.node):
         return
-    found = [cls for cls in classes_in([state]) if cls.__hash__ is not None and not issubclass(cls, _EQUAL_ANYWAY)]
-    for name, versions in Counter(map(name_of, found)).items():
+    hashable = [cls for cls in classes_in([state]) if cls.__hash__ is not None and not issubclass(cls, _EQUAL_ANYWAY)]
+    for name, versions in Counter(map(name_of, hashable)).items():
         if versions > 1:
             problem = f"the state of {runner.node.name} has objects of both; as keys they have counted apart"
             _warn(runner, name, f"{problem}, and a resume keeps only one of them; if they are keys, start anew")
@@ -68,48 +81,61 @@ def warn_of_mixed_classes(runner: NodeRunner, state: Any) -> None:
 
 def warn_of_replaced_classes(runners: Iterable[NodeRunner], replaced: Collection[type]) -> None:
     """Warn if a working node holds objects of a class whose cell has just run again. Call this between two turns."""
-    by_value = {cls for cls in replaced if getattr_static(cls, "__hash__") not in (None, object.__hash__)}
-    keys = {cls for cls in by_value if not issubclass(cls, _EQUAL_ANYWAY)}
-    for runner in runners if keys else ():
-        if runner.finished or runner.long_work or runner.works_apart or not _may_compare(runner.node):
+    hashed_by_value = {cls for cls in replaced if getattr_static(cls, "__hash__") not in (None, object.__hash__)}
+    key_classes = {cls for cls in hashed_by_value if not issubclass(cls, _EQUAL_ANYWAY)}
+    if not key_classes:
+        return
+    for runner in runners:
+        is_in_mid_work = runner.long_work or runner.works_apart  # it cannot be asked for a snapshot now
+        if runner.finished or is_in_mid_work or not _may_have_keys(runner.node):
             continue
         try:
             held = classes_in([at_once(copying_snapshot(runner.node))])
         except user_failure():  # the next checkpoint or hand-over reports that
             continue
-        for cls in held & keys:
+        for cls in held & key_classes:
             problem = f"the state of {runner.node.name} has objects of the older one; as keys they now count apart"
             _warn(runner, name_of(cls), f"{problem}; if they are keys, start without resume=")
 
 
-def _may_compare(node: Node) -> bool:
+def _may_have_keys(node: Node) -> bool:
+    """Return whether a node may use items as keys. Only a sink without a key surely does not."""
     return not isinstance(node, Sink) or node.key_for("in") is not None
 
 
-def _watch(runner: NodeRunner, saved: Collection[type]) -> None:
-    """Look at the node's batches until one has another version of a class in `saved`."""
-    process, names = runner.process, {name_of(cls) for cls in saved}
-    problem = f"the items of {runner.node.name} have another version than its saved state; as keys they count apart"
-    remedy = "if they are keys, run the cells that make the items again, and start anew"
+class _VersionCheck:
+    """Checks the batches on their way to a node, and warns of items with another version of a class in `saved`."""
 
-    def watched(port: str, batch: Batch) -> None:
-        if names and type(batch.items) is list:
-            for cls in classes_in(batch.items).difference(saved):
-                if name_of(cls) in names:
-                    names.remove(name_of(cls))
-                    _warn(runner, name_of(cls), f"{problem}; {remedy}")
-        process(port, batch)
+    def __init__(self, runner: NodeRunner, saved: Collection[type]) -> None:
+        self._runner = runner
+        self._saved = saved
+        self._process = runner.process
+        self._unreported = {name_of(cls) for cls in saved}
+        """The names of the classes of which no other version has come yet."""
 
-    if names:
-        runner.process = watched
+    def process(self, port: str, batch: Batch) -> None:
+        """Check a batch, and pass it to the node."""
+        if self._unreported and type(batch.items) is list:
+            for cls in classes_in(batch.items).difference(self._saved):
+                if name_of(cls) in self._unreported:
+                    self._report(name_of(cls))
+        self._process(port, batch)
+
+    def _report(self, name: tuple[str, str]) -> None:
+        self._unreported.remove(name)
+        runner = self._runner
+        problem = f"the items of {runner.node.name} have another version than its saved state; as keys they count apart"
+        remedy = "if they are keys, run the cells that make the items again, and start anew"
+        _warn(runner, name, f"{problem}; {remedy}")
 
 
 def _warn(runner: NodeRunner, name: tuple[str, str], consequence: str) -> None:
-    named = _NAMED.setdefault(runner.core, set())
-    if name in named:
+    """Warn once in a run of the class with this module and name: by an event, and by a Python warning for the cell."""
+    reported = _REPORTED.setdefault(runner.core, set())
+    if name in reported:
         return
-    named.add(name)
-    said = f"the class {name[1]} was defined again, and {consequence}"
-    runner.core.report("node.class_defined_again", said, level="warning", node=runner.node.name)
+    reported.add(name)
+    message = f"the class {name[1]} was defined again, and {consequence}"
+    runner.core.report("node.class_defined_again", message, level="warning", node=runner.node.name)
     with suppress(RuntimeWarning):  # where warnings are errors, the node must not fail
-        warnings.warn_explicit(f"run {runner.core.graph.name!r}: {said}", RuntimeWarning, "streamweave_lab", 0)
+        warnings.warn_explicit(f"run {runner.core.graph.name!r}: {message}", RuntimeWarning, "streamweave_lab", 0)

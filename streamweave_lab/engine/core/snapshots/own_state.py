@@ -1,4 +1,15 @@
-"""The state that a user's node keeps in its attributes: no run inherits it, and no resume loses it in silence."""
+"""Handle state that a user's node keeps in plain attributes, such as a `self.seen = set()` from its `__init__`.
+
+The "drawn" node is the object that the user has put into the graph. Each run works on a shallow copy of it, and so
+shares that set with it. Two things could go wrong:
+
+- A second run would begin with what the first has left in the set. So `note_first_values` copies such values before the
+  first run, and `renew` gives each later run a fresh copy.
+- A resume would silently lose the set if the node has no `snapshot()`. So `unsaved_attributes` lists such attributes in
+  the checkpoint, and the resume warns of them.
+
+Which attributes a node changes is found by inspecting the code of its class. Nodes of this package are left out.
+"""
 
 from __future__ import annotations
 
@@ -20,14 +31,18 @@ N = TypeVar("N", bound=Node)
 
 _PACKAGE = __name__.partition(".")[0] + "."
 _FIRST_VALUES = "_streamweave_first_values"
-_OF_THE_ENGINE = frozenset(("position", "holds", "backlog", "total", "detected_format"))
+"""The attribute of a drawn node that has its `_FirstValue`s, by name."""
+_ENGINE_ATTRIBUTES = frozenset(("position", "holds", "backlog", "total", "detected_format"))
+"""Attributes by which a node informs the engine. They are not state of its own."""
 
 
-# --- What `__init__` has made. A run works on a shallow copy of a node, which shares these values with the drawing. ---
+# --- Fresh values for each run ---
 
 
 @dataclass
 class _FirstValue:
+    """The value that `__init__` gave an attribute."""
+
     untouched: Any
     """A copy from before the first run."""
     in_use: Any
@@ -35,25 +50,27 @@ class _FirstValue:
 
 
 def note_first_values(drawn: Node) -> list[str]:
-    """Copy what a node has made for itself and will change, before a run does. Call this before the node is copied.
+    """Copy the values that a node has made for itself and will change. Call this before a run copies the node.
 
-    Returns: the attributes that an earlier run has had. What the program refers to elsewhere, such as a list that it
-    has passed in, is shared on purpose and does not count.
+    A value that the program also refers to elsewhere, such as a list that it has passed in, is shared on purpose, and
+    is left alone.
+
+    Returns: the attributes whose values an earlier run has used, and that therefore need `renew`.
     """
     if type(drawn).__module__.startswith(_PACKAGE):
         return []
-    own = vars(drawn)
-    before: dict[str, _FirstValue] = own.get(_FIRST_VALUES, {})
-    noted = {name: first for name, first in before.items() if own.get(name) is first.in_use}
+    attributes = vars(drawn)
+    before: dict[str, _FirstValue] = attributes.get(_FIRST_VALUES, {})
+    noted = {name: first for name, first in before.items() if attributes.get(name) is first.in_use}
     used_before = list(noted)
-    for name in own.keys() - noted.keys():
-        if _will_change(drawn, name) and _references(own, name) <= _ONLY_THE_NODE:
+    for name in attributes.keys() - noted.keys():
+        if _will_change(drawn, name) and _reference_count(attributes, name) <= _ONLY_THE_NODE:
             try:
-                noted[name] = _FirstValue(deepcopy(own[name]), own[name])
+                noted[name] = _FirstValue(deepcopy(attributes[name]), attributes[name])
             except Exception:  # noqa: S112 - a lock or a connection cannot be copied, so the runs share it
                 continue
     if noted or before:
-        own[_FIRST_VALUES] = noted
+        attributes[_FIRST_VALUES] = noted
     return used_before
 
 
@@ -65,7 +82,7 @@ def renew(drawn: Node, node: Node, names: list[str]) -> None:
 
 
 def renew_for_shards(graph: Graph) -> None:
-    """Renew the drawn nodes themselves, because shards are made from them."""
+    """Renew the drawn nodes themselves, because a cluster makes its copies of the graph from them."""
     for drawn in graph:
         renew(drawn, drawn, note_first_values(drawn))
 
@@ -82,15 +99,18 @@ def throwaway_copy(drawn: N) -> N:
     return node
 
 
-def _references(attributes: dict[str, Any], name: str) -> int:
+def _reference_count(attributes: dict[str, Any], name: str) -> int:
     return getrefcount(attributes[name])
 
 
-_ONLY_THE_NODE = _references({"new": []}, "new")
+_ONLY_THE_NODE = _reference_count({"new": []}, "new")
+"""What `_reference_count` returns for a value to which nothing but its attribute refers."""
 
 
 def _will_change(node: Node, name: str) -> bool:
-    value, changed = vars(node)[name], changed_attributes(type(node))
+    """Return whether the node's code changes the value of this attribute in place."""
+    value = vars(node)[name]
+    changed = changed_attributes(type(node))
     if type(value) in CONTAINER_TYPES:
         return name in changed.by_any_method and name not in Node._internal_attributes
     return name in changed.used and _changes_itself(value, node)
@@ -104,7 +124,7 @@ def _changes_itself(value: object, node: Node) -> bool:
     return kind.__module__ == type(node).__module__ and bool(changed_attributes(kind).by_any_method)
 
 
-# --- What no snapshot has ---
+# --- Attributes that no snapshot has ---
 
 
 def unsaved_attributes(drawn: Node, node: Node) -> list[str]:
@@ -112,15 +132,18 @@ def unsaved_attributes(drawn: Node, node: Node) -> list[str]:
     hooks = ("snapshot", "seek") if isinstance(node, Source) else ("snapshot",)
     if type(node).__module__.startswith(_PACKAGE) or users_hook(node, hooks) is not None:
         return []
-    changed, noted = changed_attributes(type(node)), vars(drawn).get(_FIRST_VALUES, {})
-    found = []
+    changed = changed_attributes(type(node))
+    noted = vars(drawn).get(_FIRST_VALUES, {})
+    unsaved = []
     for name, value in vars(node).items():
         is_shared = name in vars(drawn) and vars(drawn)[name] is value and name not in noted
-        if is_shared or name in Node._internal_attributes or (name in _OF_THE_ENGINE and hasattr(type(node), name)):
+        is_for_engine = name in Node._internal_attributes or (name in _ENGINE_ATTRIBUTES and hasattr(type(node), name))
+        if is_shared or is_for_engine:
             continue
-        if (name in changed.by_items and _has_data(value)) or (name in changed.used and _changes_itself(value, node)):
-            found.append(name)
-    return found
+        has_gathered = name in changed.by_items and _has_data(value)
+        if has_gathered or (name in changed.used and _changes_itself(value, node)):
+            unsaved.append(name)
+    return unsaved
 
 
 def _has_data(value: Any) -> bool:
@@ -133,7 +156,10 @@ def _has_data(value: Any) -> bool:
 
 
 def lost_state_warning(node: Node, unsaved: list[str], still_shared: list[str]) -> str:
-    """Return a sentence if a resumed node has forgotten attributes that were `unsaved`; otherwise ""."""
+    """Return the warning for a resumed node that has forgotten its `unsaved` attributes; "" if it has not.
+
+    Those in `still_shared` have survived in the drawn node.
+    """
     lost = [name for name in unsaved if name not in still_shared]
     if not lost:
         return ""

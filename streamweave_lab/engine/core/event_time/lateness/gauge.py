@@ -1,4 +1,14 @@
-"""Gauge: counts by how much the items of one node are late, and keeps a few of them as text."""
+"""Gauge: a histogram of how late the items of one node are, from which a run advises a greater `lag` for its sources.
+
+A source's watermark is its newest event time minus its lag. An item is late if the watermark before it had reached the
+time at which its window closes, and the difference is the extra lag that would have kept it. The histogram counts these
+differences in the buckets `STEPS`. Items on time cost nothing.
+
+The hard part is to find the watermark before an item, because the node receives watermarks only between batches. Either
+the item's time carries it (`BehindTime`), or it is reconstructed from the source's `Trail` of recent batches. Where it
+cannot be found exactly, a later one is used, so that the advised lag is never too small. Times are lists of seconds, or
+arrays for nodes that work on columns.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +20,12 @@ from math import inf, isfinite, ulp
 from operator import ne
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from streamweave_lab.engine.core.event_time.lateness.trail import Piece, Trail, by_value, in_order
+from streamweave_lab.engine.core.event_time.lateness.trail import (
+    SentBatch,
+    Trail,
+    watermarks_by_position,
+    watermarks_by_time,
+)
 from streamweave_lab.graph.batch import Batch, BehindTime
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.status.lateness.figures import SAMPLES, STEPS, LateFigures, LateItem
@@ -23,20 +38,23 @@ if TYPE_CHECKING:
 
 
 class _Runs(NamedTuple):
+    """The watermarks before some items, run-length encoded."""
+
     pairs: list[tuple[float, int]]
     """Watermarks, each with the number of items in a row that came behind it."""
 
 
 class Way(NamedTuple):
-    """How items come to one input of a node."""
+    """The path by which items come from the sources to one input of a node."""
 
     source: SourceRunner | None
     """None if they come from several sources, or from another shard."""
     between: tuple[NodeRunner, ...] = ()
+    """The nodes between that source and this node."""
     is_direct: bool = False
     """Whether items and watermarks keep their order, and items their times."""
-    may_be_whole: bool = False
-    """Whether items are told apart by their places, as long as no node on the way drops one."""
+    keeps_positions: bool = False
+    """Whether an item can be found in the source's batch by its position, as long as no node has dropped one."""
     merged: tuple[SourceRunner, ...] = ()
     """If they come from several sources of this shard: those sources."""
     keeps_times: bool = False
@@ -44,10 +62,16 @@ class Way(NamedTuple):
 
 
 class Gauge:
-    """The histogram of one node."""
+    """The histogram of one node, with a few late items as samples."""
 
     def __init__(self, state: NodeRunner, rule: LateRule, lags: dict[str, float], *, is_mixed: bool) -> None:
-        self._state, self._rule, self._lags, self._is_mixed = state, rule, lags, is_mixed
+        self._runner = state
+        self._rule = rule
+        """Its `closes(time)` returns when that time's window closes, and the time from which that answer differs."""
+        self._lags = lags
+        """The lag of each source upstream, by name."""
+        self._is_mixed = is_mixed
+        """Whether streams meet on the way, so that timing has a part in which items are late."""
         self.ways: dict[Channel, Way] = {}
         """The inputs whose items are measured here. The others come from shards, which have measured them."""
         self.write: Callable[[str, Any], str] | None = None
@@ -55,13 +79,18 @@ class Gauge:
         self.is_for_others = False
         """Whether the node sends items to the shards that judge them."""
         self._counts = [0] * (len(STEPS) + 1)
+        """Items by bucket. The last entry counts those beyond all `STEPS`."""
         self._steps_of: dict[str, tuple[float, ...]] = {}
-        self._late = self._partly_late = 0
+        """By source: the buckets that have items which it may have sent."""
+        self._late = 0
+        self._partly_late = 0
         self.partly_late_earlier = 0
         """The partly late items that a shard had counted before it was taken over."""
         self._samples: tuple[LateItem, ...] = ()
         self._sample_due = -inf
+        """When the next sample may be taken."""
         self._measured_earlier = 0
+        """Items that the inputs had counted before this run."""
 
     def count_from_here(self) -> None:
         """Leave out the items that the node's counters have taken over from an earlier run or worker."""
@@ -74,10 +103,10 @@ class Gauge:
 
     def partly_late(self, items: Sequence[Any], times: Sequence[float]) -> None:
         """Note items that the node has used, but too late for some results. Warn of the first ones."""
-        state = self._state
-        if "partly_late" not in state.dropped_by:
-            state.dropped_by = state.dropped_by | {"partly_late": 0}  # a new dict, because Statuses have the old one
-            state.tell("node.partly_late", Loss(state.node.name, "partly_late", 0).advice, "warning")
+        runner = self._runner
+        if "partly_late" not in runner.dropped_by:
+            runner.dropped_by = runner.dropped_by | {"partly_late": 0}  # a new dict, because Statuses have the old one
+            runner.tell("node.partly_late", Loss(runner.node.name, "partly_late", 0).advice, "warning")
         self._partly_late += len(items)
         self._note(items, times)
 
@@ -87,38 +116,44 @@ class Gauge:
         return self.partly_late_earlier + self._partly_late
 
     def _note(self, items: Sequence[Any], times: Sequence[float]) -> None:
-        if (way := self.ways.get(self._state.reading)) is not None:
+        if (way := self.ways.get(self._runner.reading)) is not None:
             self._measure(way, times)
-        if self.write is not None and (
-            len(self._samples) < SAMPLES or self._state.core.clock.now() >= self._sample_due
-        ):
+        if self.write is None:
+            return
+        if len(self._samples) < SAMPLES or self._runner.core.clock.now() >= self._sample_due:
             self._keep_samples(self.write, items, times)
 
     def foresee(self, process: Callable[[str, Batch], None], port: str, batch: Batch) -> None:
-        """Measure the items that other shards may find late, and then `process` the batch.
+        """Measure the items that other shards of a cluster may find late, and then `process` the batch.
 
-        They may be in time there if another sender holds the frontier back. But a second run cannot count on that.
+        This is for a node that sends items to those shards. The items may be in time there if another sender holds the
+        watermark back, but a second run cannot count on that.
         """
-        frontier, closes, times = self._state.frontier, self._rule.closes, batch.times
+        frontier, closes, times = self._runner.frontier, self._rule.closes, batch.times
         with suppress(TypeError, ValueError, ArithmeticError):  # the receiver refuses items without a usable time
             if times and (earliest := min(times)) <= frontier and closes(earliest)[0] <= frontier:
                 ordered = sorted(times)
                 latest = ordered[bisect_right(ordered, frontier, key=lambda time: closes(time)[0]) - 1]
-                self._measure(self.ways[self._state.reading], [time for time in times if time <= latest])
+                self._measure(self.ways[self._runner.reading], [time for time in times if time <= latest])
         process(port, batch)
 
     def figures(self) -> LateFigures | None:
         """Return what was counted; None if a source has an infinite lag, which JSON cannot hold. From any thread."""
         if inf in self._lags.values():
             return None
-        state, late, counts = self._state, self._late, self._counts.copy()
-        items = sum(state.items_in.values()) - state.taken_earlier
+        runner = self._runner
+        late = self._late
+        counts = self._counts.copy()
+        items = sum(runner.items_in.values()) - runner.taken_earlier
+        filled: tuple[tuple[float, int], ...] = ()
+        if any(counts):
+            filled = tuple([(step, count) for step, count in zip(STEPS, counts, strict=False) if count])
         return LateFigures(
             items=0 if self.is_for_others else items,
             late=late,
             partly_late=self._partly_late,
             measured=sum(channel.received for channel in self.ways) - self._measured_earlier,
-            counts=tuple([each for each in zip(STEPS, counts, strict=False) if each[1]]) if any(counts) else (),
+            counts=filled,
             beyond=counts[-1],
             lags=self._lags,
             step=self._rule.step,
@@ -129,18 +164,21 @@ class Gauge:
 
     def _keep_samples(self, write: Callable[[str, Any], str], items: Sequence[Any], times: Sequence[float]) -> None:
         """Keep the first items, and after that one a second, because writing them is slow."""
-        state = self._state
-        clock, wanted = state.core.clock, SAMPLES - len(self._samples) or 1
-        port = f"{state.node.name}.{state.reading.port}"
+        runner = self._runner
+        clock = runner.core.clock
+        wanted = max(1, SAMPLES - len(self._samples))
+        port = f"{runner.node.name}.{runner.reading.port}"
         new = [
             LateItem(write(port, item), float(time), clock.wall())
             for item, time in zip(items[:wanted], times[:wanted], strict=True)
         ]
-        self._samples, self._sample_due = (*reversed(new), *self._samples)[:SAMPLES], clock.now() + 1
+        self._samples = (*reversed(new), *self._samples)[:SAMPLES]
+        self._sample_due = clock.now() + 1
 
     # The watermark before each item
 
     def _measure(self, way: Way, times: Sequence[float]) -> None:
+        """Add late items to the histogram. With several sources, also note which of them need the greater lag."""
         if len(self._lags) < 2:
             self._add_to_histogram(way, times)
             return
@@ -148,7 +186,8 @@ class Gauge:
             times = self._measure_by_own_watermarks(way, times)
         if len(times):
             sources = way.merged if way.source is None else (way.source,)
-            with self._sent_by([each.node.name for each in sources] or self._lags):
+            names = [each.node.name for each in sources]
+            with self._sent_by(names or self._lags):  # if the sources are not known, it may be any
                 self._add_to_histogram(way, times)
 
     def _measure_by_own_watermarks(self, way: Way, times: Sequence[float]) -> list[float]:
@@ -156,11 +195,11 @@ class Gauge:
 
         The merged watermark is the earliest of all, so it says too little about the lag that one source needs.
         """
-        heard = self._state.reading.watermark
-        behind = {each.node.name: each.trail.behind(heard) for each in way.merged if each.trail is not None}
+        received = self._runner.reading.watermark
+        behind = {each.node.name: each.trail.items_behind(received) for each in way.merged if each.trail is not None}
         by_senders: dict[tuple[str, ...], list[float]] = {}
         for time in times:
-            senders = tuple(name for name, sent in behind.items() if sent.get(time, -inf) >= heard)
+            senders = tuple(name for name, sent in behind.items() if sent.get(time, -inf) >= received)
             by_senders.setdefault(senders, []).append(time)
         unknown = by_senders.pop((), [])
         for senders, own in by_senders.items():
@@ -173,13 +212,14 @@ class Gauge:
         """Note that these sources may have sent the items which this block adds to the histogram."""
         before = self._counts.copy()
         yield
-        steps = set(compress(STEPS, map(ne, before, self._counts)))
+        steps = set(compress(STEPS, map(ne, before, self._counts)))  # the buckets whose counts have changed
         for source in sources:
             if not steps.issubset(known := self._steps_of.get(source, ())):
                 # A new dict, because other threads read the old one.
                 self._steps_of = {**self._steps_of, source: tuple(sorted(steps.union(known)))}
 
     def _add_to_histogram(self, way: Way, times: Sequence[float], watermarks: list[float] | None = None) -> None:
+        """Count late items. `watermarks` has the watermark before each, if the caller knows them."""
         try:
             if type(times) is list:
                 latest = max(times)
@@ -190,60 +230,83 @@ class Gauge:
             self._counts[-1] += len(times)
 
     def _watermarks(self, way: Way, times: Any, latest: float) -> Any:
-        """Return one watermark for all of these late items, one for each, or Runs. None is before the true one."""
-        state, source = self._state, way.source
-        if (carried := _carried(times) if state.rows_behind else None) is not None:
+        """Return the watermarks before these late items: one number for all, one for each, or `_Runs`.
+
+        They are never earlier than the true ones. `latest` is the highest of `times`.
+        """
+        runner, source = self._runner, way.source
+        if runner.rows_behind and (carried := _carried_watermarks(times)) is not None:
             return carried
-        heard = max(state.frontier, state.reading.watermark)
+        received = max(runner.frontier, runner.reading.watermark)
         if source is None or (trail := source.trail) is None:
-            return self._next_exact(heard)
+            return self._upper_bound(received)
         newest = source.watermarker.newest - trail.lag
-        if newest <= heard:  # it is less after a resume with a greater lag, or if the source was idle
-            return heard if self._is_mixed else newest
-        if not way.is_direct or heard < trail.forgotten:
-            return self._searched(trail, times, heard, min(newest, self._next_exact(heard)))
-        piece = trail.moving(heard)
-        return heard if piece is None else self._looked_up(way, piece, trail.lag, times, latest)
+        if newest <= received:  # it is less after a resume with a greater lag, or if the source was idle
+            return received if self._is_mixed else newest
+        if not way.is_direct or received < trail.forgotten:
+            return self._watermarks_in_trail(trail, times, received, min(newest, self._upper_bound(received)))
+        batch = trail.batch_that_moved(received)
+        return received if batch is None else self._watermarks_in_batch(way, batch, trail.lag, times, latest)
 
-    def _next_exact(self, heard: float) -> float:
-        """Return the next watermark that would have come before an item behind it."""
-        core = self._state.core
-        if self._state.node.judges_rows and self._state in core.row_judging_windows:
+    def _upper_bound(self, received: float) -> float:
+        """Return an upper bound for the true watermark, if the node has received this one.
+
+        Sources send a watermark at each possible end of a window, so the true one is before the next such end.
+        """
+        core = self._runner.core
+        if self._runner.node.judges_rows and self._runner in core.row_judging_windows:
             return inf
-        return heard if core.grid is None or not isfinite(heard) else core.grid.at(core.grid.passed(heard) + 1)
+        return received if core.grid is None or not isfinite(received) else core.grid.at(core.grid.passed(received) + 1)
 
-    def _looked_up(self, way: Way, piece: Piece, lag: float, times: Sequence[float], latest: float) -> Any:
-        is_whole = way.may_be_whole and all(each.items_out["out"] == each.items_in["in"] for each in way.between)
-        is_whole = is_whole and not self._partly_late  # else these are only some of the items up to `latest`
-        start = self._state.reading.received - self._state.taken - piece.first
-        if type(piece.times) is not list or type(times) is not list:
+    def _watermarks_in_batch(
+        self, way: Way, batch: SentBatch, lag: float, times: Sequence[float], latest: float
+    ) -> Any:
+        """Return the watermarks before late items that all come from this batch of the source."""
+        has_all_items = way.keeps_positions and all(
+            each.items_out["out"] == each.items_in["in"] for each in way.between
+        )
+        has_all_items = has_all_items and not self._partly_late  # else these are only some of the items up to `latest`
+        # The index, within the source's batch, of the first item that the node is processing.
+        start = self._runner.reading.received - self._runner.taken - batch.first
+        if type(batch.times) is not list or type(times) is not list:
             from streamweave_lab.engine.core.event_time.lateness.on_columns import watermarks_before  # it imports NumPy
 
-            found = watermarks_before(piece, lag, times, is_whole=is_whole and start == 0)
-            return found.tolist() if type(times) is list else found
-        if is_whole and start >= 0 and (runs := in_order(piece, lag, start, latest, len(times))) is not None:
+            watermarks = watermarks_before(batch, lag, times, has_all_items=has_all_items and start == 0)
+            return watermarks.tolist() if type(times) is list else watermarks
+        if (
+            has_all_items
+            and start >= 0
+            and (runs := watermarks_by_position(batch, lag, start, latest, len(times))) is not None
+        ):
             return _Runs(runs)
-        before = by_value(piece, lag, latest)
-        return [before.get(time, piece.before) for time in times]
+        before = watermarks_by_time(batch, lag, latest)
+        return [before.get(time, batch.before) for time in times]
 
-    def _searched(self, trail: Trail, times: Sequence[float], heard: float, most: float) -> list[float] | float:
-        pieces = trail.between(heard, most) if heard >= trail.forgotten and trail.keeps_all else []
-        if not pieces or type(times) is not list:
-            return most
+    def _watermarks_in_trail(
+        self, trail: Trail, times: Sequence[float], received: float, upper_bound: float
+    ) -> list[float] | float:
+        """Return the watermarks before late items that may come from any recent batch, within the two bounds."""
+        if received < trail.forgotten or not trail.keeps_all:
+            return upper_bound
+        batches = trail.between(received, upper_bound)
+        if not batches or type(times) is not list:
+            return upper_bound
         before, latest = dict[float, float](), max(times)
-        for piece in pieces:
-            before |= by_value(piece, trail.lag, latest)
-        return [max(heard, min(most, before.get(time, most))) for time in times]
+        for batch in batches:
+            before |= watermarks_by_time(batch, trail.lag, latest)
+        return [max(received, min(upper_bound, before.get(time, upper_bound))) for time in times]
 
     # The histogram
 
     def _count(self, times: list[float], latest: float, watermarks: float | list[float] | _Runs) -> None:
+        """Add each item to the bucket for the distance from the closing of its window to its watermark."""
         counts, margin = self._counts, _margin(latest)
         if not isinstance(watermarks, list | _Runs):
             watermarks = _Runs([(watermarks, len(times))])
         closes, until = self._rule.closes(min(times))
-        if latest < until:
-            for watermark, count in watermarks.pairs if isinstance(watermarks, _Runs) else zip(watermarks, repeat(1)):
+        if latest < until:  # all items belong to one window
+            pairs = watermarks.pairs if isinstance(watermarks, _Runs) else zip(watermarks, repeat(1))
+            for watermark, count in pairs:
                 counts[bisect_right(STEPS, watermark - closes + margin)] += count
             return
         if isinstance(watermarks, _Runs):
@@ -254,13 +317,13 @@ class Gauge:
             counts[bisect_right(STEPS, watermark - closes + margin)] += 1
 
     def _count_columns(self, times: Sequence[float], watermarks: Any) -> None:
-        from streamweave_lab.engine.core.event_time.lateness.on_columns import counted  # it imports NumPy
+        from streamweave_lab.engine.core.event_time.lateness.on_columns import count_by_step  # it imports NumPy
 
-        for step, count in counted(self._rule, times, watermarks, _margin(times[0])):
+        for step, count in count_by_step(self._rule, times, watermarks, _margin(times[0])):
             self._counts[step] += count
 
 
-def _carried(times: Any) -> Any:
+def _carried_watermarks(times: Any) -> Any:
     """Return the watermarks that late items have brought from their source; None unless all have one."""
     if type(times) is not list:
         return times.watermarks

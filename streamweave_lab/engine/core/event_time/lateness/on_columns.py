@@ -1,4 +1,9 @@
-"""Measure late items in columns, as `Gauge` and `Trail` do for rows."""
+"""Measure how late items are, with NumPy, for nodes that work on columns. `Gauge` calls this instead of its loops.
+
+A source's watermark is its newest event time so far, minus its `lag`. An item is late by the distance from the closing
+of its window to the watermark before it. `watermarks_before` reconstructs those watermarks from the batch that the
+source sent, and `count_by_step` sorts the distances into the histogram's buckets, `STEPS`.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +15,7 @@ import numpy as np
 
 from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array
-from streamweave_lab.engine.core.event_time.lateness.trail import Piece
+from streamweave_lab.engine.core.event_time.lateness.trail import SentBatch
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.status.lateness.figures import STEPS
 
@@ -22,28 +27,38 @@ def seconds_of(times: Sequence[float]) -> Array:
     return times.seconds if isinstance(times, Times) else np.array(times, float)
 
 
-def watermarks_before(piece: Piece, lag: float, times: Sequence[float], *, is_whole: bool) -> Array:
-    """Return the watermark before each late item. `is_whole` says that the node gets each item of the source once."""
-    sent, late = seconds_of(piece.times), seconds_of(times)
-    rows = np.flatnonzero(sent <= late.max())
+def watermarks_before(batch: SentBatch, lag: float, times: Sequence[float], *, has_all_items: bool) -> Array:
+    """Return the watermark before each late item, given their `times` and the source's batch that had them.
+
+    `has_all_items` says that the node gets each item of that batch exactly once.
+    """
+    sent, late = seconds_of(batch.times), seconds_of(times)
+    rows = np.flatnonzero(sent <= late.max())  # the rows of the batch that may be the late items
     if not len(rows):
-        return np.full(len(late), piece.before)
-    newest = np.maximum.accumulate(np.maximum.reduceat(sent[: rows[-1] + 1], np.concatenate(([0], rows)))[:-1])
-    watermarks, behind = np.clip(newest - lag, piece.before, piece.after), sent[rows]
-    if is_whole and np.array_equal(behind, late):
+        return np.full(len(late), batch.before)
+    # The newest time before each of them: the running maximum of the maxima between two such rows.
+    maxima = np.maximum.reduceat(sent[: rows[-1] + 1], np.concatenate(([0], rows)))[:-1]
+    newest = np.maximum.accumulate(maxima)
+    watermarks = np.clip(newest - lag, batch.before, batch.after)
+    candidate_times = sent[rows]
+    if has_all_items and np.array_equal(candidate_times, late):
         return watermarks
-    order = behind.argsort(kind="stable")
-    last = order[behind[order].searchsorted(late, "right") - 1]
-    found: Array = np.where(behind[last] == late, watermarks[last], piece.before)
-    return found
+    # Otherwise match by time. Of several rows with the same time, the last has the highest watermark.
+    order = candidate_times.argsort(kind="stable")
+    last = order[candidate_times[order].searchsorted(late, "right") - 1]
+    result: Array = np.where(candidate_times[last] == late, watermarks[last], batch.before)
+    return result
 
 
-def counted(rule: LateRule, times: Sequence[float], watermarks: Any, margin: float) -> Iterator[tuple[int, int]]:
-    """Yield indexes of `STEPS` with their numbers of items. `watermarks` is one number, or one for each item."""
+def count_by_step(rule: LateRule, times: Sequence[float], watermarks: Any, margin: float) -> Iterator[tuple[int, int]]:
+    """Yield indexes of `STEPS` with their numbers of items.
+
+    `watermarks` is one number, or one for each item. `margin` is added to each distance, against rounding errors.
+    """
     late = seconds_of(times)
     closes: Any
     closes, until = rule.closes(late.min().item())
-    if late.max() >= until:
+    if late.max() >= until:  # the items belong to several windows
         closes = _closings(rule, late)
     overdue = np.broadcast_to(watermarks + (margin - closes), late.shape)
     counts = np.bincount(_STEPS.searchsorted(overdue, "right"))
@@ -52,7 +67,10 @@ def counted(rule: LateRule, times: Sequence[float], watermarks: Any, margin: flo
 
 
 def _closings(rule: LateRule, late: Array) -> Array:
-    ordered, index, until = np.sort(late), 0, -inf
+    """Return for each late time when its window closes. The rule is asked once for each window."""
+    ordered = np.sort(late)
+    index = 0
+    until = -inf
     starts: list[float] = []
     closings: list[float] = []
     while index < len(ordered):
@@ -60,5 +78,5 @@ def _closings(rule: LateRule, late: Array) -> Array:
         closes, until = rule.closes(starts[-1])
         closings.append(closes)
         index = max(index + 1, int(ordered.searchsorted(until)))
-    found: Array = np.array(closings)[np.array(starts).searchsorted(late, "right") - 1]
-    return found
+    result: Array = np.array(closings)[np.array(starts).searchsorted(late, "right") - 1]
+    return result

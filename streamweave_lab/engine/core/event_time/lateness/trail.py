@@ -1,4 +1,10 @@
-"""Trail: the event times of a source that are still on their way, to find the watermark before an item."""
+"""Trail: the event times that a source has sent lately, kept to find the exact watermark before a late item.
+
+The watermark is the newest event time so far, minus the source's `lag`. It moves with each item, but is sent only
+between batches. A node that finds an item late, and wants to know by how much, therefore replays the source's batch
+with the functions here. The source adds each batch, and batches are forgotten when their watermarks have reached all
+nodes that measure.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +20,14 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.core.channel import Channel
 
 _MOST_ITEMS = 500_000
+"""A trail keeps the times of about so many items at most."""
 _MOST_SEARCHED = 20_000
+"""`between` gives up beyond so many items."""
 _FEW = 1000
+"""So many entries of `_behind` are kept without pruning."""
 
 
-class Piece(NamedTuple):
+class SentBatch(NamedTuple):
     """A batch as its source sent it."""
 
     times: Sequence[float]
@@ -27,101 +36,115 @@ class Piece(NamedTuple):
     before: float
     """The watermark before the batch."""
     after: float
+    """The watermark after it."""
 
 
 _AFTER = attrgetter("after")
 
 
 class Trail:
-    """The batches of one source whose watermarks have not reached all gauges."""
+    """The batches of one source whose watermarks have not reached all `readers`."""
 
     def __init__(self, lag: float) -> None:
         self.lag = lag
         self.readers: list[Channel] = []
+        """The inputs of the nodes that measure this source's items."""
         self.keeps_all = False
-        """Whether items may overtake watermarks on their way, so that batches count which do not move the watermark."""
+        """Whether the source must add every batch, because items may overtake watermarks on their way.
+
+        Otherwise it adds only those that move the watermark.
+        """
         self.forgotten = -inf
         """The watermark after the last batch that was dropped for lack of room."""
-        self._pieces: deque[Piece] = deque()
+        self._batches: deque[SentBatch] = deque()
         self._behind: dict[float, float] = {}
+        """The cached result of `items_behind`."""
         self._most_behind = _FEW
+        """The size at which that is pruned next."""
         self._checked = -1
-        """The `first` of the last piece that `behind` has looked at."""
+        """The `first` of the last batch that `items_behind` has checked."""
 
     def add(self, times: Sequence[float], first: int, before: float, after: float) -> None:
-        """Note a batch, and forget those that have arrived."""
-        pieces = self._pieces
-        if pieces:
+        """Note a batch with the fields of `SentBatch`, and forget those that have arrived."""
+        batches = self._batches
+        if batches:
             arrived = min([channel.watermark for channel in self.readers])
-            while pieces and pieces[0].after < arrived:
-                pieces.popleft()
-            while pieces and first - pieces[0].first > _MOST_ITEMS:
-                self.forgotten = pieces.popleft().after
-        pieces.append(Piece(times, first, before, after))
+            while batches and batches[0].after < arrived:
+                batches.popleft()
+            while batches and first - batches[0].first > _MOST_ITEMS:
+                self.forgotten = batches.popleft().after
+        batches.append(SentBatch(times, first, before, after))
 
-    def behind(self, arrived: float) -> dict[float, float]:
+    def items_behind(self, arrived: float) -> dict[float, float]:
         """Return the times of items that were sent behind the source's watermark, each with that watermark.
 
         Those with a watermark before `arrived` may be missing. This needs `keeps_all`. It is asked only when items are
         late, and looks at each batch once.
         """
-        new = list(takewhile(lambda piece: piece.first > self._checked, reversed(self._pieces)))
-        for piece in reversed(new):
-            self._behind.update(_items_behind(piece, self.lag))
-            self._checked = piece.first
+        new = list(takewhile(lambda batch: batch.first > self._checked, reversed(self._batches)))
+        for batch in reversed(new):
+            self._behind.update(_find_behind(batch, self.lag))
+            self._checked = batch.first
         if len(self._behind) > self._most_behind:
             self._behind = {time: watermark for time, watermark in self._behind.items() if watermark >= arrived}
             self._most_behind = _FEW + 2 * len(self._behind)
         return self._behind
 
-    def moving(self, watermark: float) -> Piece | None:
-        """Return the batch that moved the watermark on from here; None if there is none yet, or it had one item."""
-        index = bisect_right(self._pieces, watermark, key=_AFTER)
-        piece = self._pieces[index] if index < len(self._pieces) else None
-        return piece if piece is not None and piece.before <= watermark else None
+    def batch_that_moved(self, watermark: float) -> SentBatch | None:
+        """Return the batch within which the watermark passed this time; None if there is none, or it had one item."""
+        index = bisect_right(self._batches, watermark, key=_AFTER)
+        batch = self._batches[index] if index < len(self._batches) else None
+        return batch if batch is not None and batch.before <= watermark else None
 
-    def between(self, low: float, high: float) -> list[Piece]:
-        """Return the batches with items whose watermarks are from `low` to before `high`; none if they are too many."""
-        found: list[Piece] = []
-        for piece in islice(self._pieces, bisect_left(self._pieces, low, key=_AFTER), None):
-            if piece.before >= high:
+    def between(self, low: float, high: float) -> list[SentBatch]:
+        """Return the batches during which the watermark was from `low` to before `high`; none if they are too many."""
+        result: list[SentBatch] = []
+        for batch in islice(self._batches, bisect_left(self._batches, low, key=_AFTER), None):
+            if batch.before >= high:
                 break
-            if found and piece.first - found[0].first > _MOST_SEARCHED:
+            if result and batch.first - result[0].first > _MOST_SEARCHED:
                 return []
-            found.append(piece)
-        return found
+            result.append(batch)
+        return result
 
 
-def _items_behind(piece: Piece, lag: float) -> Iterator[tuple[float, float]]:
-    watermark = piece.before
-    for time in piece.times:
+def _find_behind(batch: SentBatch, lag: float) -> Iterator[tuple[float, float]]:
+    """Yield the time of each item that was behind the watermark, with that watermark."""
+    watermark = batch.before
+    for time in batch.times:
         if time < watermark:
             yield time, watermark
         elif time - lag > watermark:
-            watermark = min(time - lag, piece.after)
+            watermark = min(time - lag, batch.after)
 
 
-def by_value(piece: Piece, lag: float, latest: float) -> dict[float, float]:
+def watermarks_by_time(batch: SentBatch, lag: float, latest: float) -> dict[float, float]:
     """Return for each time up to `latest` the watermark before the last item that has it."""
-    found: dict[float, float] = {}
-    newest, watermark = -inf, piece.before
-    for time in piece.times:
+    result: dict[float, float] = {}
+    newest, watermark = -inf, batch.before
+    for time in batch.times:
         if time <= latest:
-            found[time] = watermark
+            result[time] = watermark
         elif time > newest:
-            newest, watermark = time, max(watermark, min(time - lag, piece.after))
-    return found
+            newest = time
+            watermark = max(watermark, min(time - lag, batch.after))
+    return result
 
 
-def in_order(piece: Piece, lag: float, start: int, latest: float, count: int) -> list[tuple[float, int]] | None:
-    """Return the watermarks before the next `count` items from `start` on whose times are up to `latest`.
+def watermarks_by_position(
+    batch: SentBatch, lag: float, start: int, latest: float, count: int
+) -> list[tuple[float, int]] | None:
+    """Return the watermarks before `count` late items, which are the next from index `start` with times up to `latest`.
 
-    Each comes with the number of these items that it is the watermark for. This is faster than `by_value`, because most
-    late items follow soon after the end of their window.
+    Each watermark comes with the number of consecutive late items that it applies to. None means that the batch has too
+    few such items. This is faster than `watermarks_by_time`, because it stops after the last late item.
     """
-    found: list[tuple[float, int]] = []
-    times, after, seen = iter(piece.times), piece.after, 0
-    newest = max(latest, piece.before + lag, max(islice(times, start), default=-inf))
+    result: list[tuple[float, int]] = []
+    times = iter(batch.times)
+    after = batch.after
+    seen = 0  # late items since the watermark last moved
+    # This also consumes the times before `start`.
+    newest = max(latest, batch.before + lag, max(islice(times, start), default=-inf))
     for time in times:
         if time <= latest:
             seen += 1
@@ -129,7 +152,9 @@ def in_order(piece: Piece, lag: float, start: int, latest: float, count: int) ->
             if seen >= count:
                 break
             if seen:
-                found.append((newest - lag if newest - lag < after else after, seen))
+                result.append((newest - lag if newest - lag < after else after, seen))
                 count, seen = count - seen, 0
             newest = time
-    return [*found, (min(newest - lag, after), count)] if seen >= count else None
+    if seen < count:
+        return None
+    return [*result, (min(newest - lag, after), count)]

@@ -1,4 +1,12 @@
-"""Give a gauge to each node that can find items late, and a trail to the sources before it."""
+"""Set a run up to measure how late its items come. The core calls `put_gauges` once, before the run starts.
+
+Each node that can find items late, such as a window, gets a `Gauge`, which keeps the histogram. For each input the
+gauge gets a `Way`: from which sources the items come, and what happens to them in between. Those sources get a `Trail`,
+in which they remember the event times that they have sent.
+
+In a cluster, items that travel to another shard (another copy of the graph) are measured before they leave, because
+only there are their sources known.
+"""
 
 from __future__ import annotations
 
@@ -17,53 +25,56 @@ from streamweave_lab.operators.reshaping.base import RowStep
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 
 
-def put_gauges(states: Sequence[NodeRunner]) -> None:
+def put_gauges(runners: Sequence[NodeRunner]) -> None:
     """Prepare the nodes and sources of a run. Call this after all are wired."""
-    for state in states:
-        if (rule := late_rule_of(state.node)) is None:
+    for runner in runners:
+        if (rule := late_rule_of(runner.node)) is None:
             continue
-        # The sending end of an edge between shards has been told about the whole graph.
-        told: Upstream | None = getattr(state.node, "_upstream", None) if state.node.hears_marks else None
-        lags, is_mixed = told or upstream_of(state.core.graph, state.node.name)
-        gauge = state.gauge = Gauge(state, rule, lags, is_mixed=is_mixed)
+        # A node that sends to other shards knows the sources of the whole graph. For all others this is None.
+        cluster_upstream: Upstream | None = getattr(runner.node, "_upstream", None) if runner.node.hears_marks else None
+        lags, is_mixed = cluster_upstream or upstream_of(runner.core.graph, runner.node.name)
+        gauge = runner.gauge = Gauge(runner, rule, lags, is_mixed=is_mixed)
         if inf in lags.values():  # there is no lag to advise
             continue
-        for channel in state.ins:
-            if told or not _is_from_shards(states[channel.sender]):
-                gauge.ways[channel] = way = _way_to(states, channel, by_time_alone=rule.by_time_alone)
-                _leave_trail(way, channel)
-        if told:
-            gauge.is_for_others, state.process = True, partial(gauge.foresee, state.process)
+        for channel in runner.ins:
+            if cluster_upstream or not _is_from_shards(runners[channel.sender]):
+                gauge.ways[channel] = way = _way_to(runners, channel, by_time_alone=rule.by_time_alone)
+                _attach_trails(way, channel)
+        if cluster_upstream:
+            gauge.is_for_others = True
+            runner.process = partial(gauge.foresee, runner.process)
 
 
-def _is_from_shards(state: NodeRunner) -> bool:
-    return isinstance(state, SourceRunner) and state.source.gives_marks
+def _is_from_shards(runner: NodeRunner) -> bool:
+    return isinstance(runner, SourceRunner) and runner.source.gives_marks
 
 
-def _way_to(states: Sequence[NodeRunner], channel: Channel, *, by_time_alone: bool) -> Way:
+def _way_to(runners: Sequence[NodeRunner], channel: Channel, *, by_time_alone: bool) -> Way:
+    """Follow a channel upstream to its source. `by_time_alone` says that only its time decides if an item is late."""
     between: list[NodeRunner] = []
     ports = [channel.source]
-    while not isinstance(sender := states[channel.sender], SourceRunner):
+    while not isinstance(sender := runners[channel.sender], SourceRunner):
         if len(sender.ins) != 1:
-            return _merged_way(states, [*between, sender])
+            return _merged_way(runners, [*between, sender])
         between.append(sender)
         channel = sender.ins[0]
         ports.append(channel.source)
     if _is_from_shards(sender) or sender.source.time is None:
         return Way(None)
     is_direct = all(each.node.keeps_times for each in between)
-    is_plain = all(isinstance(each.node, Map | Filter | RowStep) for each in between) and all(
-        p.endswith(".out") for p in ports
-    )
-    return Way(sender, tuple(between), is_direct, is_direct and is_plain and by_time_alone)
+    never_adds_items = all(isinstance(each.node, Map | Filter | RowStep) for each in between)
+    uses_main_ports = all(port.endswith(".out") for port in ports)
+    keeps_positions = is_direct and never_adds_items and uses_main_ports and by_time_alone
+    return Way(sender, tuple(between), is_direct, keeps_positions)
 
 
-def _merged_way(states: Sequence[NodeRunner], last: list[NodeRunner]) -> Way:
-    """Return the way through nodes of which the final one has several inputs."""
-    seen, waiting = {state.node.name: state for state in last}, last[-1:]
+def _merged_way(runners: Sequence[NodeRunner], walked: list[NodeRunner]) -> Way:
+    """Return the way for items from several inputs. `walked` has the nodes walked so far; its final one merges them."""
+    seen = {runner.node.name: runner for runner in walked}
+    waiting = walked[-1:]
     while waiting:
         for channel in waiting.pop().ins:
-            if (sender := states[channel.sender]).node.name not in seen:
+            if (sender := runners[channel.sender]).node.name not in seen:
                 seen[sender.node.name] = sender
                 waiting.append(sender)
     sources = tuple(each for each in seen.values() if isinstance(each, SourceRunner))
@@ -73,8 +84,10 @@ def _merged_way(states: Sequence[NodeRunner], last: list[NodeRunner]) -> Way:
     return Way(None, merged=sources, keeps_times=keeps_times)
 
 
-def _leave_trail(way: Way, reader: Channel) -> None:
-    for source in way.merged if way.keeps_times else (way.source,):
+def _attach_trails(way: Way, reader: Channel) -> None:
+    """Have the sources of a way remember their batches until the channel `reader` has got their watermarks."""
+    sources = way.merged if way.keeps_times else (way.source,)
+    for source in sources:
         if source is not None:
             source.trail = source.trail or Trail(source.source.lag)
             source.trail.readers.append(reader)

@@ -1,0 +1,343 @@
+"""RunnerBase: what the engine knows about one node of a run, and the methods by which that node sends items.
+
+Each node has one runner, a `NodeRunner`, which inherits from this class and adds the turns. A turn is one short call in
+which the node takes a batch of items, a watermark (a promise that no earlier event time follows) or a barrier (a
+checkpoint, a new configuration, or the end of the input). The node's own `send`, `reject` and `tell` end up here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from math import inf
+from typing import TYPE_CHECKING, Any, Protocol
+
+from streamweave_lab.engine.core.batch_size import TurnCost
+from streamweave_lab.engine.core.channel import Channel
+from streamweave_lab.engine.core.event_time.watermarks import without_watermarks
+from streamweave_lab.engine.core.failures.error_kinds import ErrorKind, kind_of_error
+from streamweave_lab.engine.core.failures.reopening import Reopening
+from streamweave_lab.engine.core.interfaces import (
+    IDLE,
+    Turns,
+)
+from streamweave_lab.engine.core.long_work import LongWork
+from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
+from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.node import Node
+from streamweave_lab.status.losses import (
+    Loss,
+)
+
+if TYPE_CHECKING:
+    from streamweave_lab.config.model import Config
+    from streamweave_lab.engine.core.data_warnings import DataWarnings
+    from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge
+    from streamweave_lab.engine.core.runners.gate import TurnGate
+    from streamweave_lab.engine.core.runners.node import NodeRunner
+
+
+_FIRST_BATCH = 1
+
+
+class NodeFailed(BaseException):
+    """A node rejected an item, and its error port is not connected."""
+
+    def __init__(self, failure: Failure[Any]) -> None:
+        self.failure = failure
+
+
+class Fused(Protocol):
+    """A chain of quick nodes that process a batch together in one turn. `fusion.Chain` implements this."""
+
+    members: list[NodeRunner]
+
+    @property
+    def running(self) -> object:
+        """Not None while one of their turns is under way."""
+
+    def take(self, channel: Channel, limit: int) -> int:
+        """Process a batch. Return how many items were taken; 0 while the nodes take their turns one by one."""
+
+    def ran(self, taken: int, seconds: float) -> None:
+        """Account for a turn."""
+
+    def share_out(self, taken: int, seconds: float) -> None:
+        """Divide the time of the last turns among the nodes."""
+
+    def at_work(self) -> NodeRunner:
+        """Return the node whose function is being called."""
+
+
+class RunnerBase:
+    """The channels, counters and flags of one node in a run."""
+
+    # The console reads these of every node for each frame, and slots are faster than a large dict.
+    __slots__ = (
+        "__dict__",
+        "__weakref__",
+        "activity",
+        "dropped",
+        "ended",
+        "errors",
+        "frontier",
+        "late_items",
+        "newest",
+        "run_seconds",
+    )
+
+    is_complete = False
+    """Whether the node's input has ended for good, and not only for a suspend."""
+
+    finished_earlier = False
+    """Whether that had already happened in the run that has handed its state over to this one."""
+
+    was_cut_short = False
+    """Whether the run resumes from an end or a drain, at which open windows were sent."""
+
+    taken_earlier = 0
+    """The part of `items_in` that another worker had counted before this one took the node over."""
+
+    alarms = 0
+    """How often a time that the node had passed to `wake_at` has come."""
+
+    slot_count = 0
+    """How many items the node works on at once between its turns; 0 if it works only in its turns."""
+
+    works_apart = False
+    """Whether the node can be busy without needing a turn, although it awaits nothing: a sink that has a thread."""
+
+    copied_state: tuple[Any] | None = None
+    """The copy of the node's state, until its barrier passes. It is in a tuple, because None is a valid state."""
+
+    state_log: StateLog | None = None
+    """Set if the node's checkpoints may hold only what has changed."""
+
+    reopening: Reopening | None = None
+    """The restart that has closed the node, and has not yet succeeded in opening it."""
+
+    gauge: Gauge | None = None
+    """Measures how late items come. Set if the node can find items late."""
+
+    _doubts: DataWarnings | None = None
+    """Set once an expression of the node has met an ambiguous value or an absent field."""
+
+    reading: Channel
+    """The input from which the node has got its latest batch."""
+
+    def __init__(self, core: Turns, index: int, node: Node) -> None:
+        self.core = core
+        self.index = index
+        self.bit = 1 << index
+        """Stands for this node in the core's sets of nodes, which are bit masks."""
+        self.node = node
+        self.kind = node.kind
+        self.config: Config | None = None
+
+        # Channels
+        self.ins: list[Channel] = []
+        self.outs: dict[str, list[Channel]] = {port: [] for port in node.outputs}
+        self.out_channels: list[Channel] = []
+        """The channels of all ports in `outs`."""
+
+        # Counters
+        self.items_in = dict.fromkeys(node.inputs, 0)
+        self.items_out = dict.fromkeys(node.outputs, 0)
+        self.errors = 0
+        self.error_kinds: dict[ErrorKind, int] = {}
+        self.late_items = 0
+        self.dropped = 0
+        self.dropped_by: dict[str, int] = {}
+        """Dropped items by cause."""
+        self.restarts = 0
+
+        # Event time, in seconds. Minus infinity means that there is none yet.
+        self.frontier = -inf
+        """The node expects no more items before this time."""
+        self.promised = -inf
+        """The last watermark that the node has sent."""
+        self.newest = -inf
+        """For a source: the newest event time that it has reached."""
+        self.idle = False
+        """Whether the node has told its receivers not to wait for its watermarks."""
+        self.rows_behind = False
+        """Whether items may come whose times carry the watermark that they were behind (`BehindTime`)."""
+
+        # Life cycle
+        self.open = False
+        self.finished = False
+        """Whether the node has sent its last barrier. It has `ended` once no item of it waits for room any more."""
+        self.ended = False
+        self.ended_at: float | None = None
+        self.needs_no_more = False
+        """Whether the node has called `stop_input`."""
+        self.discard = False
+        """Whether all items that come are dropped, because supervision has stopped the node."""
+
+        # Turns
+        self.limit = core.batch_size or _FIRST_BATCH
+        """The most items that the next turn takes. `cost` adapts it."""
+        self.cost = TurnCost()
+        self.taken = 0
+        """Items of the turn in progress. They are lost if it fails."""
+        self.marking = False
+        """Whether the turn in progress handles a watermark or a barrier. A failure then ends the run."""
+        self.wakeup_due = False
+        """Whether the node needs a turn even without input: for a timer, or for `long_work`."""
+        self.long_work = LongWork(self)
+        """Work that the node has begun and that takes several turns. It is false while there is none."""
+        self.defers_sends = False
+        """Whether `send` queues items behind `long_work`, so that they do not overtake its results."""
+        self.process: Callable[[str, Batch], None] = node.on_batch
+        """Gets each batch with the name of its port."""
+        self.chain: Fused | None = None
+        """The chain of which this is the first node."""
+        self.gate: TurnGate | None = None
+        """If set, the core calls its `step` instead of the runner's."""
+        self.joins_batches = True
+        """Whether small batches of an input may be joined. A drill that slows the node down turns this off."""
+
+        # Time on the clock
+        self.activity = IDLE
+        self.since = 0.0
+        """When the time spent in `activity` was last added to `seconds`."""
+        self.seconds = [0.0, 0.0, 0.0]
+        """The time spent idle, busy and blocked, indexed by `Activity`."""
+        self.run_seconds = 0.0
+        """The time in which the node's own code was working."""
+
+    def has_room(self) -> bool:
+        """Return whether every output has room for an item."""
+        return all(channel.queued < channel.capacity for channel in self.out_channels)
+
+    @property
+    def holds(self) -> int:
+        """Items that were taken in and not yet sent on: kept by the node, or waiting for room on a full channel."""
+        held = self.node.holds
+        for channel in self.out_channels:
+            if channel.waiting:
+                held += channel.left - channel.queued
+        return held
+
+    def seconds_run(self, now: float) -> float:
+        """Return the seconds in which the node itself was working, including the turn in progress. From any thread."""
+        seconds, core = self.run_seconds, self.core
+        if core.current is not self or (self.chain is not None and self.chain.running):
+            return seconds
+        return seconds + max(0.0, now - core.turn_began)
+
+    @property
+    def taken_behind_barrier(self) -> int:
+        """Items that came after the barrier which the node is passing, and that it has taken already."""
+        return 0
+
+    # What admission asks, to decide how many items the sources may bring in. Subclasses override these.
+
+    @property
+    def unfinished(self) -> int:
+        """Items that were taken in, and whose work is not done."""
+        return self.taken
+
+    @property
+    def done(self) -> int:
+        """Items whose work was done in this run; 0 for a source. Another thread may see one batch too few."""
+        return max(0, sum(self.items_in.values()) - self.unfinished - self.taken_earlier)
+
+    @property
+    def slots_used(self) -> int:
+        """How many of the `slot_count` places for concurrent work are in use."""
+        return 0
+
+    @property
+    def room_needed(self) -> int | None:
+        """How many items must be in and before the node to keep it busy, if it knows that better than admission."""
+        return None
+
+    def latency(self, each: float | None) -> float | None:
+        """Return the seconds from when an item enters until it leaves; None if that is not known yet.
+
+        `each` is the measured number of seconds of work for one item. A node that works only in its turns has no
+        latency.
+        """
+        return 0.0
+
+    def under_way(self, since: float) -> int:
+        """Return how many items were taken in and will leave by themselves soon.
+
+        Calls that began before the time `since` may hang, and do not count.
+        """
+        return 0
+
+    def needs_for(self, port: str, items: float, gain: float) -> float:
+        """Return how many items the node must take to send `items` on a port that sends `gain` for each one taken."""
+        return items / gain
+
+    # What the node calls
+
+    def send(self, port: str, items: list[Any], times: list[float] | None = None, may_defer: bool = True) -> None:
+        """Put items on every edge of an output port; after the unfinished long work, unless `may_defer` is False."""
+        if self.defers_sends and may_defer:
+            self.long_work.then(partial(self.send, port, items, times, may_defer=False))
+        elif items:
+            self.items_out[port] += len(items)
+            batch = Batch(items, times)
+            core = self.core
+            for channel in self.outs[port]:
+                channel.put(batch)
+                core.changed |= channel.receiver_bit
+
+    def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
+        """Count a failure, and send the item to the error port. If that is not connected, the run fails."""
+        self.errors += 1
+        self.core.failed_frames.free_with_next(error)
+        if isinstance(error, StopIteration):  # loops in C would take it for the end of the items
+            error = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
+        if time is not None:
+            time = float(time)  # not a BehindTime, which is only for windows
+        failure = Failure(self.node.name, item, error, time)
+        kinds = self.error_kinds
+        kind = kind_of_error(error, kinds)
+        kinds[kind] = kinds.get(kind, 0) + 1
+        if not self.outs.get("error"):
+            if self.core.restarts.tolerate(self, error, item, 1):
+                return
+            raise NodeFailed(failure)
+        self.core.refused(failure, kind)
+        self.send("error", [failure], None if time is None else [time], may_defer=False)
+
+    def late(self, items: list[Any], times: list[float]) -> None:
+        """Count late items and send them to the port `late`. If that is not connected, drop them and count that too."""
+        self.late_items += len(items)
+        if self.gauge is not None and items:
+            self.gauge.late(items, times)
+        if self.outs.get("late"):
+            if self.rows_behind:
+                times = without_watermarks(times)
+            self.send("late", items, times, may_defer=False)
+        else:
+            self.drop("late", len(items))
+
+    def drop(self, cause: str, items: int) -> None:
+        """Count dropped items under one of the causes of `Loss`, and warn of the first ones."""
+        if not items:
+            return
+        if cause not in self.dropped_by and cause not in ("end", "pipe"):  # the run's last event tells of these
+            event = "node.late_dropped" if cause == "late" else "node.items_dropped"
+            self.tell(event, Loss(self.node.name, cause, items).advice, "warning")
+        # A new dictionary, because Statuses and other threads have the old one.
+        self.dropped_by = self.dropped_by | {cause: self.dropped_by.get(cause, 0) + items}
+        self.dropped += items
+
+    def left_in_pipe(self, items: int) -> None:
+        """Count the items that the node has read and not sent when it is closed, for a restart or at the run's end."""
+        self.drop("failure" if self.open else "pipe", items)
+
+    def tell(self, event: str, message: str, level: str) -> None:
+        """Report an event of this node."""
+        self.core.report(event, message, level=level, node=self.node.name)
+
+    def stop_input(self) -> None:
+        """End the sources that only this node, or others that need no more, would still need."""
+        if not self.needs_no_more:
+            self.needs_no_more = True
+            self.core.end_unneeded_sources()
